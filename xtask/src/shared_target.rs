@@ -12,10 +12,18 @@ use std::{
     time::SystemTime,
 };
 
-use anyhow::{Context, Result};
-use rustix::fs::{FlockOperation, flock};
+use anyhow::{Context, Result, ensure};
+use rustix::fs::{FlockOperation, flock, statvfs};
 
 use crate::files;
+
+const LOCK: &str = "in-use.lock";
+
+/// Free space that a test run needs if nothing is compiled yet, in GiB.
+const FIRST_RUN_GIB: u64 = 20;
+
+/// Free space that a further run needs, in GiB.
+const FURTHER_RUN_GIB: u64 = 10;
 
 /// The exclusive use of a shared target directory, until it is dropped.
 pub(crate) struct SharedTarget {
@@ -27,7 +35,7 @@ impl SharedTarget {
     /// Waits until no other run uses `dir`. If another checkout used it last, marks all sources as changed.
     pub(crate) fn claim(dir: PathBuf, root: &Path) -> Result<Self> {
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        let lock = File::create(dir.join("in-use.lock")).context("cannot create the lock file")?;
+        let lock = File::create(dir.join(LOCK)).context("cannot create the lock file")?;
         if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
             eprintln!("waiting for another run that uses {}", dir.display());
             flock(&lock, FlockOperation::LockExclusive).map_err(io::Error::from)?;
@@ -39,6 +47,36 @@ impl SharedTarget {
             fs::write(&marker, &*this).context("cannot write the path of the checkout")?;
         }
         Ok(Self { dir, _lock: lock })
+    }
+
+    /// Empties the directory if the disk is nearly full, because cargo never deletes outdated files. Fails if that does not
+    /// make enough room, instead of letting every phase fail on its own.
+    pub(crate) fn make_room(&self) -> Result<()> {
+        self.make_room_by(|| {
+            let disk = statvfs(&self.dir)?;
+            Ok((disk.f_bavail * disk.f_frsize) >> 30)
+        })
+    }
+
+    fn make_room_by(&self, free_gib: impl Fn() -> Result<u64>) -> Result<()> {
+        if free_gib()? >= FURTHER_RUN_GIB {
+            return Ok(());
+        }
+        let dir = self.dir.display();
+        eprintln!("the disk is nearly full; deleting the builds in {dir}");
+        for entry in fs::read_dir(&self.dir)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                fs::remove_dir_all(entry.path())?;
+            }
+        }
+        let free = free_gib()?;
+        ensure!(
+            free >= FIRST_RUN_GIB,
+            "the tests need {FIRST_RUN_GIB} GiB in {dir}, and {free} GiB are free; make room, or set LONGHAUL_CACHE to a \
+             directory on another disk"
+        );
+        Ok(())
     }
 
     /// Returns the directory.
@@ -63,6 +101,24 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn builds_are_deleted_only_if_the_disk_is_nearly_full() {
+        for (before, after, is_kept, has_room) in [
+            (10, 50, true, true),
+            (9, 20, false, true),
+            (9, 19, false, false),
+        ] {
+            let dir = tempfile::tempdir().expect("temporary directory");
+            let target =
+                SharedTarget::claim(dir.path().join("target"), dir.path()).expect("claimed");
+            let build = target.dir().join("debug");
+            fs::create_dir(&build).expect("create");
+            let made = target.make_room_by(|| Ok(if build.exists() { before } else { after }));
+            assert_eq!((build.exists(), made.is_ok()), (is_kept, has_room));
+            assert!(target.dir().join(LOCK).exists());
+        }
+    }
 
     #[test]
     fn sources_count_as_changed_after_another_checkout_only() {

@@ -171,6 +171,7 @@ fn with_build(root: &Path, phases: impl FnOnce(&mut Report, &BuildEnv)) -> Resul
         return Ok(report.finish());
     }
     let target = SharedTarget::claim(cache::dir()?.join("test-target"), root)?;
+    target.make_room()?;
     phases(
         &mut report,
         &BuildEnv::with_target(root, target.dir().to_owned()),
