@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::dispatch::{StreamLease, StreamLeases, StreamState};
+use crate::dispatch::{StreamLease, StreamLeases, StreamState, Takeover};
 use crate::partition::Partition;
 
 /// Pause between two checks whether the leases of earlier leaders are known.
@@ -24,12 +24,16 @@ impl Partition {
     }
 
     /// Takes over a lease that an earlier leader gave. `stream` is the worker's stream, or `None` while the worker
-    /// reconnects. Returns false if the lease has ended.
-    pub(crate) fn take_over(&self, lease: &StreamLease, stream: Option<&Arc<StreamState>>) -> bool {
+    /// reconnects.
+    pub(crate) fn take_over(
+        &self,
+        lease: &StreamLease,
+        stream: Option<&Arc<StreamState>>,
+    ) -> Takeover {
         let taken_over = self
             .shared
             .with_leader(|leader, tables, _| leader.dispatcher.take_over(tables, lease, stream));
-        taken_over.unwrap_or(false)
+        taken_over.unwrap_or(Takeover::Declined)
     }
 
     /// Waits until all nodes have reported the leases of their streams, and offers the activities that are not leased.

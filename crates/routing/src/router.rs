@@ -65,7 +65,7 @@ pub(crate) struct Inner {
 pub(crate) struct Cluster {
     pub(crate) leaders: Arc<LeaderCache>,
     pub(crate) rpc: RpcEndpoint,
-    claims: Claims,
+    pub(crate) claims: Claims,
     alone: Arc<AtomicBool>,
     /// Keeps the links with the other nodes until the router is dropped.
     _keeping: JoinSet<()>,

@@ -47,6 +47,7 @@ pub use inspect::{Backlog, ItemLocation, ItemStatus, StreamAddress};
 use load_item::{overlong, take};
 pub(crate) use redelivery::Overlong;
 pub use takeover::RECONNECT_MAX;
+pub(crate) use takeover::Takeover;
 
 #[derive(Debug)]
 pub(crate) struct Dispatcher {

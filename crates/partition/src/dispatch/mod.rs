@@ -19,6 +19,7 @@ mod tracker;
 
 pub(crate) use dispatcher::{
     Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Offer, Overlong, Settled,
+    Takeover,
 };
 pub use dispatcher::{Backlog, ItemLocation, ItemStatus, RECONNECT_MAX, StreamAddress};
 pub(crate) use early_turns::{EarlyCommit, LeaderGone};

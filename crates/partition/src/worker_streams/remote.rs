@@ -22,7 +22,7 @@ use longhaul_types::{HubId, NodeId, PartitionId};
 use super::WorkerStreams;
 use crate::dispatch::{
     AbandonDelay, Capabilities, Claimed, Class, EncodedItem, Filters, Foreign, Share, StreamLease,
-    StreamLeases, StreamSpec, StreamState, WorkKind,
+    StreamLeases, StreamSpec, StreamState, Takeover, WorkKind,
 };
 use crate::partition::Partition;
 
@@ -385,10 +385,20 @@ impl WorkerStreams {
     ) -> Vec<u64> {
         let partitions = self.partitions();
         let partition = partitions.iter().find(|it| it.id() == id);
-        let has_ended =
-            |lease: &&StreamLease| !partition.is_some_and(|it| it.take_over(lease, stream));
-        let ended = leases.iter().filter(has_ended);
-        ended.map(|lease| lease.id.parts().0).collect()
+        let mut ended = Vec::new();
+        for lease in leases {
+            let takeover = partition.map_or(Takeover::Declined, |it| it.take_over(lease, stream));
+            match (takeover, stream) {
+                (Takeover::Ended, _) => ended.push(lease.id.parts().0),
+                (Takeover::Declined, Some(stream)) => {
+                    // The stream's node has reserved a slot for the report, and frees it when it gets the notice.
+                    stream.take_slot(WorkKind::Activity);
+                    stream.free_slot(WorkKind::Activity);
+                }
+                (Takeover::Declined, None) | (Takeover::Taken, _) => {}
+            }
+        }
+        ended
     }
 
     /// Lets a stream take work from here that is open on another node. `of` is that node and the stream's number there.

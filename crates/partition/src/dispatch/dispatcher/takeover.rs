@@ -25,6 +25,18 @@ use crate::dispatch::{Item, LeaseHolder, LeaseId, StreamLease, StreamState};
 /// the item is offered again after a minute at most.
 pub const RECONNECT_MAX: Duration = Duration::from_secs(45);
 
+/// The result of reporting a lease to the leader of its partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Takeover {
+    /// The leader holds the lease from now on.
+    Taken,
+    /// The lease may still be valid, so the reporting node has to keep it for the next leader: this replica holds it
+    /// already, or does not lead any more.
+    Declined,
+    /// The activity is done, or leased to another worker.
+    Ended,
+}
+
 impl Dispatcher {
     /// Delays an item until it is passed to [`Dispatcher::offer_delayed`]. Returns `None` if the item is already
     /// queued, delayed or leased.
@@ -52,18 +64,21 @@ impl Dispatcher {
     }
 
     /// Takes over a lease that an earlier leader gave. `stream` is the worker's stream, or `None` while the worker
-    /// reconnects. Returns false if the item is done, or leased to another worker.
+    /// reconnects.
     pub(crate) fn take_over(
         &mut self,
         tables: &mut dyn Tables,
         lease: &StreamLease,
         stream: Option<&Arc<StreamState>>,
-    ) -> Result<bool, TableFault> {
+    ) -> Result<Takeover, TableFault> {
         let Some((item, class, body)) = leased_item(tables, lease)? else {
-            return Ok(false);
+            return Ok(Takeover::Ended);
         };
         match self.tracker.place(&item) {
-            Some(ItemState::Leased { .. }) => return Ok(false),
+            Some(ItemState::Leased { lease: held }) if held == lease.id.number => {
+                return Ok(Takeover::Declined);
+            }
+            Some(ItemState::Leased { .. }) => return Ok(Takeover::Ended),
             Some(ItemState::Queued { ticket, lost } | ItemState::Delayed { ticket, lost }) => {
                 self.delays.remove(&ticket);
                 self.purge(item.key(), item.kind(), |queued| queued.ticket == ticket);
@@ -82,7 +97,7 @@ impl Dispatcher {
             reconnects_until,
             ..Lease::new(lease.id, item, class, body, self.now)
         });
-        Ok(true)
+        Ok(Takeover::Taken)
     }
 
     /// Takes over the lease of a completion that has arrived, if an earlier leader gave it and the item has not been

@@ -37,7 +37,7 @@ impl Fixture {
         withheld.expect("not tracked yet")
     }
 
-    fn take_over(&mut self, lease: &StreamLease, stream: Option<&WorkerStream>) -> bool {
+    fn take_over(&mut self, lease: &StreamLease, stream: Option<&WorkerStream>) -> Takeover {
         let stream = stream.map(|stream| &stream.state);
         let taken = self
             .dispatcher
@@ -59,14 +59,17 @@ fn a_leased_activity_stays_leased_and_its_answer_counts() {
     let offer = fixture.withhold("a");
     assert!(fixture.claim(&stream, WorkKind::Activity).is_empty());
 
-    assert!(fixture.take_over(&kept[0], Some(&stream)));
-    assert!(!fixture.take_over(&kept[0], Some(&stream)), "once");
+    assert_eq!(fixture.take_over(&kept[0], Some(&stream)), Takeover::Taken);
+    assert_eq!(
+        fixture.take_over(&kept[0], Some(&stream)),
+        Takeover::Declined
+    );
     fixture.dispatcher.offer_delayed(offer);
     assert!(fixture.claim(&stream, WorkKind::Activity).is_empty());
     assert_eq!(stream.state.out(), 1);
     fixture.finish(lease);
     assert_eq!(stream.state.out(), 0);
-    assert!(!fixture.take_over(&kept[0], Some(&stream)), "it is done");
+    assert_eq!(fixture.take_over(&kept[0], Some(&stream)), Takeover::Ended);
 }
 
 #[test]
@@ -125,7 +128,7 @@ async fn an_activity_waits_a_limited_time_for_its_worker_to_reconnect() {
     let kept = fixture.change_leader();
     assert!(matches!(kept[0].holder, LeaseHolder::Reconnecting { .. }));
     fixture.withhold("a");
-    assert!(fixture.take_over(&kept[0], None));
+    assert_eq!(fixture.take_over(&kept[0], None), Takeover::Taken);
     assert!(fixture.dispatcher.take_back_reconnecting().is_empty());
     assert!(fixture.claim(&stream, WorkKind::Activity).is_empty());
     tokio::time::advance(Duration::from_secs(15)).await;
