@@ -84,7 +84,8 @@ impl Queue {
 
     fn take(&self, commands_max: usize, bytes_max: usize) -> (Vec<Command>, Vec<Option<Caller>>) {
         let mut waiting = self.waiting.lock();
-        let mut taken = (Vec::new(), Vec::new());
+        let count = waiting.commands.len().min(commands_max);
+        let mut taken = (Vec::with_capacity(count), Vec::with_capacity(count));
         let mut bytes = 0;
         while taken.0.len() < commands_max && bytes < bytes_max {
             let Some((command, size, caller)) = waiting.commands.pop_front() else {

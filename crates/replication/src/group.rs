@@ -397,7 +397,8 @@ impl Group {
         if self.is_cut_off() {
             return Err(ReadError::RetryHere);
         }
-        self.0.rounds.wait(&self.0.raft).await
+        // Boxed, because the future of every call would otherwise have room for this one.
+        Box::pin(self.0.rounds.wait(&self.0.raft)).await
     }
 
     /// Returns the index of the last entry that this replica has written.

@@ -73,7 +73,7 @@ pub(super) async fn complete(
             });
         }
         (Some(id), Part::Partial { index }) => {
-            return buffer(context, partition, id, index, response).await;
+            return Box::pin(buffer(context, partition, id, index, response)).await;
         }
         (Some(id), Part::Last) => partition.turn_lease(id),
         (None, _) => {
