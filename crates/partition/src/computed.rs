@@ -139,7 +139,11 @@ impl Partition {
             Begun::Leased(call, begun, guard) => (call, begun, guard),
             Begun::Over(outcome) => return Ok(outcome),
         };
-        self.until_messages_are_committed(after).await?;
+        if !self.messages_are_committed(after).await? {
+            return Err(ProposeError::NotApplied(
+                "the instance has received other messages than the worker",
+            ));
+        }
         let now = self.shared.now();
         let turn = match compute(&context, now) {
             Ok(turn) => turn,

@@ -270,10 +270,16 @@ impl Partition {
     /// Begins the completion of an instance's leased turn, for workers that do not echo completion tokens.
     #[must_use]
     pub fn turn_lease_of(&self, key: &InstanceKey) -> Option<TurnLease> {
-        self.begin_turn(|dispatcher| dispatcher.leased_turn(key))
+        self.begin_turn(|dispatcher| {
+            dispatcher.note_worker_without_tokens(key.hub);
+            dispatcher.leased_turn(key)
+        })
     }
 
-    fn begin_turn(&self, find: impl FnOnce(&Dispatcher) -> Option<LeaseId>) -> Option<TurnLease> {
+    fn begin_turn(
+        &self,
+        find: impl FnOnce(&mut Dispatcher) -> Option<LeaseId>,
+    ) -> Option<TurnLease> {
         let (id, begun) = self.shared.with_leader(|leader, _, _| {
             let dispatcher = &mut leader.dispatcher;
             Ok(find(dispatcher).and_then(|id| Some((id, dispatcher.begin_turn(id)?))))
@@ -297,13 +303,16 @@ impl Partition {
     /// unless exactly one leased activity of the instance has this task id.
     #[must_use]
     pub fn activity_lease_of(&self, key: &InstanceKey, task_id: i32) -> Option<ActivityLease> {
-        self.begin_activity(key, |dispatcher| dispatcher.leased_activity(key, task_id))
+        self.begin_activity(key, |dispatcher| {
+            dispatcher.note_worker_without_tokens(key.hub);
+            dispatcher.leased_activity(key, task_id)
+        })
     }
 
     fn begin_activity(
         &self,
         key: &InstanceKey,
-        find: impl FnOnce(&Dispatcher) -> Option<LeaseId>,
+        find: impl FnOnce(&mut Dispatcher) -> Option<LeaseId>,
     ) -> Option<ActivityLease> {
         let (id, activity) = self.shared.with_leader(|leader, tables, _| {
             let dispatcher = &mut leader.dispatcher;
@@ -337,7 +346,8 @@ impl Partition {
         buffered.unwrap_or(Ok(()))
     }
 
-    /// Commits a worker's completion of a turn. Has no effect if it comes too late.
+    /// Commits a worker's completion of a turn. Has no effect if it comes too late. Returns false if it answers an
+    /// early turn that has become void, and was not proposed.
     ///
     /// # Errors
     /// [`ProposeError`]: the lease stays, and the worker may send the same completion again.
@@ -345,7 +355,7 @@ impl Partition {
         &self,
         lease: TurnLease,
         answer: Answer,
-    ) -> Result<(), ProposeError> {
+    ) -> Result<bool, ProposeError> {
         let randomness = self.shared.randomness.clone();
         let now = self.shared.now();
         let turn = decide(&lease.context, answer, now, &mut || {
@@ -353,32 +363,30 @@ impl Partition {
         });
         let turn = self.within_limits(&lease.context, turn, now.at);
         let hub = turn.key.hub;
-        self.until_messages_are_committed(lease.after).await?;
+        if !self.messages_are_committed(lease.after).await? {
+            lease.guard.stale();
+            return Ok(false);
+        }
         let command = Command::CompleteTurn(Box::new(turn));
         self.commit_completion(hub, WorkKind::Orchestration, command, lease.guard)
-            .await
+            .await?;
+        Ok(true)
     }
 
-    /// Waits until the messages of a turn that was handed out early are committed.
+    /// Waits until it is known whether the messages of a turn were committed as its worker received them. Only turns
+    /// that were handed out early have to wait.
     ///
     /// # Errors
-    /// [`ProposeError`]: its answer must not be committed. If the inbox begins with other messages now, the turn is
-    /// offered again with these, and its lease has ended.
-    pub(crate) async fn until_messages_are_committed(
+    /// [`ProposeError::NotLeader`] if the leadership ends before.
+    pub(crate) async fn messages_are_committed(
         &self,
         after: Option<EarlyCommit>,
-    ) -> Result<(), ProposeError> {
-        let Some(after) = after else { return Ok(()) };
-        match after.committed_as_received().await {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(ProposeError::NotApplied(
-                "the instance has received other messages than the worker",
-            )),
-            Err(LeaderGone) => {
-                let leader = self.group.leadership().borrow().leader;
-                Err(ProposeError::NotLeader { leader })
-            }
-        }
+    ) -> Result<bool, ProposeError> {
+        let Some(after) = after else { return Ok(true) };
+        after.committed_as_received().await.map_err(|LeaderGone| {
+            let leader = self.group.leadership().borrow().leader;
+            ProposeError::NotLeader { leader }
+        })
     }
 
     /// Returns the turn, or one that fails the orchestration if its history would become too long.

@@ -327,8 +327,7 @@ async fn judge_turn(
     if world.sabotage() == Sabotage::TornTurn && whole.actions.len() > 1 {
         whole.actions.truncate(1);
     }
-    partition.complete_turn(turn, whole).await?;
-    Ok(true)
+    partition.complete_turn(turn, whole).await
 }
 
 /// Completes an activity. Returns whether the result was accepted.

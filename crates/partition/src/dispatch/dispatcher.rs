@@ -68,6 +68,8 @@ pub(crate) struct Dispatcher {
     /// Delayed items by ticket.
     delays: HashMap<u64, Delay>,
     early: EarlyTurns,
+    /// Task hubs with workers that do not echo completion tokens.
+    without_tokens: HashSet<HubId>,
     /// Turns that were too long for the worker that claimed them, since the last [`Dispatcher::take_overlong`].
     overlong: Overlong,
     /// The latest time that was passed to [`Dispatcher::time_is`].
@@ -191,6 +193,7 @@ impl Dispatcher {
             released: Vec::new(),
             delays: HashMap::default(),
             early: EarlyTurns::default(),
+            without_tokens: HashSet::default(),
             overlong: Overlong::default(),
             now: Timestamp::EPOCH,
             ready_since: None,
@@ -443,8 +446,12 @@ impl Dispatcher {
         };
         let (context, earlier) = (context.clone(), lease.parts.whole());
         lease.committing += 1;
+        let after = match lease.void {
+            true => Some(EarlyCommit::void()),
+            false => self.early.commit_of(&context.key),
+        };
         Some(BegunTurn {
-            after: self.early.commit_of(&context.key),
+            after,
             context,
             earlier,
         })

@@ -3,7 +3,7 @@
 //! ```text
 //!   proposed ──► expected ──► claimed, answered ──► answer waits ─┐
 //!       └─► committed: does the inbox begin with the messages? ───┴─► yes: the answer is proposed
-//!                                                                     no:  the turn is offered again
+//!                                                                     no:  it is dropped, and the turn offered again
 //! ```
 //!
 //! Replaying an orchestrator has no effects, so that it may happen meanwhile. The answer has effects, and waits.
@@ -46,6 +46,11 @@ pub(crate) struct EarlyCommit(watch::Receiver<Verdict>);
 pub(crate) struct LeaderGone;
 
 impl EarlyCommit {
+    /// Returns the outcome for a turn whose messages are known to differ from the committed ones.
+    pub(super) fn void() -> Self {
+        Self(watch::channel(Verdict::Void).1)
+    }
+
     /// Returns whether the messages were committed as the worker received them, as soon as that is known.
     pub(crate) async fn committed_as_received(mut self) -> Result<bool, LeaderGone> {
         let verdict = self.0.wait_for(|verdict| *verdict != Verdict::Open).await;

@@ -185,6 +185,9 @@ pub(crate) struct Lease {
     pub(crate) reconnects_until: Option<Instant>,
     /// Number of completions that are being committed.
     pub(crate) committing: u32,
+    /// Whether it is the lease of an early turn whose messages were not committed as the worker received them. Its
+    /// answer has no effect.
+    pub(crate) void: bool,
     pub(crate) since: Timestamp,
     pub(crate) parts: Parts<Answer>,
     /// Parts of a completion in encoded form, from a client that computes turns.
@@ -211,6 +214,7 @@ impl Lease {
             stream: None,
             reconnects_until: None,
             committing: 0,
+            void: false,
             since,
             parts: Parts::default(),
             encoded_parts: Parts::default(),

@@ -8,7 +8,7 @@ use super::*;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The outcome of a completion that is being committed.
-type Committing<'a> = BoxFuture<'a, Result<(), ProposeError>>;
+type Committing<'a, T> = BoxFuture<'a, Result<T, ProposeError>>;
 
 /// A node on which the result of an instance's activity waits for the log.
 struct Waiting {
@@ -61,13 +61,13 @@ fn result() -> ActivityResult {
 }
 
 /// Polls a call once, so that its command is proposed.
-fn begun(mut call: Committing<'_>) -> Committing<'_> {
+fn begun<T>(mut call: Committing<'_, T>) -> Committing<'_, T> {
     assert!((&mut call).now_or_never().is_none(), "the log is stalled");
     call
 }
 
 /// Begins to complete a leased turn.
-fn answered(partition: &Partition, turn: LeaseId) -> Committing<'_> {
+fn answered(partition: &Partition, turn: LeaseId) -> Committing<'_, bool> {
     let lease = partition.turn_lease(turn).expect("leased");
     let answer = schedules_an_activity();
     begun(partition.complete_turn(lease, answer).boxed())
@@ -109,35 +109,64 @@ async fn without_the_setting_a_turn_waits_for_the_commit() {
     waiting.next().await.expect("the turn");
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_answer_is_dropped_if_the_turn_now_begins_with_another_message() {
-    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
-    let partition = waiting.partition.clone();
+/// Proposes to suspend the instance, and then the result of its activity, whose early turn is therefore void.
+async fn overtaken(partition: &Partition, activity: ActivityLease) -> Committing<'_, ()> {
     let suspended = Command::Suspend {
         key: key("a"),
         reason: None,
     };
-    let suspended = partition.propose(suspended).map(|it| it.map(drop)).boxed();
-    let suspended = begun(suspended);
+    drop(begun(partition.propose(suspended).boxed()));
     // The proposer puts the two commands into entries of their own.
     // tidy: the clock is paused
     tokio::time::sleep(Duration::from_millis(1)).await;
-    let completed = begun(partition.complete_activity(activity, result()).boxed());
+    begun(partition.complete_activity(activity, result()).boxed())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_is_dropped_if_the_turn_now_begins_with_another_message() {
+    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    let partition = waiting.partition.clone();
+    let completed = overtaken(&partition, activity).await;
     let turn = waiting.next().await.expect("the turn is early");
     let answered = answered(&partition, turn);
     waiting.node.stall(false);
-    suspended.await.expect("committed");
     completed.await.expect("committed");
-    let refused = answered.await;
-    assert!(
-        matches!(refused, Err(ProposeError::NotApplied(_))),
-        "{refused:?}"
-    );
+    assert!(!answered.await.expect("the worker gets no error"));
     assert!(partition.turn_lease(turn).is_none(), "the lease has ended");
     assert_eq!(waiting.later_events().await, 0, "the answer has no effect");
     let turn = waiting.next().await.expect("the turn is offered again");
     let lease = partition.turn_lease(turn).expect("leased");
     assert_eq!(lease.context.dispatched, 2, "suspended, and the result");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_answer_without_a_token_is_not_taken_for_that_of_the_next_turn() {
+    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    let partition = waiting.partition.clone();
+    let completed = overtaken(&partition, activity).await;
+    waiting.next().await.expect("the turn is early");
+    waiting.node.stall(false);
+    completed.await.expect("committed");
+    assert_eq!(waiting.next().await, None, "the worker has not answered");
+
+    let lease = partition.turn_lease_of(&key("a")).expect("leased");
+    let answered = partition.complete_turn(lease, schedules_an_activity());
+    assert!(!answered.await.expect("the worker gets no error"));
+    assert_eq!(waiting.later_events().await, 0, "the answer has no effect");
+    waiting.next().await.expect("the turn is offered again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_whose_worker_echoes_no_tokens_gets_no_early_turns() {
+    let (mut waiting, with_token) = Waiting::for_activity(Config::default()).await;
+    let partition = waiting.partition.clone();
+    let activity = partition.activity_lease_of(&key("a"), with_token.activity.task_id);
+    let completed = partition.complete_activity(activity.expect("leased"), result());
+    let completed = begun(completed.boxed());
+    assert_eq!(waiting.next().await, None);
+    waiting.node.stall(false);
+    completed.await.expect("committed");
+    waiting.next().await.expect("the turn");
 }
 
 #[tokio::test(start_paused = true)]
