@@ -35,7 +35,7 @@ export function Causes({ hub, numbers, narrow }: Props) {
         label="Causes of failures"
         columns={causeColumns(() => hub, select)}
         rows={causes}
-        rowKey={(row) => row.q}
+        rowKey={(row) => row.cause}
       />
       {causes.length >= CAUSES_MAX && (
         <p className="faint small">Only the {CAUSES_MAX} most frequent causes are shown.</p>

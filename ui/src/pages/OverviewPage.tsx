@@ -135,7 +135,7 @@ function Figures({ data, period }: { data: Overview; period: string }) {
               ),
             )}
             rows={causes}
-            rowKey={(row) => `${row.hub} ${row.q}`}
+            rowKey={(row) => `${row.hub} ${row.cause}`}
           />
         )}
       </section>

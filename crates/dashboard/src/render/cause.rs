@@ -59,7 +59,8 @@ impl Cause {
         shortened(&self.text(), SHORT_CHARS)
     }
 
-    /// Replaces ids and numbers by `…`, so that instances that fail for the same reason have the same text.
+    /// Replaces ids and numbers by `…`, so that instances that fail for the same reason have the same text. An error
+    /// that consists of nothing else, such as `404` or `E1234`, stays as it is.
     pub(crate) fn generalized(&self) -> Self {
         let mut words: Vec<String> = Vec::new();
         for word in self.message.split_whitespace() {
@@ -68,25 +69,37 @@ impl Cause {
                 words.push(word);
             }
         }
+        let message = words.join(" ");
+        if self.kind.is_empty() && !has_letters(&message) {
+            return self.clone();
+        }
         Self {
             kind: self.kind.clone(),
-            message: words.join(" "),
+            message,
         }
     }
 
     /// Returns the filter term that finds instances with this generalized cause.
     pub(crate) fn term(&self) -> String {
         let parts = self.message.split('…').map(str::trim);
-        let longest = parts.max_by_key(|part| part.len()).unwrap_or_default();
-        let text = match longest.chars().any(char::is_alphabetic) {
-            true => longest,
-            false => self.kind.as_str(),
+        let longest = parts
+            .filter(|part| has_letters(part))
+            .max_by_key(|part| part.len());
+        let mut texts = longest
+            .into_iter()
+            .chain([self.kind.trim(), self.message.trim()]);
+        let Some(text) = texts.find(|text| !text.is_empty()) else {
+            return "status:failed".to_owned();
         };
         format!(
             "error:\"{}\"",
             text.replace('\\', "\\\\").replace('"', "\\\"")
         )
     }
+}
+
+fn has_letters(text: &str) -> bool {
+    text.contains(char::is_alphabetic)
 }
 
 /// Removes the wrappings from a message.
@@ -179,6 +192,18 @@ mod tests {
             ..TaskFailureDetails::default()
         };
         assert_eq!(Cause::of(outer).text(), "Timeout: no answer");
+    }
+
+    #[test]
+    fn errors_without_a_type_and_without_words_have_a_term() {
+        for (message, term) in [
+            ("404", r#"error:"404""#),
+            ("E1234", r#"error:"E1234""#),
+            ("-------- 7 no", r#"error:"no""#),
+            (" ", "status:failed"),
+        ] {
+            assert_eq!(cause("", message).generalized().term(), term);
+        }
     }
 
     #[test]
