@@ -162,6 +162,35 @@ tests:
                 All workers are busy, or none accepts its name or version: `longhaul backlog -H orders` shows which. Add
                 workers, or connect one that has registered the function.
 
+  - name: an activity fails more often than not
+    interval: 1m
+    input_series:
+      - series: longhaul_activity_runs_total{hub="orders", activity="Pay"}
+        values: 0+100x20
+      - series: longhaul_activity_failures_total{hub="orders", activity="Pay"}
+        values: 0+60x20
+      - series: longhaul_activity_runs_total{hub="orders", activity="Ship"}
+        values: 0+100x20
+      - series: longhaul_activity_failures_total{hub="orders", activity="Ship"}
+        values: 0+40x20
+      # It always fails, but seldom runs.
+      - series: longhaul_activity_runs_total{hub="orders", activity="Audit"}
+        values: 0+0.5x20
+      - series: longhaul_activity_failures_total{hub="orders", activity="Audit"}
+        values: 0+0.5x20
+    alert_rule_test:
+      - alertname: LonghaulActivityFailing
+        eval_time: 4m
+      - alertname: LonghaulActivityFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: orders, activity: Pay }
+            exp_annotations:
+              summary: Activity Pay of task hub orders fails more often than not
+              description: >-
+                The overview of the dashboard shows its last error, and `longhaul instance causes -H orders` counts the
+                causes of failed orchestrations.
+
   - name: work items are parked for five minutes
     interval: 10s
     input_series:

@@ -159,6 +159,18 @@ groups:
             Workers crash on them or abandon them, so they are retried only every `work_items.park_retry`. `longhaul
             backlog` lists their names, and the log their instances.
 
+      - alert: LonghaulActivityFailing
+        expr: >-
+          (sum by (hub, activity) (increase(longhaul_activity_failures_total[10m])) >= 10)
+          > 0.5 * sum by (hub, activity) (increase(longhaul_activity_runs_total[10m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Activity {{ $labels.activity }} of task hub {{ $labels.hub }} fails more often than not"
+          description: >-
+            The overview of the dashboard shows its last error, and `longhaul instance causes -H {{ $labels.hub }}` counts
+            the causes of failed orchestrations.
+
       - alert: LonghaulManyRedeliveries
         # Without the zero, it would be silent where no work item was ever answered.
         expr: >-

@@ -1,6 +1,7 @@
 //! Counters and histograms of instances and work items, by task hub.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use longhaul_partition::{DispatchStats, LatencyHistogram, WorkKind};
 use longhaul_types::{HubId, HubName};
@@ -13,6 +14,8 @@ const ENDED: &str = "longhaul_instances_ended_total";
 const COMPLETED: &str = "longhaul_work_items_completed_total";
 const RETURNED: &str = "longhaul_work_items_returned_total";
 const STALE: &str = "longhaul_stale_completions_total";
+const ACTIVITY_RUNS: &str = "longhaul_activity_runs_total";
+const ACTIVITY_FAILURES: &str = "longhaul_activity_failures_total";
 const DISPATCH: &str = "longhaul_work_item_dispatch_latency_seconds";
 const TURNAROUND: &str = "longhaul_work_item_turnaround_seconds";
 const LATENESS: &str = "longhaul_timer_lateness_seconds";
@@ -21,8 +24,13 @@ const LATENESS: &str = "longhaul_timer_lateness_seconds";
 /// otherwise fill by creating hubs.
 const OTHERS: &str = "_other";
 
+/// Maximum number of activities whose names are used as labels. Further ones have the label [`OTHERS`].
+const LABELLED_ACTIVITIES_MAX: usize = 500;
+
 /// The metrics. Creating it registers their descriptions.
-pub(super) struct Meters;
+pub(super) struct Meters {
+    labelled_activities: HashSet<(HubId, Arc<str>)>,
+}
 
 impl Meters {
     pub(super) fn register() -> Self {
@@ -52,20 +60,49 @@ impl Meters {
             LATENESS,
             "Time from when a timer is due until it has fired."
         );
-        Self
+        describe_counter!(
+            ACTIVITY_RUNS,
+            "Activities that ended with a result or a failure, by task hub and name."
+        );
+        describe_counter!(
+            ACTIVITY_FAILURES,
+            "Activities that failed, by task hub and name."
+        );
+        Self {
+            labelled_activities: HashSet::new(),
+        }
     }
 
-    pub(super) fn record(&self, tally: &DispatchStats, hubs: &[(HubId, HubName)]) {
+    pub(super) fn record(&mut self, tally: &DispatchStats, hubs: &[(HubId, HubName)]) {
         let names: HashMap<HubId, &HubName> = hubs
             .iter()
             .take(LABELLED_HUBS_MAX)
             .map(|(id, name)| (*id, name))
             .collect();
-        for (hub, tally) in &tally.hubs {
-            let name = names
+        let label = |hub| {
+            names
                 .get(hub)
                 .map_or(OTHERS, |name| name.as_str())
-                .to_owned();
+                .to_owned()
+        };
+        let runs = tally.activities.iter();
+        let runs = runs.map(|((hub, name), runs)| (ACTIVITY_RUNS, hub, name, *runs));
+        let failures = tally
+            .failing
+            .iter()
+            .filter(|((_, kind, _), _)| *kind == WorkKind::Activity);
+        let failures =
+            failures.map(|((hub, _, name), it)| (ACTIVITY_FAILURES, hub, name, it.count));
+        for (metric, hub, name, number) in runs.chain(failures) {
+            let activity = self.label_of_activity(*hub, name);
+            count(
+                metric,
+                &[("hub", label(hub)), ("activity", activity)],
+                number,
+            );
+        }
+        for (hub, tally) in &tally.hubs {
+            let name = label(hub);
             count(CREATED, &[("hub", name.clone())], tally.created);
             for (status, ended) in [
                 ("completed", tally.ended.completed),
@@ -93,6 +130,16 @@ impl Meters {
             observe(LATENESS, &[("hub", name)], &tally.timers);
         }
     }
+
+    fn label_of_activity(&mut self, hub: HubId, name: &Arc<str>) -> String {
+        let activity = (hub, name.clone());
+        if self.labelled_activities.len() < LABELLED_ACTIVITIES_MAX {
+            self.labelled_activities.insert(activity);
+        } else if !self.labelled_activities.contains(&activity) {
+            return OTHERS.to_owned();
+        }
+        name.to_string()
+    }
 }
 
 /// Adds to a counter. A series exists only after its first event.
@@ -109,5 +156,22 @@ fn observe(name: &'static str, labels: &[(&'static str, String)], latencies: &La
     let histogram = histogram!(name, labels);
     for (duration, count) in latencies.buckets() {
         histogram.record_many(duration, count as usize);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_activities_get_labels_of_their_own() {
+        let mut meters = Meters::register();
+        let mut label =
+            |number: usize| meters.label_of_activity(HubId(1), &number.to_string().into());
+        for number in 0..LABELLED_ACTIVITIES_MAX {
+            assert_eq!(label(number), number.to_string());
+        }
+        assert_eq!(label(LABELLED_ACTIVITIES_MAX), OTHERS);
+        assert_eq!(label(7), "7");
     }
 }

@@ -100,7 +100,7 @@ pub(crate) async fn keep(
     clock: Arc<dyn Clock>,
     hubs: HubNames,
 ) {
-    let meters = Meters::register();
+    let mut meters = Meters::register();
     let mut interval = tokio::time::interval(Duration::from_secs(SHORT.into()));
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

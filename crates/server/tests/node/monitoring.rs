@@ -9,7 +9,9 @@ use http::StatusCode;
 use crate::support::{Http, check_metrics_page, dashboard_port, get, new_dir, start_in};
 
 /// Metrics that appear only after their first event, which a node that has just started does not have.
-const LATER: [&str; 9] = [
+const LATER: [&str; 11] = [
+    "longhaul_activity_runs_total",
+    "longhaul_activity_failures_total",
     "longhaul_instances_created_total",
     "longhaul_instances_ended_total",
     "longhaul_work_items_completed_total",
