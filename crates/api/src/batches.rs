@@ -62,6 +62,9 @@ pub struct BatchRequest {
     /// For `restart`: whether new instances are started, and the old ones stay with their histories. Default: `true`.
     /// With `false`, each ended instance is replaced.
     pub new_instance_ids: Option<bool>,
+    /// For `rewind`: name of the activity or sub-orchestration from which all steps run again. Instances that have not
+    /// called it are skipped.
+    pub from: Option<String>,
     /// Ids of the instances, instead of a filter; at most 1,000.
     pub instance_ids: Option<Vec<String>>,
     /// Whether to return only a plan, without changing anything.
@@ -102,6 +105,9 @@ pub struct Batch {
     pub recursive: Option<bool>,
     /// For `restart`: whether new instances are started, instead of replacing the old ones.
     pub new_instance_ids: Option<bool>,
+    /// For `rewind`: name of the activity or sub-orchestration from which all steps run again. Instances that have not
+    /// called it are skipped.
+    pub from: Option<String>,
     /// Parsed filter that selects the instances; absent if they were listed by id.
     pub terms: Option<Vec<Term>>,
     /// Number of instances that were listed by id; absent if a filter selects them.

@@ -255,6 +255,9 @@ pub struct RaiseEventRequest {
 pub struct ReasonRequest {
     /// Reason, stored in the history.
     pub reason: Option<String>,
+    /// Only for `rewind`: name of an activity or sub-orchestration. Its first call and all later steps run again. Default:
+    /// only the steps that failed.
+    pub from: Option<String>,
 }
 
 /// A request to terminate an instance.
@@ -291,6 +294,9 @@ pub struct RewindPlan {
     pub sub_orchestrations: Vec<RewoundChild>,
     /// Number of results of activities and sub-orchestrations that are kept.
     pub kept: u64,
+    /// Names of the steps from which the instance can be rewound, in the order of their first calls.
+    #[serde(default)]
+    pub steps: Vec<String>,
     /// Number of further activities and sub-orchestrations that are not listed.
     pub more: Option<u64>,
 }

@@ -2,11 +2,13 @@
 //! the gRPC service of the SDKs, so all checks of that service apply.
 
 use longhaul_engine::InstanceKey;
+use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, OrchestrationIdReusePolicy, PurgeInstancesRequest, RaiseEventRequest,
     RestartInstanceRequest, ResumeRequest, RewindInstanceRequest, SuspendRequest, TerminateRequest,
     purge_instances_request,
 };
+use tonic::metadata::MetadataValue;
 
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, to_hub};
@@ -62,12 +64,18 @@ impl Dashboard {
         hub: &str,
         instance_id: String,
         reason: Option<String>,
+        from: Option<&str>,
     ) -> Result<(), Refusal> {
         let rewind = RewindInstanceRequest {
             instance_id,
             reason,
         };
-        self.calls().rewind_instance(to_hub(hub, rewind)?).await?;
+        let mut request = to_hub(hub, rewind)?;
+        if let Some(step) = from {
+            let step = MetadataValue::from_bytes(step.as_bytes());
+            request.metadata_mut().insert_bin(REWIND_FROM_HEADER, step);
+        }
+        self.calls().rewind_instance(request).await?;
         Ok(())
     }
 

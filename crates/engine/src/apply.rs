@@ -79,7 +79,25 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
             execution,
             reason,
             undo,
-        } => rewind::from_client(context, &key, execution, reason, undo)?,
+        } => rewind::from_client(
+            context,
+            &key,
+            execution,
+            reason,
+            rewind::Extent::Failures(undo),
+        )?,
+        Command::RewindFrom {
+            key,
+            execution,
+            reason,
+            step,
+        } => rewind::from_client(
+            context,
+            &key,
+            execution,
+            reason,
+            rewind::Extent::FromStep(&step),
+        )?,
         Command::Restart { key, execution } => create::restart(context, key, execution)?,
         Command::ForceTerminate { key, reason } => {
             terminate::force(context, &key, reason.as_ref())?

@@ -86,6 +86,17 @@ pub enum Command {
         /// The failures that are removed from its history.
         undo: Undo,
     },
+    /// A failed instance continues from an earlier step, which runs again with everything after it.
+    RewindFrom {
+        /// The instance.
+        key: InstanceKey,
+        /// Id of the new execution.
+        execution: ExecutionId,
+        /// Reason, stored in the history.
+        reason: Option<Bytes>,
+        /// Name of an activity or a child. It stands for the first call.
+        step: String,
+    },
     /// An ended instance starts again under its id, with the input of its last generation.
     Restart {
         /// The instance.

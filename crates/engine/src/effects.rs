@@ -33,7 +33,7 @@ pub enum Reply {
     NotEnded(Status),
     /// Only a failed instance can be rewound, and this one is in another state; nothing changed.
     NotFailed(Status),
-    /// The instance has ended or is in a critical section; nothing changed.
+    /// The instance has ended, is in a critical section, or lacks the step to rewind from; nothing changed.
     Refused,
     /// Instances and entities were deleted.
     Purged {

@@ -135,9 +135,9 @@ fn weight(command: &Command) -> usize {
         Command::FireTimers(timers) => timers.len() * REST,
         Command::Send(message) => message_weight(message),
         Command::Deliver { messages, .. } => messages.iter().map(message_weight).sum(),
-        Command::Rewind { reason, .. } | Command::ForceTerminate { reason, .. } => {
-            reason.as_ref().map_or(0, Bytes::len)
-        }
+        Command::Rewind { reason, .. }
+        | Command::RewindFrom { reason, .. }
+        | Command::ForceTerminate { reason, .. } => reason.as_ref().map_or(0, Bytes::len),
         Command::SignalEntity { event, .. } => event.len(),
         Command::CompleteBatch(batch) => {
             let state = match &batch.state {

@@ -13,6 +13,7 @@ use longhaul_types::NodeId;
 /// | 2 | partitions apply rewinds that keep handled failures |
 /// | 3 | new leaders learn which work items are leased; partitions remember what a purge deleted; clocks are compared |
 /// | 4 | the catalog has keys |
+/// | 5 | partitions apply rewinds from a chosen step |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Versions {
     /// The oldest version.
@@ -25,7 +26,7 @@ impl Versions {
     /// The versions of this release.
     pub const OURS: Self = Self {
         oldest: 1,
-        newest: 4,
+        newest: 5,
     };
 
     /// The versions that release 0.1 speaks. A node that speaks only these uses nothing that 0.1 does not know.

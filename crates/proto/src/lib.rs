@@ -63,3 +63,6 @@ include!(concat!(env!("OUT_DIR"), "/longhaul/modules.rs"));
 /// Encoded `FileDescriptorSet` of the public contract and its imports, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.binpb"));
+
+/// Metadata of `RewindInstance` with the name of the step to rewind from. Only Longhaul knows it.
+pub const REWIND_FROM_HEADER: &str = "longhaul-rewind-from-bin";

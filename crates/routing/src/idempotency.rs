@@ -30,6 +30,7 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::ForceTerminate { .. }
         | Command::Restart { .. }
         | Command::Rewind { .. }
+        | Command::RewindFrom { .. }
         // An entity remembers only a few ids of requests, and other signals may arrive between the attempts.
         | Command::SignalEntity { .. }
         | Command::Send(_)

@@ -15,7 +15,16 @@ const KEEPS_HANDLED_FAILURES: u32 = 2;
 /// From this version on, partitions remember the reply to a purge with a request id.
 const REMEMBERS_PURGES: u32 = 3;
 
+/// From this version on, partitions apply [`Command::RewindFrom`].
+const REWINDS_FROM_STEPS: u32 = 5;
+
 impl Router {
+    /// Returns whether [`Command::RewindFrom`] may be proposed. No older command can replace it.
+    #[must_use]
+    pub fn can_rewind_from_steps(&self) -> bool {
+        self.all_speak(REWINDS_FROM_STEPS)
+    }
+
     /// Returns the command in a form that all nodes know.
     pub(crate) fn for_all_nodes(&self, command: Command) -> Command {
         match command {

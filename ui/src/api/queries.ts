@@ -159,10 +159,10 @@ export const why = (hub: string, kind: "orchestrations" | "entities", id: string
   });
 
 /** The key has no task hub at its beginning, because a rewind is not possible a second time. */
-export const rewindPlan = (hub: string, id: string) =>
+export const rewindPlan = (hub: string, id: string, from = "") =>
   queryOptions({
-    queryKey: ["rewind-plan", hub, id],
-    queryFn: ({ signal }) => get<api.RewindPlan>(`${instancePath(hub, id)}/rewind-plan`, {}, signal),
+    queryKey: ["rewind-plan", hub, id, from],
+    queryFn: ({ signal }) => get<api.RewindPlan>(`${instancePath(hub, id)}/rewind-plan`, from ? { from } : {}, signal),
     gcTime: 0,
     refetchOnWindowFocus: false,
   });

@@ -293,6 +293,8 @@ export interface RewindPlan {
   subOrchestrations: (RewoundActivity & { instanceId: string })[];
   /** Number of results that are kept. */
   kept: number;
+  /** Names of the steps from which it can be rewound. */
+  steps?: string[];
   more?: number;
 }
 
@@ -345,6 +347,8 @@ export interface BatchRequest {
   instanceIds?: string[];
   /** For `restart`: whether the old instances stay, and new ones are started. Default: true. */
   newInstanceIds?: boolean;
+  /** For `rewind`: the step from which everything runs again. */
+  from?: string;
   dryRun?: boolean;
   confirm?: string;
 }
@@ -365,6 +369,8 @@ export interface Batch {
   reason?: string;
   recursive?: boolean;
   newInstanceIds?: boolean;
+  /** For `rewind`: the step from which everything runs again. */
+  from?: string;
   terms?: Term[];
   instanceIds?: number;
   state: "running" | "completed" | "canceled" | "failed";

@@ -61,6 +61,7 @@ export function BatchItem({ batch, title }: { batch: Batch; title: ReactNode }) 
           {batch.expected !== undefined && ` of ${count(batch.expected)}`} changed
         </span>
         {batch.newInstanceIds === false && <span>old instances replaced</span>}
+        {batch.from !== undefined && <span className="wrap">from step {batch.from}</span>}
         {odd > 0 && (
           <button type="button" className="quiet" aria-expanded={open} onClick={() => setOpen(!open)}>
             {batch.failed > 0 && `${count(batch.failed)} failed, `}

@@ -8,7 +8,7 @@ import type { ActionName, Orchestration } from "../api/types";
 import { command, inputOptions, type Option } from "../logic/cli";
 import { FormDialog } from "../parts/Dialog";
 import { ErrorNote, Loading } from "../parts/ErrorNote";
-import { Check, JsonField, TextField } from "../parts/Field";
+import { Check, ChoiceField, JsonField, TextField } from "../parts/Field";
 import { RewindPreview } from "./RewindPreview";
 
 interface Form {
@@ -17,6 +17,7 @@ interface Form {
   reason: string;
   recursive: boolean;
   newId: boolean;
+  from: string;
 }
 
 interface About {
@@ -32,6 +33,7 @@ interface About {
 }
 
 const withReason = ({ reason }: Form) => ({ ...(reason && { reason }) });
+const withStep = (form: Form) => ({ ...withReason(form), ...(form.from && { from: form.from }) });
 
 const ABOUT: Record<ActionName, About> = {
   raiseEvent: {
@@ -84,12 +86,11 @@ const ABOUT: Record<ActionName, About> = {
   rewind: {
     title: "Rewind",
     verb: "Rewind",
-    means:
-      "What failed runs again. Successful activities and sub-orchestrations keep their results and do not run again.",
+    means: "What failed runs again. Successful steps keep their results, unless you choose an earlier step.",
     fields: ["reason"],
     path: "rewind",
-    body: withReason,
-    options: withReason,
+    body: withStep,
+    options: withStep,
   },
   purge: {
     title: "Purge",
@@ -123,6 +124,7 @@ export function ActionDialog({
     reason: "",
     recursive: true,
     newId: true,
+    from: "",
   }));
   const set = (part: Partial<Form>) => setForm((old) => ({ ...old, ...part }));
   const navigate = useNavigate();
@@ -142,7 +144,8 @@ export function ActionDialog({
     },
   });
   const asks = (field: keyof Form) => about.fields.includes(field);
-  const plan = useQuery({ ...rewindPlan(hub, id), enabled: action === "rewind" });
+  const steps = useQuery({ ...rewindPlan(hub, id), enabled: action === "rewind" }).data?.steps ?? [];
+  const plan = useQuery({ ...rewindPlan(hub, id, form.from), enabled: action === "rewind" });
   const startsSecond = action === "restart" && instance.completedAt === undefined;
   const [isSure, setSure] = useState(false);
   const obstacle = (): string | undefined => {
@@ -169,6 +172,14 @@ export function ActionDialog({
       onClose={onClose}
     >
       <p className="soft">{about.means}</p>
+      {steps.length > 0 && (
+        <ChoiceField
+          label="Run again"
+          value={form.from}
+          choices={[["", "Only what failed"], ...steps.map((step) => [step, `Everything from ${step}`] as const)]}
+          onChange={(from) => set({ from })}
+        />
+      )}
       {action === "rewind" &&
         (plan.data ? (
           <RewindPreview hub={hub} plan={plan.data} />

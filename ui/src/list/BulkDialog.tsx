@@ -31,6 +31,8 @@ export function BulkDialog({
   const [reason, setReason] = useState("");
   const [recursive, setRecursive] = useState(true);
   const [replaces, setReplaces] = useState(false);
+  const [step, setStep] = useState("");
+  const from = step.trim();
   const [confirm, setConfirm] = useState("");
   const byFilter = "q" in which;
   const navigate = useNavigate();
@@ -41,6 +43,7 @@ export function BulkDialog({
     ...(reason && { reason }),
     ...(about.children && { recursive }),
     ...(action === "restart" && { newInstanceIds: !replaces }),
+    ...(from && { from }),
   };
   const url = `${path("hubs", hub)}/batches`;
   const plan = useQuery({
@@ -81,6 +84,7 @@ export function BulkDialog({
           reason,
           recursive: about.children !== undefined && recursive,
           "same-id": replaces,
+          from,
           yes: true,
         }),
       )}
@@ -95,6 +99,15 @@ export function BulkDialog({
           value={reason}
           onChange={setReason}
           hint="Stored in the history of each orchestration."
+        />
+      )}
+      {action === "rewind" && (
+        <TextField
+          label="From step"
+          value={step}
+          onChange={setStep}
+          placeholder="Only what failed"
+          hint="This activity or sub-orchestration and all later steps run again. Orchestrations without it are skipped."
         />
       )}
       {action === "restart" && (

@@ -74,13 +74,18 @@ test("terminate, and disabled actions show the reason", async () => {
   calm();
 });
 
-test("rewind: what failed runs again", async () => {
+test("rewind from a step", async () => {
   const { page } = here;
   await world.ask("orchestrations", { name: "settle_flow", instanceId: "settle-1", input: "I-1" });
   await page.goto(`${LIST}/settle-1`);
   await status(page, "Failed");
   await page.locator(".failure").getByText("the bank is closed").first().waitFor();
-  await act("Rewind", { Reason: "it is open again" });
+  await page.getByRole("button", { name: "Rewind" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Run again", { exact: true }).selectOption("Everything from settle");
+  await dialog.locator(".command code", { hasText: "--from=settle" }).waitFor();
+  await dialog.getByText("1 step will run again.").waitFor();
+  await submit(dialog, { Reason: "it is open again" }, "Rewind");
   await status(page, "Completed");
   await page.locator(".instance-side").getByText("settled I-1").waitFor();
   calm();

@@ -65,6 +65,11 @@ pub struct CreateArgs {
     #[arg(long)]
     same_id: bool,
 
+    /// With --op rewind: run the first call of this activity or sub-orchestration again, and all later steps [default: only
+    /// the steps that failed]
+    #[arg(long, value_name = "STEP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    from: Option<String>,
+
     /// Apply the action to the sub-orchestrations of the selected instances, too
     #[arg(long)]
     recursive: bool,
@@ -189,6 +194,9 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
             "an empty --query would match every instance; if that is what you mean, write --all",
         ));
     }
+    if args.from.is_some() && args.op != Op::Rewind {
+        return Err(Failure::mistyped("--from goes with --op rewind"));
+    }
     if args.same_id && args.op != Op::Restart {
         return Err(Failure::mistyped("--same-id goes with --op restart"));
     }
@@ -208,6 +216,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         // Servers of earlier releases refuse fields that they do not know.
         zone,
         new_instance_ids: args.same_id.then_some(false),
+        from: args.from,
         dry_run: Some(true),
         confirm: None,
     };

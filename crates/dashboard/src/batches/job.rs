@@ -14,7 +14,7 @@ pub(crate) const FAILURES_MAX: usize = 200;
 const CHANGED_BYTES_MAX: usize = 400 << 10;
 
 /// The change that a job makes to each instance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Operation {
     Suspend,
@@ -26,6 +26,8 @@ pub(crate) enum Operation {
     /// job, instead of replacing instances that must stay.
     Copy,
     Rewind,
+    /// Rewinds from the step with this name. Nodes of earlier releases fail the job, too.
+    RewindFrom(String),
     Purge,
 }
 
@@ -37,18 +39,18 @@ impl Operation {
             BatchAction::Terminate => Self::Terminate,
             BatchAction::Restart if request.new_instance_ids == Some(false) => Self::Restart,
             BatchAction::Restart => Self::Copy,
-            BatchAction::Rewind => Self::Rewind,
+            BatchAction::Rewind => request.from.clone().map_or(Self::Rewind, Self::RewindFrom),
             BatchAction::Purge => Self::Purge,
         }
     }
 
-    pub(crate) fn action(self) -> BatchAction {
+    pub(crate) fn action(&self) -> BatchAction {
         match self {
             Self::Suspend => BatchAction::Suspend,
             Self::Resume => BatchAction::Resume,
             Self::Terminate => BatchAction::Terminate,
             Self::Restart | Self::Copy => BatchAction::Restart,
-            Self::Rewind => BatchAction::Rewind,
+            Self::Rewind | Self::RewindFrom(_) => BatchAction::Rewind,
             Self::Purge => BatchAction::Purge,
         }
     }
@@ -188,6 +190,10 @@ impl Job {
             new_instance_ids: match self.operation {
                 Operation::Copy => Some(true),
                 Operation::Restart => Some(false),
+                _ => None,
+            },
+            from: match self.operation {
+                Operation::RewindFrom(step) => Some(step),
                 _ => None,
             },
             reason: self.reason,

@@ -57,7 +57,7 @@ pub(super) async fn take(
                 dashboard,
                 hub: &hub.name,
                 job: id_of_job,
-                operation: job.operation,
+                operation: job.operation.clone(),
                 reason: job.reason.clone(),
                 recursive: job.recursive,
             };
@@ -207,7 +207,8 @@ impl Change<'_> {
         match operation {
             Operation::Suspend => dashboard.suspend(hub, id, reason).await?,
             Operation::Resume => dashboard.resume(hub, id, reason).await?,
-            Operation::Rewind => dashboard.rewind(hub, id, reason).await?,
+            Operation::Rewind => dashboard.rewind(hub, id, reason, None).await?,
+            Operation::RewindFrom(step) => dashboard.rewind(hub, id, reason, Some(&step)).await?,
             Operation::Terminate => {
                 let output = reason.map(|reason| as_output(&reason));
                 let recursive = recursive.unwrap_or(true);

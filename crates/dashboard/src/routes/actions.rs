@@ -37,6 +37,13 @@ fn done(key: &InstanceKey) -> Answer<InstanceRef> {
     })
 }
 
+fn only_reason(request: ReasonRequest) -> Result<Option<String>, Refusal> {
+    match request.from {
+        Some(_) => Err(Refusal::invalid("from goes with the action rewind").about("from")),
+        None => Ok(request.reason),
+    }
+}
+
 /// Sends an external event to an instance.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/raise-event", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RaiseEventRequest,
@@ -66,7 +73,7 @@ pub(super) async fn suspend(
 ) -> Answer<InstanceRef> {
     let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.suspend).await?;
     let id = key.id.as_str().to_owned();
-    dashboard.suspend(&hub.name, id, why.reason).await?;
+    dashboard.suspend(&hub.name, id, only_reason(why)?).await?;
     done(&key)
 }
 
@@ -81,7 +88,7 @@ pub(super) async fn resume(
 ) -> Answer<InstanceRef> {
     let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.resume).await?;
     let id = key.id.as_str().to_owned();
-    dashboard.resume(&hub.name, id, why.reason).await?;
+    dashboard.resume(&hub.name, id, only_reason(why)?).await?;
     done(&key)
 }
 
@@ -120,18 +127,20 @@ pub(super) async fn restart(
     answer(InstanceRef { instance_id })
 }
 
-/// Rewinds a failed instance to the state before its failure, from which it continues.
+/// Rewinds a failed instance to the state before its failure, or before a chosen step, from which it continues.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewind", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn rewind(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
-    Body(why): Body<ReasonRequest>,
+    Body(how): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
     let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.rewind).await?;
     let id = key.id.as_str().to_owned();
-    dashboard.rewind(&hub.name, id, why.reason).await?;
+    dashboard
+        .rewind(&hub.name, id, how.reason, how.from.as_deref())
+        .await?;
     done(&key)
 }
 

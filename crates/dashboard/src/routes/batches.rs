@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use futures::StreamExt;
 use futures::future::join_all;
 use longhaul_api::{
-    Batch, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, ErrorCode,
+    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, ErrorCode,
     OrchestrationRow, Status,
 };
 use longhaul_engine::search::{Direction, InstanceSearch, Tag, Text};
@@ -47,6 +47,9 @@ pub(super) async fn create(
     Body(request): Body<BatchRequest>,
 ) -> Result<(StatusCode, Json<serde_json::Value>), Refusal> {
     let hub = dashboard.hub(&hub)?;
+    if request.from.is_some() && request.action != BatchAction::Rewind {
+        return Err(Refusal::invalid("from goes with the action rewind").about("from"));
+    }
     let target = target(&dashboard, &request)?;
     let plan = plan(&dashboard, &hub, &request, &target).await?;
     let told = |status, value: serde_json::Result<serde_json::Value>| {

@@ -5,11 +5,12 @@ use std::collections::HashMap;
 use axum::extract::{Path, State};
 use bytes::Bytes;
 use longhaul_api::{Comparison, RewindPlan, RewoundActivity, RewoundChild};
-use longhaul_engine::command::Undo;
 use longhaul_engine::plan_rewind;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
 use prost::Message;
+use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::history::read;
 use super::instance::{key, view};
@@ -17,6 +18,7 @@ use super::{Answer, answer};
 use crate::allowed_actions;
 use crate::comparison::{compare, first_difference};
 use crate::history;
+use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render::{self, Cause};
 use crate::state::Dashboard;
@@ -26,19 +28,33 @@ const PLANNED_MAX: usize = 500;
 /// Maximum number of steps in a comparison.
 const STEPS_MAX: usize = 2_000;
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct PlanParameters {
+    /// Name of the activity or sub-orchestration to rewind from. Default: only the steps that failed run again.
+    from: Option<String>,
+}
+
 /// Returns what a rewind of a failed instance would run again, without changing anything.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewind-plan", tag = "orchestrations",
-    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = RewindPlan)))]
+    params(("hub" = String, Path), ("id" = String, Path), PlanParameters), responses((status = 200, body = RewindPlan)))]
 pub(super) async fn rewind_plan(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
+    Query(PlanParameters { from }): Query<PlanParameters>,
 ) -> Answer<RewindPlan> {
     let (hub, key) = key(&dashboard, &hub, &id)?;
     let view = view(&dashboard, &hub, &key).await?;
     allowed_actions::check(&allowed_actions::of(render::status(view.status)).rewind)?;
     let (_permit, history) = read(&dashboard, &hub, &key).await?;
     let events: Vec<Bytes> = history::encoded(history.runs).collect();
-    let plan = plan_rewind(&events, Undo::UnhandledFailures);
+    let plan = plan_rewind(&events, from.as_deref()).ok_or_else(|| {
+        Refusal::invalid(
+            "the instance has not called an activity or sub-orchestration with this name",
+        )
+        .about("from")
+        .hint("a plan without a step lists the names")
+    })?;
     // Damaged events stay as empty ones, because the plan names places in the history.
     let events: Vec<HistoryEvent> = events
         .into_iter()
@@ -85,6 +101,12 @@ pub(super) async fn rewind_plan(
         activities,
         sub_orchestrations,
         kept: plan.kept as u64,
+        steps: plan
+            .steps
+            .iter()
+            .take(PLANNED_MAX)
+            .map(ToString::to_string)
+            .collect(),
         more: (more > 0).then_some(more as u64),
     })
 }

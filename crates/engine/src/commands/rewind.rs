@@ -22,10 +22,12 @@
 //! does not get that far.
 
 mod failures;
+mod from_step;
 mod past;
 mod plan;
 mod waiting;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -44,13 +46,40 @@ use crate::key::InstanceKey;
 use crate::message::{Creation, RewindChild};
 use crate::tables::TableFault;
 
+/// The part of a history that a rewind removes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Extent<'a> {
+    /// Failed steps.
+    Failures(Undo),
+    /// Unhandled failures, and everything from the step with this name on: see [`from_step`].
+    FromStep(&'a str),
+}
+
+impl Extent<'_> {
+    /// Returns the places of the events to remove; `None` if the history lacks the step.
+    fn undone(self, events: &[Bytes]) -> Option<BTreeSet<usize>> {
+        match self {
+            Self::Failures(undo) => Some(failures::undone(events, undo)),
+            Self::FromStep(step) => from_step::undone(events, step),
+        }
+    }
+
+    /// Returns the failures that are removed from the histories of failed children.
+    fn in_children(self) -> Undo {
+        match self {
+            Self::Failures(undo) => undo,
+            Self::FromStep(_) => Undo::UnhandledFailures,
+        }
+    }
+}
+
 /// Rewinds an instance for a client.
 pub(crate) fn from_client(
     context: &mut Context<'_>,
     key: &InstanceKey,
     execution: ExecutionId,
     reason: Option<Bytes>,
-    undo: Undo,
+    extent: Extent<'_>,
 ) -> Result<Reply, TableFault> {
     let Some(instance) = context.tables.instance(key)? else {
         return Ok(Reply::NotFound);
@@ -62,8 +91,7 @@ pub(crate) fn from_client(
         return Ok(Reply::NotFailed(instance.effective_status()));
     }
     let parent = instance.parent.clone();
-    rewind(context, key, execution, parent, reason, undo)?;
-    Ok(Reply::Done)
+    rewind(context, key, execution, parent, reason, extent)
 }
 
 /// Handles a rewind of the parent, which waits for this child again. Rewinds the child if it failed, links it to the
@@ -89,7 +117,16 @@ pub(crate) fn child(
     });
     match existing.status {
         Status::Failed if is_same => {
-            rewind(context, key, creation.execution, Some(parent), reason, undo)
+            let extent = Extent::Failures(undo);
+            rewind(
+                context,
+                key,
+                creation.execution,
+                Some(parent),
+                reason,
+                extent,
+            )
+            .map(drop)
         }
         status if is_same && !status.is_terminal() => {
             let instance = context.tables.instance_mut(key)?.expect("just seen");
@@ -112,12 +149,15 @@ fn rewind(
     execution: ExecutionId,
     parent: Option<Arc<ParentLink>>,
     reason: Option<Bytes>,
-    undo: Undo,
-) -> Result<(), TableFault> {
+    extent: Extent<'_>,
+) -> Result<Reply, TableFault> {
     let at = context.real;
     let history = committed_history(context.tables, key)?.expect("the instance exists");
     let events = unframed(key, history)?;
-    let mut past = Past::of(&events, failures::undone(&events, undo));
+    let Some(undone) = extent.undone(&events) else {
+        return Ok(Reply::Refused);
+    };
+    let mut past = Past::of(&events, undone);
 
     let instance = context.tables.instance_mut(key)?.expect("just read");
     let (old_execution, sealed) = (instance.execution.clone(), instance.history.sealed);
@@ -159,6 +199,7 @@ fn rewind(
 
     waiting::for_activities(context, key, &old_execution, &events, &mut past)?;
     waiting::for_timers(context, key, &past)?;
+    let undo = extent.in_children();
     waiting::for_children(context, key, &old_execution, &past, reason.as_ref(), undo)?;
     let sections = std::mem::take(&mut past.sections);
     let is_inside = !sections.is_empty();
@@ -167,7 +208,8 @@ fn rewind(
     context
         .effects
         .push(Effect::StatusChanged { key: key.clone() });
-    context.offer_turn(key)
+    context.offer_turn(key)?;
+    Ok(Reply::Done)
 }
 
 fn unframed(key: &InstanceKey, history: Vec<Bytes>) -> Result<Vec<Bytes>, TableFault> {

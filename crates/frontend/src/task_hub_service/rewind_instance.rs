@@ -1,8 +1,10 @@
 //! RewindInstance: removes the failures of a failed instance, so that it continues.
 
-use longhaul_engine::Command;
 use longhaul_engine::command::Undo;
+use longhaul_engine::{Command, Reply};
+use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
 use super::TaskHubService;
@@ -22,13 +24,29 @@ pub(super) async fn call(
     let hub = service.hub(request.metadata()).await?;
     let name = service.name_of(Rpc::RewindInstance, hub, &request);
     note_instance(&request, &request.get_ref().instance_id);
+    let from = step_of(request.metadata())?;
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
-    let rewind = Command::Rewind {
-        key: key.clone(),
-        execution: service.fresh_id(),
-        reason: from_proto::rewind_reason(request, &dependencies.config.limits)?,
-        undo: Undo::UnhandledFailures,
+    let execution = service.fresh_id();
+    let reason = from_proto::rewind_reason(request, &dependencies.config.limits)?;
+    let rewind = match from.clone() {
+        None => Command::Rewind {
+            key: key.clone(),
+            execution,
+            reason,
+            undo: Undo::UnhandledFailures,
+        },
+        Some(step) if dependencies.router.can_rewind_from_steps() => Command::RewindFrom {
+            key: key.clone(),
+            execution,
+            reason,
+            step,
+        },
+        Some(_) => {
+            return Err(Status::failed_precondition(
+                "a node runs an earlier release, or has node.compatible_with set; finish the upgrade to rewind from a step",
+            ));
+        }
     };
     let reply = dependencies
         .router
@@ -36,6 +54,26 @@ pub(super) async fn call(
         .propose(name.of(rewind))
         .await
         .map_err(|error| status::of_propose_error(&error, Repeat::Doubles))?;
+    if let (Reply::Refused, Some(step)) = (&reply, from) {
+        return Err(Status::failed_precondition(format!(
+            "instance '{}' has not called an activity or sub-orchestration named '{step}'",
+            key.id
+        )));
+    }
     status::of_reply(reply, &key.id)?;
     Ok(RewindInstanceResponse {})
+}
+
+/// Returns the step from which the caller wants to rewind.
+fn step_of(metadata: &MetadataMap) -> Result<Option<String>, Status> {
+    let Some(value) = metadata.get_bin(REWIND_FROM_HEADER) else {
+        return Ok(None);
+    };
+    let bytes = value.to_bytes().ok();
+    match bytes.and_then(|bytes| String::from_utf8(bytes.into()).ok()) {
+        Some(step) if !step.is_empty() => Ok(Some(step)),
+        _ => Err(Status::invalid_argument(
+            "the step to rewind from must be the name of an activity or sub-orchestration, in UTF-8",
+        )),
+    }
 }

@@ -63,6 +63,7 @@ async fn a_new_command_is_proposed_once_every_node_knows_it() {
     let cluster = Cluster::start().await;
     assert_eq!(proposed(&cluster), Undo::UnhandledFailures);
     assert!(remembers_purges(&cluster));
+    assert!(cluster.router(BYSTANDER).can_rewind_from_steps());
 
     let first = Versions {
         oldest: 1,
@@ -89,6 +90,7 @@ async fn a_new_command_is_proposed_once_every_node_knows_it() {
     until(|| is_up(OLD)).await;
     assert_eq!(proposed(&cluster), Undo::EveryFailure);
     assert!(!remembers_purges(&cluster));
+    assert!(!cluster.router(BYSTANDER).can_rewind_from_steps());
 
     // The old node restarts with the current build.
     cluster.links.cut_off(OLD);

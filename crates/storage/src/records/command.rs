@@ -107,6 +107,17 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
                 Undo::UnhandledFailures => Body::RewindUnhandled(rewind),
             }
         }
+        Command::RewindFrom {
+            key,
+            execution,
+            reason,
+            step,
+        } => Body::RewindFrom(c::RewindFrom {
+            key: Some(key_to_wire(key)),
+            execution_id: execution_to_wire(execution),
+            reason: reason.clone(),
+            step: step.clone(),
+        }),
         Command::Restart { key, execution } => Body::Restart(c::Restart {
             key: Some(key_to_wire(key)),
             execution_id: execution_to_wire(execution),
@@ -200,6 +211,12 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
         },
         Body::Rewind(rewind) => self::rewind(rewind, Undo::EveryFailure)?,
         Body::RewindUnhandled(rewind) => self::rewind(rewind, Undo::UnhandledFailures)?,
+        Body::RewindFrom(rewind) => Command::RewindFrom {
+            key: key(rewind.key)?,
+            execution: execution(&rewind.execution_id)?,
+            reason: rewind.reason,
+            step: rewind.step,
+        },
         Body::Restart(restart) => Command::Restart {
             key: key(restart.key)?,
             execution: execution(&restart.execution_id)?,

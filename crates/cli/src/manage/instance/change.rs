@@ -109,7 +109,17 @@ pub(super) async fn purge(
     Ok(Outcome::Done)
 }
 
-/// Runs `suspend`, `resume` and `rewind`, whose only argument is a reason.
+pub(super) async fn rewind(
+    reasoned: Reasoned,
+    from: Option<String>,
+    session: &mut Session<'_>,
+) -> Result<Outcome, Failure> {
+    let Reasoned { named, reason } = reasoned;
+    let request = ReasonRequest { reason, from };
+    ask(named, "rewind", &request, "rewound", session).await
+}
+
+/// Runs `suspend` and `resume`, whose only argument is a reason.
 pub(super) async fn for_reason(
     reasoned: Reasoned,
     action: &str,
@@ -117,7 +127,14 @@ pub(super) async fn for_reason(
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let Reasoned { named, reason } = reasoned;
-    ask(named, action, &ReasonRequest { reason }, done, session).await
+    ask(
+        named,
+        action,
+        &ReasonRequest { reason, from: None },
+        done,
+        session,
+    )
+    .await
 }
 
 /// Requests an action on an instance and prints `done` when it has succeeded.

@@ -56,11 +56,13 @@ fn groups(found: &Breakdown, clock: &Clock) -> Document {
 
 pub(super) async fn rewind_plan(
     named: Identified,
+    from: Option<String>,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&named.target)?;
     let path = api.in_hub(&["orchestrations", &named.id, "rewind-plan"]);
-    let plan: RewindPlan = api.get(&path, &[]).await?;
+    let parameters = from.as_deref().map(|step| ("from", step));
+    let plan: RewindPlan = api.get(&path, parameters.as_slice()).await?;
     let table = planned(&plan);
     session.say(named.target.target.output, shown(&plan, table))?;
     Ok(Outcome::Done)
@@ -95,6 +97,10 @@ fn planned(plan: &RewindPlan) -> Document {
         document.push(format!("and {more} more\n"));
     }
     document.push(format!("{} results are kept.\n", plan.kept));
+    if !plan.steps.is_empty() {
+        let steps = crate::text::one_line(&plan.steps.join(", "));
+        document.push(format!("Steps for --from: {steps}\n"));
+    }
     document
 }
 

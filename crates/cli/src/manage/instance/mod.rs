@@ -84,6 +84,10 @@ pub enum InstanceCommand {
         /// The instance, and the reason
         #[command(flatten)]
         reasoned: Reasoned,
+        /// Run the first call of this activity or sub-orchestration again, and all later steps [default: only the steps
+        /// that failed]
+        #[arg(long, value_name = "STEP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        from: Option<String>,
         /// Only print which activities and sub-orchestrations would run again
         #[arg(long)]
         dry_run: bool,
@@ -282,10 +286,11 @@ pub(super) async fn execute(
         InstanceCommand::Resume(it) => change::for_reason(it, "resume", "resumed", session).await,
         InstanceCommand::Rewind {
             reasoned,
+            from,
             dry_run: true,
-        } => explain::rewind_plan(reasoned.named, session).await,
-        InstanceCommand::Rewind { reasoned, .. } => {
-            change::for_reason(reasoned, "rewind", "rewound", session).await
+        } => explain::rewind_plan(reasoned.named, from, session).await,
+        InstanceCommand::Rewind { reasoned, from, .. } => {
+            change::rewind(reasoned, from, session).await
         }
         InstanceCommand::Causes(args) => explain::causes(args, session).await,
         InstanceCommand::Compare { named, other } => explain::compare(named, &other, session).await,

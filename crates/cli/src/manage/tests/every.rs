@@ -62,7 +62,7 @@ fn looks() -> Vec<(&'static str, Value, &'static str)> {
         (
             "instance rewind order-1 --dry-run",
             json!({
-                "asOf": now, "subOrchestrations": [], "kept": 3,
+                "asOf": now, "subOrchestrations": [], "kept": 3, "steps": ["Reserve", "Pay"],
                 "activities": [{ "taskId": 1, "name": "Pay", "failure": "card declined" }],
             }),
             "Pay",

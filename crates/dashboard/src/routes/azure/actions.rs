@@ -92,7 +92,7 @@ async fn apply(
                 .await
         }
         Some(EventType::ExecutionRewound(it)) => {
-            dashboard.rewind(hub, instance_id, it.reason).await
+            dashboard.rewind(hub, instance_id, it.reason, None).await
         }
         Some(EventType::EventRaised(it)) => {
             dashboard

@@ -304,4 +304,4 @@ fn named_task(end: &[u8]) -> Option<i32> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -30,7 +30,12 @@ fn config() -> ProptestConfig {
 }
 
 /// Each rewind must make progress: at least the task that the end names is run again.
-fn fail_mend_and_finish(program: Step, manner: Manner, picks: Vec<u8>, undo: Undo) {
+fn fail_mend_and_finish(
+    program: Step,
+    manner: Manner,
+    picks: Vec<u8>,
+    mut rewind: impl FnMut(&mut World),
+) {
     let mut tasks = 0;
     program.visit("", &mut |_, _, copies| tasks += copies);
     let mut world = World::new(program, manner, picks);
@@ -40,7 +45,7 @@ fn fail_mend_and_finish(program: Step, manner: Manner, picks: Vec<u8>, undo: Und
         if status != Status::Failed {
             break;
         }
-        world.rewind(undo);
+        rewind(&mut world);
         status = world.run();
     }
     assert_eq!(status, Status::Completed, "{:#?}", world.history());
@@ -54,7 +59,23 @@ proptest! {
         program in program::of_one_thing_at_a_time(),
         picks in vec(any::<u8>(), 0..60),
     ) {
-        fail_mend_and_finish(program, Manner::FirstFailure, picks, Undo::UnhandledFailures);
+        fail_mend_and_finish(program, Manner::FirstFailure, picks, |it| it.rewind(Undo::UnhandledFailures));
+    }
+
+    #[test]
+    fn an_orchestration_continues_from_any_of_its_steps(
+        (program, manner) in prop_oneof![
+            (program::of_one_thing_at_a_time(), Just(Manner::FirstFailure)),
+            (program::of_branches(), Just(Manner::WaitForAll)),
+        ],
+        picks in vec(any::<u8>(), 0..60),
+        step in 0..20_usize,
+    ) {
+        let mut step = Some(step);
+        fail_mend_and_finish(program, manner, picks, |world| match step.take() {
+            Some(step) => world.rewind_from(step),
+            None => world.rewind(Undo::UnhandledFailures),
+        });
     }
 
     #[test]
@@ -62,7 +83,7 @@ proptest! {
         program in program::of_branches(),
         picks in vec(any::<u8>(), 0..60),
     ) {
-        fail_mend_and_finish(program, Manner::WaitForAll, picks, Undo::UnhandledFailures);
+        fail_mend_and_finish(program, Manner::WaitForAll, picks, |it| it.rewind(Undo::UnhandledFailures));
     }
 }
 
@@ -76,7 +97,11 @@ fn a_rewind_that_undoes_too_much_is_noticed() {
             .new_tree(&mut runner)
             .expect("programs can be drawn");
         let (program, picks) = drawn.current();
-        let run = || fail_mend_and_finish(program, Manner::FirstFailure, picks, Undo::EveryFailure);
+        let run = || {
+            fail_mend_and_finish(program, Manner::FirstFailure, picks, |it| {
+                it.rewind(Undo::EveryFailure)
+            })
+        };
         catch_unwind(AssertUnwindSafe(run)).is_err()
     });
     assert!(diverges);

@@ -79,6 +79,29 @@ impl World {
         assert_eq!(self.apply(&Cluster::key(ROOT), rewind), Reply::Done);
     }
 
+    /// Rewinds the orchestration from one of its steps, if it has any, after its remaining work has ended.
+    pub(super) fn rewind_from(&mut self, pick: usize) {
+        for _ in 0..500 {
+            self.step();
+        }
+        let events = self.history().into_iter();
+        let steps = events.filter_map(|event| match event.event_type? {
+            EventType::TaskScheduled(it) => Some(it.name),
+            EventType::SubOrchestrationInstanceCreated(it) => Some(it.name),
+            _ => None,
+        });
+        let Some(step) = steps.cycle().nth(pick) else {
+            return self.rewind(Undo::UnhandledFailures);
+        };
+        let rewind = Command::RewindFrom {
+            key: Cluster::key(ROOT),
+            execution: self.cluster.fresh(),
+            reason: None,
+            step,
+        };
+        assert_eq!(self.apply(&Cluster::key(ROOT), rewind), Reply::Done);
+    }
+
     /// Completes work until the orchestration has ended.
     pub(super) fn run(&mut self) -> Status {
         for _ in 0..10_000 {

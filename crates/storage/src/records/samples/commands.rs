@@ -170,6 +170,15 @@ pub(crate) fn management_commands() -> Vec<(&'static str, Command)> {
             },
         ),
         (
+            "command-rewind-from",
+            Command::RewindFrom {
+                key: key(),
+                execution: execution(3),
+                reason: Some(Bytes::from_static(b"repaired")),
+                step: "Charge".to_owned(),
+            },
+        ),
+        (
             "command-restart",
             Command::Restart {
                 key: key(),

@@ -12,7 +12,7 @@ const NOW: Timestamp = Timestamp::EPOCH;
 
 /// Creates one event from `kind`, `kind:id` or `kind:id:input`. `|` begins a turn, and `end:id:task` names the task
 /// that failed the orchestration.
-fn event(word: &str) -> Bytes {
+pub(in crate::commands::rewind) fn event(word: &str) -> Bytes {
     let mut parts = word.split(':');
     let kind = parts.next().expect("not empty");
     let id = parts.next().map_or(-1, |id| id.parse().expect("a number"));

@@ -309,9 +309,17 @@ fn a_plan_names_what_runs_again() {
         event::execution_completed(9, NOW, Status::Failed, None, None),
     ];
     let expected = RewindPlan {
+        steps: ["Reserve", "Pay", "Mail", "Child"].map(Into::into).to_vec(),
         activities: vec![4, 5],
         children: vec![4],
         kept: 1,
     };
-    assert_eq!(plan(&events, Undo::UnhandledFailures), expected);
+    assert_eq!(plan(&events, None).as_ref(), Some(&expected));
+    let from_the_first = RewindPlan {
+        activities: vec![1, 4, 5],
+        kept: 0,
+        ..expected
+    };
+    assert_eq!(plan(&events, Some("Reserve")), Some(from_the_first));
+    assert_eq!(plan(&events, Some("Refund")), None);
 }
