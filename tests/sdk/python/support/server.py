@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+import shlex
 import shutil
 import signal
 import socket
@@ -116,6 +117,13 @@ class Server:
                     if time.monotonic() > deadline:
                         raise RuntimeError(f"the server does not answer: {error}\n{self.log_tail()}") from error
             time.sleep(0.02)
+
+    def cli(self, line: str) -> subprocess.CompletedProcess[str]:
+        """Runs a command line that begins with `longhaul` against this server."""
+        target = ["--endpoint", f"http://127.0.0.1:{self.port}"]
+        return subprocess.run(
+            [str(binary()), *shlex.split(line)[1:], *target], stdin=subprocess.DEVNULL, capture_output=True, text=True,
+            timeout=120, check=False)
 
     def is_running(self) -> bool:
         return self._process is not None and self._process.poll() is None

@@ -12,7 +12,7 @@ T = TypeVar("T")
 DEADLINE_S = 30.0
 
 
-def eventually(condition: Callable[[], T], *, within: float = DEADLINE_S,
+def eventually(condition: Callable[[], T], *, within: float = DEADLINE_S, every: float = 0.01,
                what: str | Callable[[], str] = "the condition") -> T:
     """Polls until `condition()` is truthy and returns that value. Fails after `within` seconds, and names `what`."""
     deadline = time.monotonic() + within
@@ -22,4 +22,4 @@ def eventually(condition: Callable[[], T], *, within: float = DEADLINE_S,
             return value
         assert time.monotonic() < deadline, (
             f"{what if isinstance(what, str) else what()} did not come true within {within:g} s; last value: {value!r}")
-        time.sleep(0.01)
+        time.sleep(every)
