@@ -2,7 +2,8 @@
 //!
 //! | output below `OUT_DIR` | from | holds |
 //! |---|---|---|
-//! | `sidecar/`, `backend/`, `sandbox/`, `keda/` | the public contract | messages, clients and servers |
+//! | `sandbox/`, `keda/` | the public contract | messages, clients and servers |
+//! | `sidecar/`, `backend/` | the same | the same; a test compares them with the copies in `longhaul-contract` |
 //! | `preencoded/` | the same | servers whose work items and history chunks are already encoded |
 //! | `longhaul/` | `proto/longhaul/**` | messages of our own, never seen by users |
 //! | `descriptors.binpb` | the public contract | descriptors for gRPC reflection |

@@ -168,6 +168,10 @@ follow() {
         [ -e "$scratch/venv" ] || python3 -m venv "$scratch/venv"
         export PATH="$scratch/venv/bin:$PATH"
         ;;
+    Rust)
+        # The directory has the dependencies that tests/sdk/rust has compiled.
+        export LONGHAUL="$root" CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$root/target}/new-project"
+        ;;
     .NET | dotnet/* | Connect-dotnet)
         # If this fails, the tool is missing, which `steps` reports.
         ! dotnet="$("$root/tests/sdk/dotnet/dotnet.sh")" || export PATH="${dotnet%/*}:$PATH"

@@ -9,14 +9,14 @@ use std::{
 
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
-use longhaul_client::{
-    Client, Dispatcher, Endpoint,
-    dispatcher::Sessions,
-    worker::{History, Registry, Slots, Worker},
-};
+use longhaul::{OnFault, Program, Worker, testing};
+use longhaul_client::{Client, Dispatcher, Endpoint, dispatcher::Sessions, worker::Slots};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::workload::{ledger::Ledger, orchestrators::registry};
+use crate::workload::{
+    ledger::Ledger,
+    orchestrators::{Recorder, program},
+};
 
 /// Arguments of a worker process.
 #[derive(Debug, Args)]
@@ -105,21 +105,24 @@ pub async fn run(args: WorkerArgs) -> Result<()> {
         }
         return Ok(());
     }
-    let registry = registry(&args.name, ledger);
-    work(client, registry, args.way, told_to_end.recv()).await;
+    let program = program(&args.name, ledger);
+    work(client, program, args.way, told_to_end.recv()).await;
     Ok(())
 }
 
 async fn work(
     client: Client,
-    registry: Registry,
+    program: Program<Recorder>,
     way: Way,
     told_to_end: impl Future<Output = Option<()>>,
 ) {
-    let slots = Slots::of_each(SLOTS);
     let sessions = match way {
         Way::Sidecar => {
-            let worker = Worker::start(client, registry, slots, History::Inline);
+            // A history that does not match the code fails its instance, which the checker reports.
+            let worker = Worker::new(&client.into(), program)
+                .concurrency(SLOTS.get())
+                .on_fault(OnFault::Fail)
+                .start();
             told_to_end.await;
             worker.stop().await;
             return;
@@ -127,6 +130,7 @@ async fn work(
         Way::Backend => Sessions::Off,
         Way::Sessions => Sessions::Extended(KEPT_FOR),
     };
+    let (registry, slots) = (testing::registry(program), Slots::of_each(SLOTS));
     let dispatcher = Dispatcher::start(client.backend(), registry, slots, sessions);
     told_to_end.await;
     dispatcher.stop().await;

@@ -15,7 +15,7 @@ use std::{
 };
 
 use hyper_util::rt::TokioIo;
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::backend_service_client::BackendServiceClient,
     sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient,
 };

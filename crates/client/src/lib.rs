@@ -10,7 +10,8 @@
 //!
 //! The crate uses only the public protocol, so it works with any server that implements the protocol and does not
 //! depend on Longhaul's internals. [`Worker`] and [`Dispatcher`] are no general SDK: an orchestrator is a deterministic
-//! function from the history to the next actions, not a coroutine (see [`worker`]).
+//! function from the history to the next actions, not a coroutine (see [`worker`]). Applications use the crate
+//! `longhaul`, which is built on this one.
 
 mod backend;
 mod call_error;
@@ -33,3 +34,4 @@ pub use endpoint::{Endpoint, InvalidEndpoint};
 pub use request_id::request_id;
 pub use tonic::Code;
 pub use worker::Worker;
+pub use worker::retry::retried;

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use longhaul_proto::sidecar::{HistoryEvent, history_event::EventType};
+use longhaul_contract::sidecar::{HistoryEvent, history_event::EventType};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tonic::{body::Body, codegen::http, server::NamedService, transport::server::TcpIncoming};
 

@@ -12,23 +12,7 @@
 
 pub mod raw;
 
-/// The contract of the portable SDKs: messages, and client and server of `TaskHubSidecarService`.
-#[allow(missing_docs, unreachable_pub, clippy::all)]
-pub mod sidecar {
-    include!(concat!(env!("OUT_DIR"), "/sidecar/_.rs"));
-}
-
-/// The contract of hosts that run the Durable Task Framework themselves.
-pub mod backend {
-    /// Messages, and client and server of `BackendService`.
-    #[allow(missing_docs, unreachable_pub, clippy::all)]
-    pub mod v1 {
-        include!(concat!(
-            env!("OUT_DIR"),
-            "/backend/durabletask.protos.backend.v1.rs"
-        ));
-    }
-}
+pub use longhaul_contract::{backend, sidecar};
 
 /// The contract of on-demand sandboxes: messages, and client and server of `SandboxActivities`.
 #[allow(missing_docs, unreachable_pub, clippy::all)]

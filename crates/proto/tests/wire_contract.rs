@@ -277,3 +277,23 @@ fn rpc_line(name: &str, input: (&str, bool), output: (&str, bool)) -> String {
     };
     format!("rpc {name}: {} -> {}", side(input), side(output))
 }
+
+/// With `LONGHAUL_REWRITE=1` in the environment, the test writes the files instead of comparing them.
+#[test]
+fn the_code_in_the_contract_crate_is_that_of_the_proto_files() {
+    for (generated, copy) in [
+        ("sidecar/_.rs", "sidecar.rs"),
+        ("backend/durabletask.protos.backend.v1.rs", "backend.rs"),
+    ] {
+        let generated =
+            std::fs::read(format!("{}/{generated}", env!("OUT_DIR"))).expect("generated");
+        let copy = format!("../contract/src/generated/{copy}");
+        if std::env::var_os("LONGHAUL_REWRITE").is_some() {
+            std::fs::write(&copy, &generated).expect("writable");
+        }
+        assert!(
+            std::fs::read(&copy).expect("readable") == generated,
+            "{copy} differs; run this test once with LONGHAUL_REWRITE=1"
+        );
+    }
+}

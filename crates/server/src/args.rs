@@ -229,6 +229,10 @@ pub struct DevArgs {
     #[arg(long, conflicts_with = "ephemeral")]
     pub tls: bool,
 
+    /// Run a sample shop in the task hub `demo`, whose orders wait, fail and are retried, and print what to try
+    #[arg(long)]
+    pub demo: bool,
+
     /// Arguments of every node
     #[command(flatten)]
     pub node: NodeArgs,

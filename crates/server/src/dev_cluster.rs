@@ -21,7 +21,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
+use crate::args::DevArgs;
 use crate::config::{ByteCount, Config, Label, Loaded, MEMORY_LIMIT_MIN, MemorySize, Peer};
+use crate::demo;
 use crate::listen::{ListenAddress, OptionalAddress};
 use crate::memory::Plan;
 use crate::node::STOP_MARGIN;
@@ -38,7 +40,8 @@ const STOP_MAX: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// A node cannot be started, or ends before it is ready.
-pub(crate) fn run(loaded: &Loaded, nodes: u16) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
+    let nodes = args.nodes;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -68,6 +71,9 @@ pub(crate) fn run(loaded: &Loaded, nodes: u16) -> anyhow::Result<ExitCode> {
                 stop(running, grace).await?;
                 anyhow::bail!("{name} ended before it was ready: {status}");
             }
+        }
+        if args.demo {
+            demo::start(configs.iter().map(|config| &config.listen.grpc));
         }
         loop {
             tokio::select! {

@@ -22,6 +22,7 @@ pub mod cluster_init;
 pub mod config;
 mod dashboard;
 pub mod data_dir;
+mod demo;
 mod descriptors;
 mod dev_cluster;
 mod external_scaler;

@@ -13,6 +13,7 @@ use crate::args::{DevArgs, NodeArgs};
 use crate::banner::Banner;
 use crate::certificates;
 use crate::config::{Config, Loaded};
+use crate::demo;
 use crate::descriptors;
 use crate::dev_cluster;
 use crate::memory::arenas;
@@ -50,9 +51,12 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
         }
         false => None,
     };
+    if args.demo {
+        demo::add_hub(&mut loaded);
+    }
     if args.nodes > 1 {
         loaded.print_warnings();
-        return dev_cluster::run(&loaded, args.nodes);
+        return dev_cluster::run(&loaded, args);
     }
     let data = if args.ephemeral {
         DataPlace::Ephemeral
@@ -71,6 +75,9 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
         // Errors are ignored, because standard output may be closed.
         let banner = banner(node, &loaded.config, authority.clone());
         let _ = write!(std::io::stdout(), "{banner}");
+        if args.demo {
+            demo::start([&node.ports().grpc]);
+        }
     });
     ended.map(|_| ExitCode::SUCCESS)
 }

@@ -43,7 +43,7 @@ const OUTSIDE_WORLD: &[&str] = &[
     "metrics",
 ];
 
-const TABLE: [Rule; 22] = [
+const TABLE: [Rule; 25] = [
     rule("longhaul-types", &[], OUTSIDE_WORLD),
     rule("longhaul-auth", &[], OUTSIDE_WORLD),
     rule("longhaul-engine", &["longhaul-types"], OUTSIDE_WORLD),
@@ -61,8 +61,13 @@ const TABLE: [Rule; 22] = [
         &["rocksdb", "openraft", "axum", "rand", "getrandom"],
     ),
     rule(
-        "longhaul-proto",
+        "longhaul-contract",
         &[],
+        &["tokio", "rocksdb", "openraft", "axum"],
+    ),
+    rule(
+        "longhaul-proto",
+        &["longhaul-contract"],
         &["tokio", "rocksdb", "openraft", "axum"],
     ),
     rule(
@@ -126,8 +131,18 @@ const TABLE: [Rule; 22] = [
     ),
     rule(
         "longhaul-client",
-        &["longhaul-types", "longhaul-proto"],
+        &["longhaul-contract"],
         &["rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul",
+        &["longhaul-contract", "longhaul-client"],
+        &["tonic", "rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul-demo",
+        &["longhaul"],
+        &["tonic", "prost", "rocksdb", "openraft"],
     ),
     rule(
         "longhaul-api",
@@ -145,6 +160,7 @@ const TABLE: [Rule; 22] = [
             "longhaul-proto",
             "longhaul-client",
             "longhaul-api",
+            "longhaul",
         ],
         &["rocksdb", "openraft", "rand", "getrandom"],
     ),
@@ -178,6 +194,7 @@ const TABLE: [Rule; 22] = [
             "longhaul-api",
             "longhaul-dashboard",
             "longhaul-cli",
+            "longhaul-demo",
         ],
         &[],
     ),
@@ -198,7 +215,7 @@ const TABLE: [Rule; 22] = [
     ),
     rule(
         "longhaul-chaos",
-        &["longhaul-proto", "longhaul-client"],
+        &["longhaul-proto", "longhaul-client", "longhaul"],
         &["tonic", "rocksdb", "openraft", "axum"],
     ),
     rule("librocksdb-sys", &[], &["tokio", "openraft"]),
@@ -247,7 +264,7 @@ fn broken_by<'a>(
 }
 
 fn allowed(rule: &Rule, dependency: &str) -> bool {
-    if dependency.starts_with("longhaul-") {
+    if dependency.starts_with("longhaul") {
         return rule.ours.contains(&dependency);
     }
     if dependency == "anyhow" {

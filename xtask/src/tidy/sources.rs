@@ -27,6 +27,8 @@ pub(super) fn too_long(texts: &[Text]) -> Vec<String> {
 /// Sleeping lines of tests: a test waits for a condition, not for time.
 pub(super) fn unexplained_sleeps(texts: &[Text]) -> Vec<String> {
     let sleep = concat!("sleep", "(");
+    // The durable timers of orchestrations are what those tests are about.
+    let sleeps = |line: &str| line.contains(sleep) && !line.contains("ctx.sleep");
     rust(texts)
         .flat_map(|text| {
             let lines: Vec<&str> = text.content.lines().collect();
@@ -35,7 +37,7 @@ pub(super) fn unexplained_sleeps(texts: &[Text]) -> Vec<String> {
             };
             let tests = first_test_line(text, &lines)..lines.len();
             tests
-                .filter(|index| lines[*index].contains(sleep) && !explained(*index))
+                .filter(|index| sleeps(lines[*index]) && !explained(*index))
                 .map(|index| format!("{}: sleeps without `{REASON} …`", text.at(index)))
                 .collect::<Vec<_>>()
         })
@@ -60,8 +62,12 @@ pub(super) fn unfinished(texts: &[Text]) -> Vec<String> {
         .collect()
 }
 
-fn rust(texts: &[Text]) -> impl Iterator<Item = &Text> {
-    texts.iter().filter(|text| text.has_extension("rs"))
+/// The Rust files that are written by hand.
+pub(super) fn rust(texts: &[Text]) -> impl Iterator<Item = &Text> {
+    let written = texts
+        .iter()
+        .filter(|text| !text.content.starts_with("// This file is @generated"));
+    written.filter(|text| text.has_extension("rs"))
 }
 
 /// Test files consist of tests; elsewhere they stand at the end.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::{AddEventRequest, AddEventsRequest, WaitForInstanceRequest},
     sidecar::{
         CreateInstanceRequest, EventRaisedEvent, HistoryEvent, OrchestrationInstance,

@@ -10,7 +10,7 @@ mod work_items;
 
 pub use session::Session;
 
-use longhaul_proto::backend::v1::{
+use longhaul_contract::backend::v1::{
     BackendMetrics, BeginWorkerDrainRequest, GetMetricsRequest, PingRequest,
 };
 

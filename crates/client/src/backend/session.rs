@@ -1,6 +1,6 @@
 //! Extended sessions: the worker keeps a work item after completing it, and receives the instance's next messages.
 
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::{
         CompleteInstanceWorkItemResponse, complete_instance_work_item_response::Request,
     },

@@ -1,6 +1,6 @@
 //! Calls of a worker: receive work items, complete them or give them back.
 
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::{
         AbandonActivityWorkItemRequest, AbandonEntityWorkItemRequest,
         AbandonOrchestrationWorkItemRequest, CompleteActivityWorkItemRequest,

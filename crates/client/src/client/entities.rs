@@ -1,6 +1,6 @@
 //! Calls of a program: signal and read entities.
 
-use longhaul_proto::sidecar::{EntityMetadata, GetEntityRequest, SignalEntityRequest};
+use longhaul_contract::sidecar::{EntityMetadata, GetEntityRequest, SignalEntityRequest};
 
 use super::Client;
 use crate::call_error::CallError;

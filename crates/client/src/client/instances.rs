@@ -1,12 +1,13 @@
 //! Calls of a program: start, read and control orchestration instances.
 
-use longhaul_proto::sidecar::{
-    CreateInstanceRequest, GetInstanceRequest, GetInstanceResponse, OrchestrationState,
-    PurgeInstancesRequest, RaiseEventRequest, ResumeRequest, SuspendRequest, TerminateRequest,
+use longhaul_contract::sidecar::{
+    CreateInstanceRequest, GetInstanceRequest, GetInstanceResponse, HistoryEvent,
+    OrchestrationState, PurgeInstancesRequest, RaiseEventRequest, ResumeRequest,
+    RewindInstanceRequest, StreamInstanceHistoryRequest, SuspendRequest, TerminateRequest,
     purge_instances_request,
 };
 
-use super::Client;
+use super::{Client, whole_history};
 use crate::call_error::CallError;
 
 /// The fields of an instance's state to read.
@@ -173,6 +174,33 @@ impl Client {
             .await
             .map_err(|status| CallError::new("ResumeInstance", status))?;
         Ok(())
+    }
+
+    /// Lets a failed instance continue from before its failure.
+    ///
+    /// # Errors
+    /// `FAILED_PRECONDITION` if the instance has not failed.
+    pub async fn rewind(&self, instance_id: &str, reason: Option<String>) -> Result<(), CallError> {
+        let (mut stub, request) = self.call(RewindInstanceRequest {
+            instance_id: instance_id.to_owned(),
+            reason,
+        });
+        stub.rewind_instance(request)
+            .await
+            .map_err(|status| CallError::new("RewindInstance", status))?;
+        Ok(())
+    }
+
+    /// Returns the history of the instance's current execution.
+    ///
+    /// # Errors
+    /// `NOT_FOUND` if there is no such instance.
+    pub async fn history(&self, instance_id: &str) -> Result<Vec<HistoryEvent>, CallError> {
+        let (mut stub, request) = self.call(StreamInstanceHistoryRequest {
+            instance_id: instance_id.to_owned(),
+            ..StreamInstanceHistoryRequest::default()
+        });
+        whole_history(stub.stream_instance_history(request).await).await
     }
 
     /// Deletes a finished instance and returns the number of deleted instances.

@@ -1,6 +1,6 @@
 //! Calls of a program: list instances page by page.
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     InstanceQuery, OrchestrationState, QueryInstancesRequest, QueryInstancesResponse,
 };
 

@@ -1,6 +1,6 @@
 //! Calls of a worker: receive work items, complete them or give them back.
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     AbandonActivityTaskRequest, AbandonEntityTaskRequest, AbandonOrchestrationTaskRequest,
     ActivityResponse, EntityBatchResult, GetWorkItemsRequest, HistoryChunk, HistoryEvent,
     OrchestratorResponse, StreamInstanceHistoryRequest, WorkItem,

@@ -10,7 +10,7 @@
 //! | signal, call, lock or unlock an entity | the event | the event, to the entity |
 //! | complete | `ExecutionCompleted` | the outcome, to the parent if there is one |
 
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::OrchestratorMessage,
     sidecar::{
         CompleteOrchestrationAction, CreateSubOrchestrationAction, EventRaisedEvent,

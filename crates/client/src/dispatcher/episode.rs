@@ -4,7 +4,7 @@
 //! Continue-as-new does not end an episode. The next execution starts at once and replaces the history, so only the
 //! history of the last execution is sent. The server tells from its execution id that it is a new one.
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     CompleteOrchestrationAction, ExecutionStartedEvent, HistoryEvent, OrchestrationStatus,
     OrchestratorAction, OrchestratorCompletedEvent, OrchestratorStartedEvent,
     history_event::EventType, orchestrator_action::OrchestratorActionType,

@@ -6,7 +6,7 @@ use std::{
     time::SystemTime,
 };
 
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::{
         CompleteActivityWorkItemRequest, CompleteEntityWorkItemRequest,
         CompleteOrchestrationWorkItemRequest,

@@ -27,7 +27,7 @@ mod session_cache;
 
 use std::{sync::Arc, time::Duration};
 
-use longhaul_proto::sidecar::{HistoryEvent, history_event::EventType};
+use longhaul_contract::sidecar::{HistoryEvent, history_event::EventType};
 use prost_types::Timestamp;
 use tokio_util::sync::CancellationToken;
 

@@ -1,7 +1,7 @@
 //! Runs a batch of entity operations and builds its completion for `BackendService`: the new state, and the replies to
 //! the callers as messages.
 
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::{CompleteEntityWorkItemRequest, OrchestratorMessage},
     sidecar::{
         EntityOperationCompletedEvent, EntityOperationFailedEvent, EntityRequest, OperationInfo,

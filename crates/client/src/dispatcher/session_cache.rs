@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use longhaul_proto::sidecar::HistoryEvent;
+use longhaul_contract::sidecar::HistoryEvent;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 

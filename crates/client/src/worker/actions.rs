@@ -1,7 +1,7 @@
 //! Builders of the actions that an orchestrator returns. Their ids count up from 1 within an execution, see
 //! [`super::Progress::next_action_id`].
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     CompleteOrchestrationAction, CreateSubOrchestrationAction, CreateTimerAction,
     EntityOperationCalledEvent, OrchestrationInstance, OrchestrationStatus, OrchestratorAction,
     ScheduleTaskAction, SendEntityMessageAction, SendEventAction, TaskFailureDetails,

@@ -3,7 +3,7 @@
 use std::{future::Future, panic::AssertUnwindSafe};
 
 use futures::{FutureExt, future::BoxFuture};
-use longhaul_proto::sidecar::TaskFailureDetails;
+use longhaul_contract::sidecar::TaskFailureDetails;
 
 use super::actions;
 

@@ -2,21 +2,16 @@
 
 use std::sync::{Arc, atomic::AtomicU64};
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     ActivityRequest, ActivityResponse, EntityRequest, GetWorkItemsRequest, OrchestratorRequest,
-    OrchestratorResponse, WorkItem, work_item::Request,
+    WorkItem, work_item::Request,
 };
 
 use super::{
-    History,
-    activity::{ActivityCall, call_guarded},
-    entity,
-    orchestrator::{custom_status, decide},
-    registry::Registry,
+    History, Host,
     retry::retried,
     stream::Service,
     totals::{Counters, add, add_one},
-    turn::Turn,
 };
 use crate::{
     call_error::CallError,
@@ -25,23 +20,24 @@ use crate::{
 
 /// The state that all jobs of a worker share.
 #[derive(Debug)]
-pub(super) struct Answerer {
+pub(super) struct Answerer<H> {
     pub(super) client: Client,
-    pub(super) registry: Registry,
+    pub(super) host: H,
     pub(super) history: History,
     pub(super) totals: Arc<Counters>,
 }
 
-/// The work item cannot be completed and is given back to the server. The cause is not kept, because no caller uses it.
+/// The work item cannot be completed and is given back to the server.
 struct Unanswered;
 
 impl From<CallError> for Unanswered {
-    fn from(_: CallError) -> Self {
+    fn from(failure: CallError) -> Self {
+        tracing::warn!(%failure, "could not complete a work item; giving it back");
         Self
     }
 }
 
-impl Service for Answerer {
+impl<H: Host> Service for Answerer<H> {
     async fn open(&self, request: GetWorkItemsRequest) -> Result<WorkItemStream, CallError> {
         self.client.work_items(request).await
     }
@@ -79,7 +75,7 @@ impl Service for Answerer {
     }
 }
 
-impl Answerer {
+impl<H: Host> Answerer<H> {
     async fn settle(
         &self,
         answered: Result<(), Unanswered>,
@@ -96,46 +92,22 @@ impl Answerer {
 
     async fn answer_orchestration(
         &self,
-        request: OrchestratorRequest,
+        mut request: OrchestratorRequest,
         completion_token: String,
     ) -> Result<(), Unanswered> {
-        let OrchestratorRequest {
-            instance_id,
-            execution_id,
-            ..
-        } = request;
-        let past = match (request.requires_history_streaming, self.history) {
-            (false, _) => request.past_events,
-            (true, History::Unneeded) => {
-                add_one(&self.totals.without_history);
-                Vec::new()
-            }
+        match (request.requires_history_streaming, self.history) {
+            (false, _) => {}
+            (true, History::Unneeded) => add_one(&self.totals.without_history),
             (true, _) => {
-                self.client
-                    .work_item_history(&instance_id, execution_id)
-                    .await?
+                let history = self
+                    .client
+                    .work_item_history(&request.instance_id, request.execution_id.clone());
+                request.past_events = history.await?;
+                request.requires_history_streaming = false;
             }
-        };
-        let turn = Turn {
-            instance_id: &instance_id,
-            past: &past,
-            new: &request.new_events,
-        };
-        let orchestrator = match (turn.started(), self.history) {
-            (Some(started), _) => self.registry.find_orchestrator(&started.name),
-            (None, History::Unneeded) => self.registry.only_orchestrator(),
-            (None, _) => None,
-        };
-        let orchestrator = orchestrator.ok_or(Unanswered)?;
-        let actions = decide(orchestrator, &turn);
-        let custom_status = custom_status(orchestrator, &turn);
-        let response = OrchestratorResponse {
-            instance_id,
-            actions,
-            custom_status,
-            completion_token,
-            ..OrchestratorResponse::default()
-        };
+        }
+        let mut response = self.host.run_turn(request).await.ok_or(Unanswered)?;
+        response.completion_token = completion_token;
         Ok(retried(|| self.client.complete_orchestration(response.clone())).await?)
     }
 
@@ -144,27 +116,16 @@ impl Answerer {
         request: ActivityRequest,
         completion_token: String,
     ) -> Result<(), Unanswered> {
-        let activity = self
-            .registry
-            .find_activity(&request.name)
-            .ok_or(Unanswered)?;
-        let instance_id = request
-            .orchestration_instance
-            .unwrap_or_default()
-            .instance_id;
+        let instance = request.orchestration_instance.as_ref();
         let mut response = ActivityResponse {
-            instance_id: instance_id.clone(),
+            instance_id: instance
+                .map(|it| it.instance_id.clone())
+                .unwrap_or_default(),
             task_id: request.task_id,
             completion_token,
             ..ActivityResponse::default()
         };
-        let call = ActivityCall {
-            instance_id,
-            task_id: request.task_id,
-            name: request.name,
-            input: request.input,
-        };
-        match call_guarded(activity, call).await {
+        match self.host.run_activity(request).await.ok_or(Unanswered)? {
             Ok(result) => response.result = result,
             Err(failure) => response.failure_details = Some(failure),
         }
@@ -176,9 +137,8 @@ impl Answerer {
         request: EntityRequest,
         completion_token: String,
     ) -> Result<(), Unanswered> {
-        let name = entity::name_of(&request.instance_id).ok_or(Unanswered)?;
-        let entity = self.registry.find_entity(&name).ok_or(Unanswered)?;
-        let batch = entity::run_batch(entity, &request, completion_token).ok_or(Unanswered)?;
+        let mut batch = self.host.run_batch(request).await.ok_or(Unanswered)?;
+        batch.completion_token = completion_token;
         retried(|| self.client.complete_entity(batch.clone())).await?;
         add(&self.totals.operations, batch.results.len() as u64);
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     EntityBatchResult, EntityRequest, HistoryEvent, OperationInfo, OperationResult,
     OperationResultFailure, OperationResultSuccess, OrchestrationInstance, TaskFailureDetails,
     history_event::EventType, operation_result::ResultType,

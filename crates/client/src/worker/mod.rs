@@ -14,6 +14,7 @@ pub(crate) mod activity;
 mod answer;
 pub(crate) mod backoff;
 pub(crate) mod entity;
+mod host;
 pub(crate) mod orchestrator;
 mod progress;
 mod registry;
@@ -28,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use activity::{Activity, ActivityCall};
 pub use entity::{Entity, Operated, Operation};
+pub use host::{ActivityOutcome, Host};
 pub use orchestrator::Orchestrator;
 pub use progress::Progress;
 pub use registry::Registry;
@@ -81,12 +83,17 @@ impl Worker {
     /// Starts a worker that runs the orchestrators, activities and entities in `registry` over the client's
     /// connections.
     pub fn start(client: Client, registry: Registry, slots: Slots, history: History) -> Self {
+        Self::start_host(client, registry, slots, history)
+    }
+
+    /// Starts a worker that passes its work items to `host`.
+    pub fn start_host(client: Client, host: impl Host, slots: Slots, history: History) -> Self {
         let stop = CancellationToken::new();
         let totals = Arc::<totals::Counters>::default();
-        let request = stream::request_for(&registry, slots, history);
+        let request = stream::request_for(&host, slots, history);
         let server = answer::Answerer {
             client,
-            registry,
+            host,
             history,
             totals: Arc::clone(&totals),
         };

@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use longhaul_proto::sidecar::OrchestratorAction;
+use longhaul_contract::sidecar::OrchestratorAction;
 
 use super::{actions, progress::Progress, turn::Turn};
 

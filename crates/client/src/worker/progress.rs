@@ -1,6 +1,6 @@
 //! Counts of the events in an execution's history.
 
-use longhaul_proto::sidecar::{TaskFailureDetails, history_event::EventType};
+use longhaul_contract::sidecar::{TaskFailureDetails, history_event::EventType};
 
 use super::turn::Turn;
 

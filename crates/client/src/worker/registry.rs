@@ -2,9 +2,18 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use longhaul_proto::sidecar::{ActivityFilter, EntityFilter, OrchestrationFilter, WorkItemFilters};
+use longhaul_contract::sidecar::{
+    ActivityFilter, ActivityRequest, EntityBatchResult, EntityFilter, EntityRequest,
+    OrchestrationFilter, OrchestratorRequest, OrchestratorResponse, WorkItemFilters,
+};
 
-use super::{activity::Activity, entity::Entity, orchestrator::Orchestrator};
+use super::{
+    activity::{Activity, ActivityCall, call_guarded},
+    entity::{self, Entity},
+    host::{ActivityOutcome, Host},
+    orchestrator::{Orchestrator, custom_status, decide},
+    turn::Turn,
+};
 
 /// Maps names to orchestrators, activities and entities.
 #[derive(Clone, Default)]
@@ -58,17 +67,15 @@ impl Registry {
     }
 
     /// Returns the orchestrator if the registry holds exactly one.
-    pub(super) fn only_orchestrator(&self) -> Option<&dyn Orchestrator> {
+    fn only_orchestrator(&self) -> Option<&dyn Orchestrator> {
         let mut orchestrators = self.orchestrators.values();
         let only = orchestrators.next().filter(|_| orchestrators.len() == 0)?;
         Some(only.as_ref())
     }
+}
 
-    /// Returns filters for the registered names, so that workers of other programs can share the task hub.
-    ///
-    /// For an empty registry, the filter names an entity with an empty name, which cannot exist, because the server
-    /// takes empty filters as a request for every work item.
-    pub(super) fn filters(&self) -> WorkItemFilters {
+impl Host for Registry {
+    fn filters(&self) -> WorkItemFilters {
         let orchestration = |name: &String| OrchestrationFilter {
             name: name.clone(),
             ..Default::default()
@@ -78,18 +85,49 @@ impl Registry {
             ..Default::default()
         };
         let entity = |name: &String| EntityFilter { name: name.clone() };
-        let filters = WorkItemFilters {
+        WorkItemFilters {
             orchestrations: self.orchestrators.keys().map(orchestration).collect(),
             activities: self.activities.keys().map(activity).collect(),
             entities: self.entities.keys().map(entity).collect(),
-        };
-        if filters == WorkItemFilters::default() {
-            return WorkItemFilters {
-                entities: vec![EntityFilter::default()],
-                ..filters
-            };
         }
-        filters
+    }
+
+    async fn run_turn(&self, request: OrchestratorRequest) -> Option<OrchestratorResponse> {
+        let turn = Turn {
+            instance_id: &request.instance_id,
+            past: &request.past_events,
+            new: &request.new_events,
+        };
+        let orchestrator = match turn.started() {
+            Some(started) => self.find_orchestrator(&started.name)?,
+            None if request.requires_history_streaming => self.only_orchestrator()?,
+            None => return None,
+        };
+        Some(OrchestratorResponse {
+            actions: decide(orchestrator, &turn),
+            custom_status: custom_status(orchestrator, &turn),
+            instance_id: request.instance_id,
+            ..OrchestratorResponse::default()
+        })
+    }
+
+    async fn run_activity(&self, request: ActivityRequest) -> Option<ActivityOutcome> {
+        let activity = self.find_activity(&request.name)?;
+        let call = ActivityCall {
+            instance_id: request
+                .orchestration_instance
+                .unwrap_or_default()
+                .instance_id,
+            task_id: request.task_id,
+            name: request.name,
+            input: request.input,
+        };
+        Some(call_guarded(activity, call).await)
+    }
+
+    async fn run_batch(&self, request: EntityRequest) -> Option<EntityBatchResult> {
+        let entity = self.find_entity(&entity::name_of(&request.instance_id)?)?;
+        entity::run_batch(entity, &request, String::new())
     }
 }
 

@@ -6,10 +6,12 @@ use crate::call_error::CallError;
 /// After this many failed attempts, the worker gives the work item back and the server delivers it again.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// Repeats a call, with backoff, while it fails for a transient reason.
+/// Repeats a call, with backoff, while it fails for a transient reason: ten attempts in about 16 seconds. The call must
+/// be safe to repeat, as a completion is, whose token names the lease.
 ///
-/// Repeating a completion is harmless, because its completion token names the lease.
-pub(crate) async fn retried<R, T>(call: impl Fn() -> R) -> Result<T, CallError>
+/// # Errors
+/// The error of the last attempt.
+pub async fn retried<R, T>(call: impl Fn() -> R) -> Result<T, CallError>
 where
     R: Future<Output = Result<T, CallError>>,
 {

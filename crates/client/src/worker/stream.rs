@@ -2,18 +2,19 @@
 
 use std::{sync::Arc, time::Duration};
 
-use longhaul_proto::sidecar::{
-    GetWorkItemsRequest, WorkItem, WorkerCapability, work_item::Request,
+use longhaul_contract::sidecar::{
+    EntityFilter, GetWorkItemsRequest, WorkItem, WorkItemFilters, WorkerCapability,
+    work_item::Request,
 };
 use tokio::{sync::Semaphore, task::JoinHandle, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
-    History, Registry, Slots,
+    History, Host, Slots,
     backoff::Backoff,
     totals::{Counters, Totals, add_one},
 };
-use crate::{call_error::CallError, client::WorkItemStream};
+use crate::{Code, call_error::CallError, client::WorkItemStream};
 
 /// Servers send a health ping at least every 30 s; a stream silent for longer than this is dead.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
@@ -60,25 +61,26 @@ impl Drop for Running {
     }
 }
 
-/// Returns the request for a stream of work items that `registry` can handle.
-pub(crate) fn request_for(
-    registry: &Registry,
-    slots: Slots,
-    history: History,
-) -> GetWorkItemsRequest {
+/// Returns the request for a stream of work items that `host` can handle.
+pub(crate) fn request_for(host: &impl Host, slots: Slots, history: History) -> GetWorkItemsRequest {
     let capabilities = match history {
         History::Inline => Vec::new(),
         History::Streamed | History::Unneeded => {
             vec![WorkerCapability::HistoryStreaming.into()]
         }
     };
+    let mut filters = host.filters();
+    if filters == WorkItemFilters::default() {
+        // The server takes empty filters as a request for every work item. No entity has an empty name.
+        filters.entities.push(EntityFilter::default());
+    }
     let limit = |slots: u32| i32::try_from(slots).unwrap_or(i32::MAX);
     GetWorkItemsRequest {
         max_concurrent_orchestration_work_items: limit(slots.orchestrations.get()),
         max_concurrent_activity_work_items: limit(slots.activities.get()),
         max_concurrent_entity_work_items: limit(slots.entities.get()),
         capabilities,
-        work_item_filters: Some(registry.filters()),
+        work_item_filters: Some(filters),
         ..GetWorkItemsRequest::default()
     }
 }
@@ -94,8 +96,17 @@ pub(crate) async fn serve<S: Service>(
     let mut backoff = Backoff::new();
     while !stop.is_cancelled() {
         // Open the stream again, no matter why it ended. The pause grows until a stream has delivered an item.
-        if let Err(failure) = jobs.serve_stream(&mut backoff, &stop).await {
-            tracing::debug!(%failure, "work-item stream ended; opening it again");
+        match jobs.serve_stream(&mut backoff, &stop).await {
+            Err(failure)
+                if matches!(
+                    failure.code,
+                    Code::Unauthenticated | Code::PermissionDenied | Code::NotFound
+                ) =>
+            {
+                tracing::warn!(%failure, "the server refuses this worker; trying again");
+            }
+            Err(failure) => tracing::debug!(%failure, "work-item stream ended; opening it again"),
+            Ok(()) => {}
         }
         stop.run_until_cancelled(tokio::time::sleep(backoff.next()))
             .await;

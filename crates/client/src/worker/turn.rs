@@ -1,6 +1,6 @@
 //! One turn of an orchestration: the committed and the new events of an execution.
 
-use longhaul_proto::sidecar::{ExecutionStartedEvent, HistoryEvent, history_event::EventType};
+use longhaul_contract::sidecar::{ExecutionStartedEvent, HistoryEvent, history_event::EventType};
 use prost_types::Timestamp;
 
 /// The input of an orchestrator's decision: the execution's events so far.

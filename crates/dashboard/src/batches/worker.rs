@@ -1,17 +1,14 @@
 //! The worker of this node for batch jobs. It calls the gRPC service within the process, once the task hub for jobs exists.
 
-use std::num::NonZeroU32;
 use std::time::Duration;
 
-use futures::FutureExt;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::service::TowerToHyperService;
-use longhaul_client::worker::{ActivityCall, History, Registry, Slots, actions};
-use longhaul_client::{Client, Endpoint, Worker};
-use longhaul_proto::sidecar::TaskFailureDetails;
+use longhaul::{Failure, Program, Task, Worker};
+use longhaul_client::{Client, Endpoint};
 use tokio::io::DuplexStream;
 use tonic::body::Body;
 use tower::ServiceExt;
@@ -57,11 +54,12 @@ async fn serve(dashboard: Dashboard) {
         }
         looks.tick().await;
     };
-    let registry = Registry::default()
-        .orchestrator(ORCHESTRATION, orchestrator::decide)
-        .activity(STEP, move |call| take(dashboard.clone(), call).boxed());
-    let slots = Slots::of_each(NonZeroU32::new(JOBS_AT_ONCE).expect("some"));
-    let _worker = Worker::start(client, registry, slots, History::Inline);
+    let program = Program::with_state(dashboard)
+        .orchestration_as(ORCHESTRATION, orchestrator::run_job)
+        .activity_as(STEP, take);
+    let _worker = Worker::new(&client.into(), program)
+        .concurrency(JOBS_AT_ONCE)
+        .start();
     // The worker reconnects by itself, and stops when it is dropped.
     std::future::pending::<()>().await;
 }
@@ -78,17 +76,7 @@ fn connected(service: Calls) -> DuplexStream {
     ours
 }
 
-async fn take(
-    dashboard: Dashboard,
-    call: ActivityCall,
-) -> Result<Option<String>, TaskFailureDetails> {
-    let job: Option<Job> = call
-        .input
-        .as_deref()
-        .and_then(|job| serde_json::from_str(job).ok());
-    let job =
-        job.ok_or_else(|| actions::failure("BadJob", "the input is not a valid job state"))?;
-    let taken = step::take(&dashboard, &call.instance_id, job).await;
-    let job = taken.map_err(|refusal| actions::failure("BatchStep", refusal.message()))?;
-    Ok(serde_json::to_string(&job).ok())
+async fn take(task: Task<Dashboard>, job: Job) -> longhaul::Result<Job> {
+    let taken = step::take(&task, task.instance_id(), job).await;
+    Ok(taken.map_err(|refusal| Failure::new(STEP, refusal.message()))?)
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use longhaul::{Program, testing};
 use longhaul_chaos::workload::{
     ledger::Ledger,
     orchestrators,
@@ -78,7 +79,7 @@ pub(crate) async fn work_of_a_lost_worker_is_done_by_another(stage: &mut Stage) 
     };
     let directory = tempfile::tempdir().expect("a directory");
     let ledger = Ledger::open(&directory.path().join("ledger"), "host").expect("a file");
-    let registry = orchestrators::registry("host", Arc::new(ledger));
+    let registry = testing::registry(orchestrators::program("host", Arc::new(ledger)));
 
     let mut lost = RawWorker::of_entities(&stage.client().await.backend(), "account").await;
     let turns = stage.dispatcher(orchestrators_only(), Sessions::Off).await;
@@ -119,5 +120,5 @@ pub(crate) async fn work_of_a_lost_worker_is_done_by_another(stage: &mut Stage) 
 
 /// Returns a registry with the orchestrator of transfers, but without the entities that it calls.
 fn orchestrators_only() -> Registry {
-    Registry::default().orchestrator("transfer", orchestrators::decide)
+    testing::registry(Program::new().orchestration_as("transfer", orchestrators::run))
 }

@@ -176,7 +176,7 @@ pub(crate) async fn every_shape_comes_to_its_end(stage: &mut Stage) {
     let client = stage.client().await.backend();
     for (round, sessions) in [("every-given-back", Sessions::Off), ("every-kept", KEPT)] {
         let ledger = Ledger::open(&directory.path().join(round), round).expect("a file");
-        let registry = orchestrators::registry(round, Arc::new(ledger));
+        let registry = longhaul::testing::registry(orchestrators::program(round, Arc::new(ledger)));
         let host = stage.dispatcher(registry, sessions).await;
         let account = |name: &str| format!("@account@{round}-{name}");
         let transfer = |from: &str, to: &str| Shape::Transfer {

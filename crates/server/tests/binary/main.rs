@@ -8,6 +8,7 @@ mod hubs;
 mod kubernetes;
 mod memory;
 mod moved;
+mod rust_sdk;
 mod secrets;
 mod surface;
 mod traces;

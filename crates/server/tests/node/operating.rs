@@ -1,14 +1,13 @@
 //! Tests of the commands for operators: status, changes, backup and restore.
 
-use std::num::NonZeroU32;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use longhaul::{Ctx, Program, Result};
 use longhaul_cli::operate;
-use longhaul_client::worker::{History, Progress, Registry, Slots, Turn, Worker, actions};
-use longhaul_client::{Client, Detail};
+use longhaul_client::{Client, Detail, Worker};
 use longhaul_proto::admin::v1::HealthRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationStatus};
@@ -100,32 +99,22 @@ async fn a_node_of_its_own_is_a_healthy_cluster() {
     node.stop().await;
 }
 
-fn registry() -> Registry {
-    Registry::default()
-        .orchestrator("Parent", |turn: &Turn<'_>| {
-            let progress = Progress::of(turn);
-            let id = progress.next_action_id();
-            let (begun, done) = (progress.children_created, progress.children_completed);
-            if begun > done {
-                return Vec::new();
-            }
-            vec![match done {
-                CHILDREN => actions::complete(id, Some(done.to_string())),
-                done => {
-                    let child = format!("{}-{done}", turn.instance_id);
-                    actions::create_child(id, "Child", child, None)
-                }
-            }]
-        })
-        .orchestrator("Child", |turn: &Turn<'_>| {
-            let id = Progress::of(turn).next_action_id();
-            vec![actions::complete(id, None)]
-        })
+async fn parent(ctx: Ctx, (): ()) -> Result<usize> {
+    for _ in 0..CHILDREN {
+        ctx.child(child, ()).await?;
+    }
+    Ok(CHILDREN)
+}
+
+async fn child(_: Ctx, (): ()) -> Result<()> {
+    Ok(())
 }
 
 fn work(client: Client) -> Worker {
-    let slots = Slots::of_each(NonZeroU32::new(64).expect("positive"));
-    Worker::start(client, registry(), slots, History::Inline)
+    let program = Program::new().orchestration(parent).orchestration(child);
+    longhaul::Worker::new(&client.into(), program)
+        .start()
+        .into()
 }
 
 async fn start_orchestration(client: &Client, name: &str, id: &str) {
@@ -178,7 +167,7 @@ async fn a_cluster_restored_from_a_backup_under_load_continues() {
     let client = connect_to(&node, "default").await;
     let worker = work(client.clone());
     for number in 0..PARENTS {
-        start_orchestration(&client, "Parent", &format!("parent-{number}")).await;
+        start_orchestration(&client, "parent", &format!("parent-{number}")).await;
     }
     // Half of the children have run, so messages are being sent between all partitions.
     wait_for_children(&worker, (PARENTS * CHILDREN / 2) as u64).await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     EntityLockRequestedEvent, EntityOperationCalledEvent, EntityOperationSignaledEvent,
     EntityUnlockSentEvent, SendEntityMessageAction, TerminateOrchestrationAction,
 };

@@ -1,6 +1,6 @@
 //! Histories, messages and the outcome of an episode, written as text with one word per event.
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     EventRaisedEvent, ExecutionRewoundEvent, ExecutionSuspendedEvent, ExecutionTerminatedEvent,
     OrchestrationInstance, ParentInstanceInfo, TaskCompletedEvent, TimerFiredEvent,
 };

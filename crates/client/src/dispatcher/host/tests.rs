@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
-use longhaul_proto::{
+use longhaul_contract::{
     backend::v1::{
         AbandonOrchestrationWorkItemRequest, AbandonOrchestrationWorkItemResponse,
         CompleteInstanceWorkItemResponse, CompleteOrchestrationWorkItemResponse,

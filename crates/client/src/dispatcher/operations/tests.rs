@@ -1,6 +1,6 @@
 //! Batches of operations and the replies to their callers.
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     EntityOperationCalledEvent, EntityOperationSignaledEvent, HistoryEvent,
 };
 

@@ -1,6 +1,6 @@
 //! Batches of operations and their results.
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     EntityOperationCalledEvent, EntityOperationSignaledEvent, TimerFiredEvent,
 };
 

@@ -1,6 +1,6 @@
 //! Tables of histories and the actions that follow from them.
 
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     EventRaisedEvent, ExecutionResumedEvent, ExecutionStartedEvent, ExecutionSuspendedEvent,
     ExecutionTerminatedEvent, HistoryEvent, OrchestratorStartedEvent, TaskScheduledEvent,
     history_event::EventType,

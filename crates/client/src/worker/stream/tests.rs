@@ -9,7 +9,7 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
-use longhaul_proto::sidecar::{
+use longhaul_contract::sidecar::{
     AbandonOrchestrationTaskRequest, AbandonOrchestrationTaskResponse, CompleteTaskResponse,
     EntityBatchResult, EntityFilter, EntityOperationSignaledEvent, EntityRequest, EventRaisedEvent,
     ExecutionStartedEvent, HealthPing, HistoryChunk, HistoryEvent, OrchestratorRequest,
@@ -216,7 +216,7 @@ fn later_turn(token: &str) -> WorkItem {
 }
 
 /// Completes at once and outputs the number of events in the turn.
-fn greet(turn: &Turn<'_>) -> Vec<longhaul_proto::sidecar::OrchestratorAction> {
+fn greet(turn: &Turn<'_>) -> Vec<longhaul_contract::sidecar::OrchestratorAction> {
     vec![actions::complete(
         1,
         Some(turn.events().count().to_string()),

@@ -1,0 +1,97 @@
+//! The shop that `longhaul dev --demo` runs. It is an ordinary program of the SDK for Rust.
+//!
+//! ```text
+//! customers ─► order ─┬─ Stock (entities, locked)       Schedule (entity) ─► clean_up
+//!                     ├─ charge (retried)
+//!                     ├─ approval (event)               audit ─► count_shelves (no worker has it)
+//!                     └─ delivery ─► pack …, book_carrier (fails now and then)
+//! ```
+
+mod customers;
+mod housekeeping;
+mod orders;
+mod schedule;
+mod stock;
+
+use longhaul::client::{Error, Start};
+use longhaul::{Client, Data, Endpoint, Program, RunningWorker, Worker};
+
+use crate::schedule::Schedule;
+use crate::stock::Stock;
+
+/// The task hub of the demo. It has its own, so that the user's workers get none of its work.
+pub const HUB: &str = "demo";
+
+/// The first things to try.
+pub const GUIDE: &str = "  A demo shop runs in the task hub demo. Open that hub in the dashboard, or try in another terminal:
+
+  1. Watch orders come and go        longhaul tail -H demo
+  2. Ask why an order waits          longhaul instance why order-1 -H demo
+  3. Approve it                      longhaul instance raise-event order-1 approval --input true -H demo
+  4. See why orders have failed      longhaul instance causes -H demo
+  5. Retry them                      longhaul batch create --op rewind -q 'name:order status:failed' --yes --wait -H demo
+  6. Find the missing worker         longhaul instance why audit -H demo
+
+  Then kill the server and start it again: unless it is --ephemeral, every order continues where it was.
+";
+
+/// Runs the shop with the node at `url` until the future is dropped. Several nodes can run it together.
+pub async fn run(url: String) {
+    match open(&url).await {
+        Ok(_worker) => std::future::pending().await,
+        Err(error) => {
+            tracing::error!(%error, "the demo cannot start; it needs a node that admits callers without a key")
+        }
+    }
+}
+
+async fn open(url: &str) -> longhaul::Result<RunningWorker> {
+    let endpoint = Endpoint::new(url)?
+        .with_task_hub(HUB)
+        .with_worker_id("demo-shop");
+    let client = Client::connect_to(endpoint).await?;
+    let worker = Worker::new(&client, program(client.clone())).start();
+    start_unless_there(client.start(customers::customers, 1).id("customers")).await?;
+    start_unless_there(client.start(housekeeping::audit, ()).id("audit")).await?;
+    client
+        .entity::<Schedule>("clean-up")
+        .signal(Schedule::create, ())
+        .await?;
+    Ok(worker)
+}
+
+/// Starts an instance, unless an earlier process or another node has done so.
+async fn start_unless_there<O: Data>(start: Start<O>) -> Result<(), Error> {
+    match start.await {
+        Ok(_) | Err(Error::AlreadyExists(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+fn program(client: Client) -> Program<Client> {
+    Program::with_state(client)
+        .orchestration(customers::customers)
+        .activity(customers::place_order)
+        .orchestration(orders::order)
+        .orchestration(orders::delivery)
+        .activity(orders::charge)
+        .activity(orders::refund)
+        .activity(orders::pack)
+        .activity(orders::book_carrier)
+        .activity(stock::reorder)
+        .operation(Stock::available)
+        .operation(Stock::change)
+        .orchestration(housekeeping::audit)
+        .orchestration(housekeeping::clean_up)
+        .activity(housekeeping::purge_old_instances)
+        .operation(Schedule::create)
+        .operation(Schedule::run)
+        .operation_as("PauseSchedule", Schedule::pause)
+        .operation_as("ResumeSchedule", Schedule::resume)
+}
+
+/// Takes between half and twice this many milliseconds, in place of a call to another system.
+async fn work(millis: u64) {
+    let millis = fastrand::u64(millis / 2..=millis * 2);
+    tokio::time::sleep(std::time::Duration::from_millis(millis)).await;
+}

@@ -1,0 +1,205 @@
+//! The events of a history and the decisions of an orchestration, without the details of the protocol.
+//!
+//! Users keep histories as files, so the serialized form of these types may only be extended.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use crate::data::Payload;
+use crate::error::Failure;
+
+/// The history of an instance's current execution. Save it as JSON, and [`replay`](crate::testing::replay) it in a test to
+/// find changes of the code that would break running instances.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct History {
+    pub(crate) instance: String,
+    pub(crate) events: Vec<HistoryEvent>,
+}
+
+impl History {
+    /// Describes the steps that the orchestration has begun, in order, such as ``activity `charge` ``.
+    pub fn steps(&self) -> Vec<String> {
+        let steps = self.events.iter().filter_map(|event| match event {
+            HistoryEvent::Decided { action, .. } => Some(action.to_string()),
+            _ => None,
+        });
+        steps.collect()
+    }
+}
+
+/// The name of a function. Those in the program need no copy.
+pub(crate) type Name = Cow<'static, str>;
+
+/// The output of a function, or its failure.
+pub(crate) type Outcome = Result<Payload, Failure>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum HistoryEvent {
+    /// A turn begins. Its time is the orchestration's clock until the next one.
+    TurnStarted(SystemTime),
+    Started {
+        call: Invocation,
+        at: SystemTime,
+    },
+    /// The server has recorded an action.
+    Decided {
+        id: i32,
+        action: Action,
+    },
+    /// The activity or sub-orchestration that the action `id` began has ended.
+    Ended {
+        id: i32,
+        outcome: Outcome,
+    },
+    TimerFired {
+        id: i32,
+    },
+    Raised(ExternalEvent),
+    /// An entity has answered a call, or a lock is granted.
+    Answered {
+        request: String,
+        outcome: Outcome,
+    },
+    Suspended,
+    Resumed,
+    Terminated(Payload),
+}
+
+/// A call of an activity or an orchestration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Invocation {
+    pub(crate) name: Name,
+    pub(crate) version: Option<String>,
+    pub(crate) input: Payload,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExternalEvent {
+    pub(crate) name: String,
+    pub(crate) data: Payload,
+}
+
+/// An operation for an entity.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EntityMessage {
+    pub(crate) entity: String,
+    pub(crate) operation: Name,
+    pub(crate) input: Payload,
+    /// The operation does not run before this time.
+    pub(crate) at: Option<SystemTime>,
+}
+
+/// A request of an orchestration to the server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Action {
+    Activity(Invocation),
+    Child {
+        instance: String,
+        call: Invocation,
+    },
+    Timer(SystemTime),
+    Raise {
+        instance: String,
+        event: ExternalEvent,
+    },
+    Call {
+        request: String,
+        message: EntityMessage,
+    },
+    Signal {
+        request: String,
+        message: EntityMessage,
+    },
+    Lock {
+        section: String,
+        entities: Vec<String>,
+    },
+    Unlock {
+        section: String,
+        entity: String,
+    },
+}
+
+/// The kind of an action and the name that it refers to. A replay must repeat both; inputs and times may differ.
+#[derive(Debug, Clone)]
+pub(crate) struct Label {
+    kind: &'static str,
+    name: Name,
+}
+
+impl Action {
+    pub(crate) fn label(&self) -> Label {
+        let (kind, name) = match self {
+            Self::Activity(call) => ("activity", call.name.clone()),
+            Self::Child { call, .. } => ("sub-orchestration", call.name.clone()),
+            Self::Timer(_) => ("a timer", Name::default()),
+            Self::Raise { event, .. } => ("sending event", event.name.clone().into()),
+            Self::Call { message, .. } => ("operation", message.target()),
+            Self::Signal { message, .. } => ("signal", message.target()),
+            Self::Lock { entities, .. } => ("locking", entities.join(", ").into()),
+            Self::Unlock { entity, .. } => ("unlocking", entity.clone().into()),
+        };
+        Label { kind, name }
+    }
+
+    /// Returns whether this action of a replay is the one that the history has.
+    pub(crate) fn repeats(&self, recorded: &Self) -> bool {
+        let (own, recorded) = (self.label(), recorded.label());
+        own.kind == recorded.kind && own.name == recorded.name
+    }
+
+    /// Returns the id by which an entity's answer refers to it.
+    pub(crate) fn request(&self) -> Option<&str> {
+        match self {
+            Self::Call { request: id, .. } | Self::Lock { section: id, .. } => Some(id),
+            _ => None,
+        }
+    }
+}
+
+impl EntityMessage {
+    fn target(&self) -> Name {
+        format!("{}.{}", self.entity, self.operation).into()
+    }
+}
+
+impl fmt::Display for Label {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &*self.name {
+            "" => f.write_str(self.kind),
+            name => write!(f, "{} `{name}`", self.kind),
+        }
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.label().fmt(f)
+    }
+}
+
+/// The end of an execution.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) enum Ending {
+    Returned(Outcome),
+    Terminated(Payload),
+    ContinuedAsNew {
+        input: Payload,
+        version: Option<String>,
+        /// External events that the orchestration has not taken.
+        carried: Vec<ExternalEvent>,
+    },
+}
+
+/// The answer to one turn.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Decision {
+    /// New actions with their ids, which count from 1 within an execution.
+    pub(crate) actions: Vec<(i32, Action)>,
+    pub(crate) status: Payload,
+    /// The end, with the id of its action.
+    pub(crate) ending: Option<(i32, Ending)>,
+}

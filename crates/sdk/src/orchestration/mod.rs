@@ -1,0 +1,17 @@
+//! The context of an orchestration, and the futures of its steps.
+//!
+//! An orchestration is replayed from its history for each turn, so it must decide the same each time. It awaits only the
+//! steps of its [`Ctx`], and leaves I/O, clocks and random numbers to activities.
+//!
+//! A step begins where it is called, whether or not it is awaited. Dropping its future discards the result and ends its
+//! retries, but does not cancel the work.
+
+mod combinators;
+mod ctx;
+mod entities;
+mod step;
+
+pub use combinators::{Either, join, join_all, select};
+pub use ctx::Ctx;
+pub use entities::{Entity, LockGuard};
+pub use step::{Call, Child, Sleep, Step};

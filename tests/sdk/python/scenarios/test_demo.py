@@ -1,0 +1,58 @@
+"""The guide that `longhaul dev --demo` prints works as it is printed."""
+
+import json
+import re
+from pathlib import Path
+from urllib.request import urlopen
+
+import pytest
+from support.hub import Hub
+from support.server import Server
+from support.waiting import eventually
+
+pytestmark = pytest.mark.own_server
+
+
+class Demo(Server):
+    def command(self) -> list[str]:
+        return [*super().command(), "--demo"]
+
+
+def count_shelves(_, __) -> int:
+    return 7
+
+
+@pytest.mark.timeout(200)
+def test_the_guide(tmp_path: Path):
+    server = Demo(tmp_path).start()
+    hub = Hub(server.address, "demo")
+
+    def prints(command: str, text: str) -> None:
+        eventually(lambda: text in server.cli(command).stdout, what=f"{text} from {command}", every=0.5, within=60)
+
+    try:
+        eventually(lambda: "Then kill the server" in server.log_tail(), what="the guide")
+        _, why, approve, causes, retry, stuck = re.findall(r"^  \d\. .*  (longhaul .*)$", server.log_tail(), re.MULTILINE)
+        prints(causes, "no free truck")
+        prints("longhaul instance get order-1 -H demo", "waiting for the event")
+        prints(why, "event")
+        prints(stuck, "count_shelves")
+        for page in ["entities", "schedules", "workers", "backlog"]:
+            assert json.load(urlopen(f"http://{server.address}/api/v1/hubs/demo/{page}"))["items"], page
+
+        server.kill()
+        server.start()
+        eventually(hub.is_reachable, what="the server")
+        prints(approve, "raised")
+        assert hub.completed("order-1") == "parcel 1 to Nairobi"
+
+        def is_repaired() -> bool:
+            server.cli(retry)
+            return hub.ended("order-2").failure_details is None
+
+        eventually(is_repaired, what="a successful retry", every=2, within=60)
+        hub.worker(activities=[count_shelves], filters="auto")
+        assert hub.completed("audit") == 7
+    finally:
+        hub.close()
+        server.stop()
