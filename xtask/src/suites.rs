@@ -36,7 +36,7 @@ struct OuterSuite {
     needs: &'static [&'static [&'static str]],
 }
 
-const OUTER_SUITES: [OuterSuite; 15] = [
+const OUTER_SUITES: [OuterSuite; 16] = [
     OuterSuite {
         name: "Python SDK",
         script: "tests/sdk/python/run.sh",
@@ -61,6 +61,11 @@ const OUTER_SUITES: [OuterSuite; 15] = [
         name: ".NET SDK",
         script: "tests/sdk/dotnet/run.sh",
         needs: &[],
+    },
+    OuterSuite {
+        name: "Rust SDK as a package",
+        script: "tests/sdk/rust/run.sh",
+        needs: &[&["python3", "--version"]],
     },
     OuterSuite {
         name: "NuGet packages",
