@@ -26,7 +26,9 @@ PROGRAM_WITHIN_S=600
 NO_TOOLS=77
 # Messages of pip, npm, Maven, Go and .NET about a registry that is unavailable.
 NO_REGISTRY='connection broken by|ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT'
-NO_REGISTRY+='|npm error code E404|was not found in https|(Could not|Failure to) transfer|in offline mode|No plugin found|dial tcp|module lookup disabled|NU1301'
+NO_REGISTRY+='|(Could not|Failure to) transfer|in offline mode|No plugin found|dial tcp|module lookup disabled|NU1301'
+# Or that lacks a package, as mirrors may. Maven has one message for the first attempt, and another one for later ones.
+NO_REGISTRY+='|npm error code E404|Could not find artifact|was not found in https'
 
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 scratch="$(mktemp -d)"
@@ -201,7 +203,7 @@ for name in $names; do
         echo "SKIPPED: $name: $(sed 's/.*type: //' "$here/log")"
         skipped=$((skipped + 1))
     elif [ ! -e "$here/output" ] && grep -Eq "$NO_REGISTRY" "$here/log"; then
-        echo "SKIPPED: $name: its registry is unavailable, and some packages are not installed"
+        echo "SKIPPED: $name: its registry is unavailable, or lacks one of its packages"
         skipped=$((skipped + 1))
     else
         cat "$here/log" "$here/output" 2>/dev/null || true
