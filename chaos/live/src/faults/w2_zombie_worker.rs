@@ -48,11 +48,15 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
         sleep(LOOK_EVERY).await;
     }
     let held = context.workload.shared.overdue.ids();
-    while !held.is_disjoint(&context.workload.shared.overdue.ids()) {
+    loop {
+        let left = &held & &context.workload.shared.overdue.ids();
+        if left.is_empty() {
+            break;
+        }
         let waited = context.now() - began;
         ensure!(
             waited < TAKEN_OVER_WITHIN,
-            "no other worker got its work items within {waited:.0?}"
+            "no other worker got its work items within {waited:.0?}; still waiting: {left:?}"
         );
         sleep(LOOK_EVERY).await;
     }
