@@ -63,7 +63,7 @@ pub(super) fn unfinished(texts: &[Text]) -> Vec<String> {
 }
 
 /// The Rust files that are written by hand.
-pub(super) fn rust(texts: &[Text]) -> impl Iterator<Item = &Text> {
+fn rust(texts: &[Text]) -> impl Iterator<Item = &Text> {
     let written = texts
         .iter()
         .filter(|text| !text.content.starts_with("// This file is @generated"));

@@ -809,7 +809,7 @@ pub struct SendSignalAction {
     #[prost(message, optional, tag = "6")]
     pub parent_trace_context: ::core::option::Option<TraceContext>,
 }
-/// Start an orchestration nobody waits for.
+/// Start an orchestration without waiting for its result.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartNewOrchestrationAction {
     #[prost(string, tag = "1")]
@@ -886,7 +886,7 @@ pub struct EntityFilter {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }
-/// What the server offers to a worker. The completion token names this delivery: an answer with an
+/// One unit of work for a worker. The completion token names this delivery: an answer with an
 /// older token has no effect.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WorkItem {
@@ -1400,7 +1400,7 @@ impl OrchestrationStatus {
         }
     }
 }
-/// What a worker understands beyond the basics; unknown values are ignored.
+/// An optional feature that a worker supports; unknown values are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum WorkerCapability {
@@ -1937,7 +1937,7 @@ pub mod task_hub_sidecar_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Opens a worker's stream. Items are leased for as long as it lives; whatever is unanswered when
+        /// Opens a worker's stream. Items are leased for as long as it lives; an item that is unanswered when
         /// it ends is offered again.
         pub async fn get_work_items(
             &mut self,
@@ -2427,7 +2427,7 @@ pub mod task_hub_sidecar_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Opens a worker's stream. Items are leased for as long as it lives; whatever is unanswered when
+        /// Opens a worker's stream. Items are leased for as long as it lives; an item that is unanswered when
         /// it ends is offered again.
         async fn get_work_items(
             &self,
