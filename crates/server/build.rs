@@ -1,4 +1,4 @@
-//! Names the commit in the binary.
+//! Puts the commit and the settings of the allocator into the binary.
 
 use std::{
     env, fs,
@@ -12,7 +12,25 @@ const COMMIT_LENGTH: usize = 12;
 /// Holds the commit's id in archives that `git archive` makes, such as those of a release page.
 const ARCHIVED_COMMIT: &str = "src/commit.txt";
 
+const ALLOCATOR_SETTINGS: &str = "src/allocator.c";
+
 fn main() {
+    link_allocator_settings();
+    name_commit();
+}
+
+/// Links them as an object file. The linker would not look into a library, because jemalloc has a default of its own.
+fn link_allocator_settings() {
+    println!("cargo::rerun-if-changed={ALLOCATOR_SETTINGS}");
+    for object in cc::Build::new()
+        .file(ALLOCATOR_SETTINGS)
+        .compile_intermediates()
+    {
+        println!("cargo::rustc-link-arg-bins={}", object.display());
+    }
+}
+
+fn name_commit() {
     println!("cargo::rerun-if-env-changed=LONGHAUL_COMMIT");
     println!("cargo::rerun-if-changed={ARCHIVED_COMMIT}");
     let named = env::var("LONGHAUL_COMMIT").ok();

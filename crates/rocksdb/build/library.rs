@@ -96,12 +96,11 @@ fn configuration(sources: &Path) -> Result<cc::Build> {
     for name in platform {
         build.define(name, None);
     }
-    // Instructions for checksums, which all servers have: x86-64 since 2010, Arm since version 8.1.
-    match &*arch {
-        "x86_64" => build.flag("-msse4.2").flag("-mpclmul"),
-        "aarch64" => build.flag("-march=armv8-a+crc+aes+crypto"),
-        _ => &mut build,
-    };
+    // On Arm, RocksDB asks the processor before it uses these instructions. On x86-64 it would not ask, and the default
+    // processors of virtual machines lack SSE 4.2 or PCLMULQDQ. Its tables are checked with XXH3, which needs neither.
+    if arch == "aarch64" {
+        build.flag("-march=armv8-a+crc+aes+crypto");
+    }
     for (library, headers) in [("LZ4", "DEP_LZ4_INCLUDE"), ("ZSTD", "DEP_ZSTD_INCLUDE")] {
         build.define(library, "1");
         build.includes(env::split_paths(&env::var_os(headers).unwrap_or_default()));
