@@ -580,6 +580,12 @@ tests:
       # Has not heard of it.
       - series: longhaul_last_backup_timestamp_seconds{instance="n2:9090"}
         values: 0x3000
+      # Of another cluster, no backup was ever taken.
+      - series: longhaul_last_backup_timestamp_seconds{cluster="new", instance="new1:9090"}
+        values: 0x3000
+      # A third one takes them all the time.
+      - series: longhaul_last_backup_timestamp_seconds{cluster="staging", instance="s1:9090"}
+        values: 0+60x3000
     alert_rule_test:
       - alertname: LonghaulBackupTooOld
         eval_time: 49h
@@ -589,17 +595,15 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: The last backup was taken 2d 0h 0m 10s ago
-              description: >-
+              description: &backup >-
                 Check whether the job that calls `longhaul backup create` still runs, and what the command prints.
-
-  - name: no backup was ever taken
-    interval: 1m
-    input_series:
-      - series: longhaul_last_backup_timestamp_seconds{instance="n1:9090"}
-        values: 0x3000
-    alert_rule_test:
       - alertname: LonghaulBackupTooOld
         eval_time: 50h
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: The last backup was taken 2d 1h 0m 0s ago
+              description: *backup
 
   - name: ended instances stay for an hour
     interval: 10s
@@ -620,3 +624,165 @@ tests:
               description: >-
                 For an hour, instances past their retention could not be purged, or there were too many of them. They
                 take up disk space. With `telemetry.log_level` set to `debug`, the log shows the cause.
+
+  - name: a node of the peers never joins
+    interval: 10s
+    input_series:
+      - series: longhaul_cluster_nodes_down{cluster="production", instance="n1:9090"}
+        values: 1x36
+      - series: longhaul_cluster_nodes_down{cluster="production", instance="n2:9090"}
+        values: 1x36
+      # Joins just in time.
+      - series: longhaul_cluster_nodes_down{cluster="staging", instance="s1:9090"}
+        values: 1x29 0x6
+    alert_rule_test:
+      - alertname: LonghaulNodeMissing
+        eval_time: 4m50s
+      - alertname: LonghaulNodeMissing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: production }
+            exp_annotations:
+              summary: "Nodes that have never joined, or with which another node has no contact: 1"
+              description: "`longhaul cluster health` names them. Start them, or repair the network between the nodes."
+
+  - name: pods stay pending
+    interval: 10s
+    input_series:
+      # One of three has no address. Another one has an address and does not answer, which is LonghaulNodeDown.
+      - series: longhaul:pods:wanted{namespace="shop", service="longhaul-peers"}
+        values: 3x36
+      - series: up{job="longhaul", namespace="shop", service="longhaul-peers", instance="10.0.0.1:9090"}
+        values: 1x36
+      - series: up{job="longhaul", namespace="shop", service="longhaul-peers", instance="10.0.0.2:9090"}
+        values: 0x36
+      # No pod has started.
+      - series: longhaul:pods:wanted{namespace="mail", service="longhaul-peers"}
+        values: 5x36
+      # Starts just in time, beside the first release.
+      - series: longhaul:pods:wanted{namespace="shop", service="staging-peers"}
+        values: 1x36
+      - series: up{job="longhaul", namespace="shop", service="staging-peers", instance="10.0.0.3:9090"}
+        values: _x30 1x6
+    alert_rule_test:
+      - alertname: LonghaulPodMissing
+        eval_time: 4m50s
+      - alertname: LonghaulPodMissing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, service: longhaul-peers }
+            exp_annotations:
+              summary: "Pods of shop/longhaul-peers that have not started: 1"
+              description: "`kubectl --namespace shop get events` shows what they wait for, such as a machine or a volume."
+          - exp_labels: { severity: warning, namespace: mail, service: longhaul-peers }
+            exp_annotations:
+              summary: "Pods of mail/longhaul-peers that have not started: 5"
+              description: "`kubectl --namespace mail get events` shows what they wait for, such as a machine or a volume."
+
+  - name: a certificate is not renewed
+    interval: 10s
+    input_series:
+      # Is valid for four minutes.
+      - series: longhaul_certificate_expiry_timestamp_seconds{certificate="nodes", instance="n1:9090"}
+        values: 240x30
+      - series: longhaul_certificate_warning_timestamp_seconds{certificate="nodes", instance="n1:9090"}
+        values: 180x30
+      # Is as short-lived, and is renewed after two thirds of its lifetime.
+      - series: longhaul_certificate_expiry_timestamp_seconds{certificate="clients", instance="n1:9090"}
+        values: 240x15 400x14
+      - series: longhaul_certificate_warning_timestamp_seconds{certificate="clients", instance="n1:9090"}
+        values: 180x15 340x14
+    alert_rule_test:
+      - alertname: LonghaulCertificateExpiresSoon
+        eval_time: 2m50s
+      - alertname: LonghaulCertificateExpiresSoon
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, certificate: nodes, instance: "n1:9090" }
+            exp_annotations:
+              summary: A certificate of n1:9090 (nodes) expires in 1m 0s
+              description: Renew it, or check the program that should have done so. `longhaul cluster health` names the file.
+      - alertname: LonghaulCertificateExpired
+        eval_time: 3m50s
+      - alertname: LonghaulCertificateExpiresSoon
+        eval_time: 4m
+      - alertname: LonghaulCertificateExpired
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, certificate: nodes, instance: "n1:9090" }
+            exp_annotations:
+              summary: A certificate of n1:9090 (nodes) has expired
+              description: >-
+                New connections that depend on it fail. Replace it. `longhaul config check` on that node names the file.
+
+  - name: lines of the audit log are dropped
+    interval: 10s
+    input_series:
+      - series: longhaul_audit_lines_dropped_total{instance="n1:9090"}
+        values: 0x2 7x3
+      # Long ago.
+      - series: longhaul_audit_lines_dropped_total{instance="n2:9090"}
+        values: 7x6
+    alert_rule_test:
+      - alertname: LonghaulAuditLinesDropped
+        eval_time: 20s
+      - alertname: LonghaulAuditLinesDropped
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "n1:9090" }
+            exp_annotations:
+              summary: The audit log of n1:9090 lacks lines
+              description: >-
+                Its file or standard error did not take them fast enough. Check the disk of the file, or the program
+                that reads the log.
+
+  # Each of the other clusters differs from the first in one label.
+  - name: other clusters hide no fault, and cause no alert
+    interval: 10s
+    input_series:
+      - series: longhaul_partition_leader{cluster="a", namespace="shop", service="x", partition="3"}
+        values: 0x90
+      - series: longhaul_partition_leader{cluster="b", namespace="shop", service="x", partition="3"}
+        values: 1x90
+      - series: longhaul_partition_leader{cluster="a", namespace="mail", service="x", partition="3"}
+        values: 1x90
+      - series: longhaul_partition_leader{cluster="a", namespace="shop", service="y", partition="3"}
+        values: 1x90
+      - series: longhaul_partition_applied_index{cluster="a", namespace="shop", service="x", partition="3"}
+        values: 90000x90
+      - series: longhaul_partition_applied_index{cluster="b", namespace="shop", service="x", partition="3"}
+        values: 5x90
+      - series: longhaul_work_items_pending{cluster="a", namespace="shop", service="x", hub="orders"}
+        values: 1x90
+      - series: longhaul_workers_connected{cluster="a", namespace="mail", service="x", hub="orders"}
+        values: 1x90
+      - series: longhaul_work_items_returned_total{cluster="a", namespace="shop", service="x"}
+        values: 0+2x90
+      - series: longhaul_work_items_completed_total{cluster="a", namespace="shop", service="y"}
+        values: 0+1000x90
+    alert_rule_test:
+      - alertname: LonghaulPartitionWithoutLeader
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: a, namespace: shop, service: x, partition: 3 }
+            exp_annotations:
+              summary: Partition 3 has no leader
+              description: >-
+                Its instances make no progress, and calls for them fail. A majority of its replicas must be running.
+                Check `longhaul partition list` and `longhaul cluster health`.
+      - alertname: LonghaulReplicaBehind
+        eval_time: 15m
+      - alertname: LonghaulWorkWithoutWorkers
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, namespace: shop, service: x, hub: orders }
+            exp_annotations:
+              summary: Work items wait in task hub orders, but no worker is connected
+              description: >-
+                Start a worker, or check the endpoint and task hub that it connects to. `longhaul worker list -H orders`
+                lists the connected workers.
+      - alertname: LonghaulManyRedeliveries
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, namespace: shop, service: x }
+            exp_annotations: *redeliveries

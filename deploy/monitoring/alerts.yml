@@ -1,4 +1,7 @@
 # Alerts for Longhaul. docs/operate/troubleshooting.md has the remedy for each.
+#
+# Every aggregation keeps `cluster`, `namespace` and `service`, so that one Prometheus can watch several clusters. On Kubernetes,
+# the operator of Prometheus sets the last two. Elsewhere, give the targets of each cluster a label `cluster`.
 groups:
   - name: longhaul
     # Prometheus would look once a minute, too rarely for alerts that wait only seconds.
@@ -12,6 +15,30 @@ groups:
           summary: Node {{ $labels.instance }} does not respond
           description: >-
             If another node fails, partitions may lose their majority. `longhaul cluster health` lists those at risk.
+
+      - alert: LonghaulNodeMissing
+        # Also for a node that Prometheus does not know, or that answers it but not the other nodes.
+        expr: max by (cluster, namespace, service) (longhaul_cluster_nodes_down) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nodes that have never joined, or with which another node has no contact: {{ $value }}"
+          description: >-
+            `longhaul cluster health` names them. Start them, or repair the network between the nodes.
+
+      - alert: LonghaulPodMissing
+        # A pending pod has no address, and so no series `up`. The Helm chart records the number of pods of each release.
+        expr: >-
+          longhaul:pods:wanted - on (namespace, service) group_left ()
+          count by (namespace, service) (up{job="longhaul"}) > 0
+          or longhaul:pods:wanted unless on (namespace, service) up{job="longhaul"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Pods of {{ $labels.namespace }}/{{ $labels.service }} that have not started: {{ $value }}"
+          description: >-
+            `kubectl --namespace {{ $labels.namespace }} get events` shows what they wait for, such as a machine or a
+            volume.
 
       - alert: LonghaulNodeRestartsOften
         # An upgrade that is taken back restarts it twice.
@@ -31,7 +58,7 @@ groups:
           description: This is a bug in Longhaul. Please report it with the line of the log that contains "panic".
 
       - alert: LonghaulPartitionWithoutLeader
-        expr: max by (partition) (longhaul_partition_leader) == 0
+        expr: max by (cluster, namespace, service, partition) (longhaul_partition_leader) == 0
         for: 15s
         labels: { severity: critical }
         annotations:
@@ -42,7 +69,7 @@ groups:
 
       - alert: LonghaulLeaderMovesOften
         # A restart of every node, one after the other, moves each two or three times.
-        expr: max by (partition) (changes(longhaul_partition_leader[10m])) > 6
+        expr: max by (cluster, namespace, service, partition) (changes(longhaul_partition_leader[10m])) > 6
         labels: { severity: warning }
         annotations:
           summary: The leader of partition {{ $labels.partition }} has changed {{ $value }} times in 10 minutes
@@ -53,8 +80,8 @@ groups:
       - alert: LonghaulReplicaBehind
         # A node without a replica has a zero.
         expr: >-
-          max by (partition) (longhaul_partition_applied_index)
-          - min by (partition) (longhaul_partition_applied_index > 0) > 10000
+          max by (cluster, namespace, service, partition) (longhaul_partition_applied_index)
+          - min by (cluster, namespace, service, partition) (longhaul_partition_applied_index > 0) > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -83,7 +110,7 @@ groups:
             Its storage has failed or is full. Its log shows the error. If the disk is lost, replace the node.
 
       - alert: LonghaulMessagesStuck
-        expr: max by (partition) (longhaul_partition_outbox_oldest_age_seconds) > 10
+        expr: max by (cluster, namespace, service, partition) (longhaul_partition_outbox_oldest_age_seconds) > 10
         for: 30s
         labels: { severity: warning }
         annotations:
@@ -95,7 +122,7 @@ groups:
             cannot be reached. Check `longhaul partition list`.
 
       - alert: LonghaulOverloaded
-        expr: sum by (instance) (rate(longhaul_commands_refused_total[1m])) > 0
+        expr: sum by (cluster, namespace, service, instance) (rate(longhaul_commands_refused_total[1m])) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -105,7 +132,7 @@ groups:
             instances at a time.
 
       - alert: LonghaulClocksApart
-        expr: max(longhaul_clock_skew_seconds) > 1
+        expr: max by (cluster, namespace, service) (longhaul_clock_skew_seconds) > 1
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -116,7 +143,8 @@ groups:
 
       - alert: LonghaulTimersLate
         expr: >-
-          histogram_quantile(0.99, sum by (hub, le) (rate(longhaul_timer_lateness_seconds_bucket[5m]))) > 5
+          histogram_quantile(0.99,
+          sum by (cluster, namespace, service, hub, le) (rate(longhaul_timer_lateness_seconds_bucket[5m]))) > 5
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -127,8 +155,8 @@ groups:
 
       - alert: LonghaulWorkWithoutWorkers
         expr: >-
-          sum by (hub) (longhaul_work_items_pending) > 0
-          unless sum by (hub) (longhaul_workers_connected) > 0
+          sum by (cluster, namespace, service, hub) (longhaul_work_items_pending) > 0
+          unless sum by (cluster, namespace, service, hub) (longhaul_workers_connected) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -138,7 +166,7 @@ groups:
             {{ $labels.hub }}` lists the connected workers.
 
       - alert: LonghaulWorkWaitsTooLong
-        expr: max by (hub, kind) (longhaul_work_item_oldest_age_seconds) > 60
+        expr: max by (cluster, namespace, service, hub, kind) (longhaul_work_item_oldest_age_seconds) > 60
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -150,7 +178,7 @@ groups:
             which. Add workers, or connect one that has registered the function.
 
       - alert: LonghaulWorkParked
-        expr: sum by (kind) (longhaul_work_items_parked) > 0
+        expr: sum by (cluster, namespace, service, kind) (longhaul_work_items_parked) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -161,8 +189,8 @@ groups:
 
       - alert: LonghaulActivityFailing
         expr: >-
-          (sum by (hub, activity) (increase(longhaul_activity_failures_total[10m])) >= 10)
-          > 0.5 * sum by (hub, activity) (increase(longhaul_activity_runs_total[10m]))
+          (sum by (cluster, namespace, service, hub, activity) (increase(longhaul_activity_failures_total[10m])) >= 10)
+          > 0.5 * sum by (cluster, namespace, service, hub, activity) (increase(longhaul_activity_runs_total[10m]))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -174,8 +202,11 @@ groups:
       - alert: LonghaulManyRedeliveries
         # Without the zero, it would be silent where no work item was ever answered.
         expr: >-
-          sum(rate(longhaul_work_items_returned_total[5m]))
-          > 0.01 * (sum(rate(longhaul_work_items_completed_total[5m])) or vector(0)) + 0.1
+          sum by (cluster, namespace, service) (rate(longhaul_work_items_returned_total[5m]))
+          > 0.1 + 0.01 * (
+            sum by (cluster, namespace, service) (rate(longhaul_work_items_completed_total[5m]))
+            or 0 * sum by (cluster, namespace, service) (longhaul_work_items_returned_total)
+          )
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -183,7 +214,7 @@ groups:
           description: Workers lose their connection, crash, or have not registered the function. Check their logs.
 
       - alert: LonghaulStaleAnswers
-        expr: 60 * sum by (hub, kind) (rate(longhaul_stale_completions_total[5m])) > 10
+        expr: 60 * sum by (cluster, namespace, service, hub, kind) (rate(longhaul_stale_completions_total[5m])) > 10
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -196,7 +227,8 @@ groups:
 
       - alert: LonghaulDiskSlow
         expr: >-
-          histogram_quantile(0.99, sum by (instance, le) (rate(longhaul_wal_sync_duration_seconds_bucket[5m]))) > 0.05
+          histogram_quantile(0.99,
+          sum by (cluster, namespace, service, instance, le) (rate(longhaul_wal_sync_duration_seconds_bucket[5m]))) > 0.05
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -235,8 +267,8 @@ groups:
 
       - alert: LonghaulFunctionsFail
         expr: >-
-          sum by (hub) (rate(longhaul_instances_ended_total{status="failed"}[10m]))
-          > 0.05 * sum by (hub) (rate(longhaul_instances_ended_total[10m])) + 0.01
+          sum by (cluster, namespace, service, hub) (rate(longhaul_instances_ended_total{status="failed"}[10m]))
+          > 0.05 * sum by (cluster, namespace, service, hub) (rate(longhaul_instances_ended_total[10m])) + 0.01
         for: 10m
         labels: { severity: info }
         annotations:
@@ -245,7 +277,7 @@ groups:
 
       - alert: LonghaulBackupTooOld
         # Silent where no backup was ever taken.
-        expr: time() - (max(longhaul_last_backup_timestamp_seconds) > 0) > 2 * 86400
+        expr: time() - (max by (cluster, namespace, service) (longhaul_last_backup_timestamp_seconds) > 0) > 2 * 86400
         labels: { severity: warning }
         annotations:
           summary: The last backup was taken {{ $value | humanizeDuration }} ago
@@ -260,3 +292,33 @@ groups:
           description: >-
             For an hour, instances past their retention could not be purged, or there were too many of them. They take
             up disk space. With `telemetry.log_level` set to `debug`, the log shows the cause.
+
+      - alert: LonghaulCertificateExpiresSoon
+        # Nodes warn 21 days before the end, or in the last quarter of a shorter lifetime.
+        expr: >-
+          longhaul_certificate_expiry_timestamp_seconds - time() > 0
+          and longhaul_certificate_warning_timestamp_seconds <= time()
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            A certificate of {{ $labels.instance }} ({{ $labels.certificate }}) expires in
+            {{ $value | humanizeDuration }}
+          description: >-
+            Renew it, or check the program that should have done so. `longhaul cluster health` names the file.
+
+      - alert: LonghaulCertificateExpired
+        expr: time() - longhaul_certificate_expiry_timestamp_seconds >= 0
+        labels: { severity: critical }
+        annotations:
+          summary: A certificate of {{ $labels.instance }} ({{ $labels.certificate }}) has expired
+          description: >-
+            New connections that depend on it fail. Replace it. `longhaul config check` on that node names the file.
+
+      - alert: LonghaulAuditLinesDropped
+        expr: increase(longhaul_audit_lines_dropped_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The audit log of {{ $labels.instance }} lacks lines
+          description: >-
+            Its file or standard error did not take them fast enough. Check the disk of the file, or the program that
+            reads the log.

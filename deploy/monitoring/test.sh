@@ -51,6 +51,19 @@ all_tested() {
 chart_is_current() { # FILE
     cmp "$1" "../chart/monitoring/$1" || { echo "FAILED: copy $1 to ../chart/monitoring"; return 1; }
 }
+# Each aggregation keeps the labels of a cluster. Only the count of a release's pods is the exception.
+alerts_keep_clusters_apart() {
+    local kept='cluster, namespace, service[,)]|namespace, service\) \(up\{'
+    ! grep -nP "\b(sum|min|max|avg|count)( by \((?!$kept)| ?\(| without)" alerts.yml ||
+        { echo "FAILED: these rules mix the series of several clusters"; return 1; }
+}
+panels_show_one_cluster() {
+    local chosen='cluster=\\"[$]cluster\\", namespace=\\"[$]namespace\\", service=\\"[$]service\\"'
+    ! grep -nP "\"expr\": .*\blonghaul_\w++(?!\{$chosen)" longhaul.json ||
+        { echo "FAILED: these panels mix the series of several clusters"; return 1; }
+}
+check alerts_keep_clusters_apart
+check panels_show_one_cluster
 check chart_is_current alerts.yml
 check chart_is_current longhaul.json
 check "$promtool" check rules alerts.yml
