@@ -391,4 +391,22 @@ mod tests {
             assert!(refusal.contains(says), "{text}: {refusal}");
         }
     }
+
+    #[test]
+    fn a_managed_identity_is_a_key_in_the_environment_and_never_a_secret_of_azure() {
+        let credential = |authentication: &str, variable: &str| {
+            let text =
+                format!("Endpoint=http://node:8080;TaskHub=orders;Authentication={authentication}");
+            let endpoint: Endpoint = text.parse().expect("accepted");
+            endpoint.credential_or_variable(Some(variable.to_owned()))
+        };
+        for authentication in ["ManagedIdentity", "DefaultAzure"] {
+            assert_eq!(
+                credential(authentication, "lh_key\n").as_deref(),
+                Some("lh_key")
+            );
+            assert_eq!(credential(authentication, "853b9a84"), None);
+        }
+        assert_eq!(credential("None", "lh_key"), None);
+    }
 }

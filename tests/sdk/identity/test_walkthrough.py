@@ -247,8 +247,7 @@ def test_a_running_cluster_is_secured_without_a_failed_call(cluster: Cluster):
         assert reason in program.failure()
     new.end()
     completed, shipped = (Counter(old.orders(event) + new.orders(event)) for event in ("completed", "shipped"))
-    # An activity runs again if its worker loses the connection while a node restarts.
-    assert completed.keys() == shipped.keys() and set(completed.values()) == {1}
+    assert completed == shipped and set(completed.values()) == {1}
 
     rotate, revoke = blocks_of(PAGE["Keys"])
     cluster.follow([rotate], new)

@@ -19,7 +19,8 @@
 //! Two things are checked but not predicted: the text of generated ids, which must always be the same for the same id,
 //! and the start time of a turn, which must be in the allowed range. Some things are not compared: the times at which
 //! messages arrived, and rewinds of instances that have activities or calls without a result or were in a critical
-//! section. If a rewind includes children, no other step is taken before it is complete.
+//! section. Rewinds of instances that have created a timer after a failure are compared only by the rules of release 0.2.
+//! If a rewind includes children, no other step is taken before it is complete.
 //!
 //! [`reference`] is the place to read what the server does. [`reference::Slip`] lists deliberate mistakes of the model,
 //! which prove that the comparison notices differences. `PROPTEST_CASES` sets the number of cases. Cases that have
@@ -31,6 +32,7 @@ mod values;
 
 use driver::play;
 use driver::steps::{self, Step};
+use longhaul_engine::FeatureLevel;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -39,6 +41,8 @@ use reference::Slip;
 
 /// The file in which proptest stores failed cases.
 const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/model/regressions.txt");
+
+const LEVELS: [FeatureLevel; 2] = [FeatureLevel::V0_3, FeatureLevel::V0_2];
 
 /// Maximum number of runs in which a slip must be noticed.
 const RUNS: usize = 400;
@@ -53,9 +57,12 @@ fn config(tenths: u32) -> ProptestConfig {
     }
 }
 
+/// Compares a run by the rules of this release, and by those that hold during an upgrade.
 fn agree(steps: &[Step]) {
-    if let Err(difference) = play(steps, None) {
-        panic!("{difference}");
+    for level in LEVELS {
+        if let Err(difference) = play(steps, level, None) {
+            panic!("{level:?}, {difference}");
+        }
     }
 }
 
@@ -107,7 +114,7 @@ fn noticed(slip: Slip) -> Option<(usize, String)> {
     (0..RUNS).find_map(|run| {
         let steps = vec(strategies[run % strategies.len()].clone(), 40..80);
         let steps = steps.new_tree(&mut runner).expect("steps can be drawn");
-        let difference = play(&steps.current(), Some(slip)).err()?;
+        let difference = play(&steps.current(), FeatureLevel::CURRENT, Some(slip)).err()?;
         Some((run, difference))
     })
 }

@@ -9,7 +9,8 @@ use longhaul_engine::mem::MemTables;
 use longhaul_engine::message::Message;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{
-    Command, Effect, Instance, InstanceKey, Reply as EngineReply, apply, invariants, outstanding,
+    Command, Effect, FeatureLevel, Instance, InstanceKey, Reply as EngineReply, apply, invariants,
+    outstanding,
 };
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
 
@@ -52,9 +53,14 @@ pub(super) fn key(id: &str) -> InstanceKey {
 }
 
 impl Engine {
-    pub(super) fn new(now: Timestamp) -> Self {
+    pub(super) fn new(now: Timestamp, level: FeatureLevel) -> Self {
         let count = PartitionCount::new(PARTITIONS).expect("a power of two");
-        let empty = |id| MemTables::new(PartitionState::new(id, count));
+        let empty = |id| {
+            MemTables::new(PartitionState {
+                level,
+                ..PartitionState::new(id, count)
+            })
+        };
         Self {
             partitions: count.all().map(empty).collect(),
             now,
@@ -205,9 +211,8 @@ fn line(effect: &Effect) -> Option<String> {
         Effect::StartArmed { key, at } => format!("start {} {at}", key.id),
         Effect::BatchReady { key } => format!("batch {}", key.id),
         Effect::OperationArmed { key, due, .. } => format!("operation {} {due}", key.id),
-        Effect::ExpiryArmed { .. }
-        | Effect::OutboxGrew { .. }
-        | Effect::TerminationArmed { .. } => return None,
+        Effect::TerminationArmed { key, .. } => format!("termination {}", key.id),
+        Effect::ExpiryArmed { .. } | Effect::OutboxGrew { .. } => return None,
         other => panic!("not outstanding work: {other:?}"),
     })
 }

@@ -24,6 +24,7 @@ use std::fmt::Debug;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use longhaul_engine::FeatureLevel;
 use longhaul_engine::dispatch::{Turn, committed_history};
 use longhaul_engine::{InstanceView as EngineView, batch};
 use longhaul_types::{ExecutionId, Timestamp};
@@ -77,8 +78,12 @@ struct BatchOut {
 }
 
 /// Takes the steps. At the end, delivers all pending messages and compares all due work.
-pub(crate) fn play(steps: &[Step], slip: Option<Slip>) -> Result<(), Difference> {
-    let mut world = World::new(slip);
+pub(crate) fn play(
+    steps: &[Step],
+    level: FeatureLevel,
+    slip: Option<Slip>,
+) -> Result<(), Difference> {
+    let mut world = World::new(level, slip);
     for (number, step) in steps.iter().enumerate() {
         let outcome = world.take(step).and_then(|()| world.compare());
         outcome.map_err(|difference| format!("step {number}, {step:?}: {difference}"))?;
@@ -91,13 +96,13 @@ fn pick_from<T: Clone>(items: &[T], pick: usize) -> Option<T> {
 }
 
 impl World {
-    fn new(slip: Option<Slip>) -> Self {
+    fn new(level: FeatureLevel, slip: Option<Slip>) -> Self {
         let names = Rc::new(RefCell::new(Names::default()));
         let spelling = names.clone();
         let map: Map = Rc::new(move |id| home(&spelling.borrow().spelled(id)));
         Self {
-            model: Model::new(START, map, slip),
-            engine: Engine::new(START),
+            model: Model::new(START, map, level, slip),
+            engine: Engine::new(START, level),
             names,
             fresh: Fresh::default(),
             turns_out: BTreeMap::new(),
@@ -226,6 +231,9 @@ impl World {
         );
         for (id, _, due) in model.scheduled_operations() {
             expected.push(format!("operation {} {due}", say(&id)));
+        }
+        for id in model.terminations() {
+            expected.push(format!("termination {}", say(&id)));
         }
         expected.sort_unstable();
         let seen = self.engine.outstanding();

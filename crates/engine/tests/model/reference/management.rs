@@ -6,6 +6,13 @@ use super::post::Says;
 use super::slip::Slip;
 use crate::values::{Event, Id, Reply, Status, Text, What};
 
+impl Instance {
+    fn is_terminating(&self) -> bool {
+        let mut inbox = self.inbox.iter();
+        inbox.any(|it| matches!(it.event.what, What::ExecutionTerminated { .. }))
+    }
+}
+
 impl Model {
     /// SuspendInstance: adds a message to the inbox, and clients see the new status immediately. Suspending a suspended
     /// instance or an ended one has no effect.
@@ -39,17 +46,49 @@ impl Model {
     }
 
     /// Terminates an instance. One that has not begun ends immediately, because there may be no worker that can run it.
-    /// One that has begun gets an event, upon which its orchestrator ends it.
+    /// One that has begun gets an event, upon which its orchestrator ends it. After the upgrade, a second termination has no
+    /// effect, and children need not wait for their parent's turn.
     pub(super) fn terminate_now_or_later(&mut self, id: &str, output: Text, recurse: bool) {
         match self.instances.get(id).map(|it| it.status) {
             None => {}
             Some(Status::Pending) => self.end_by_force(id, output, recurse),
+            Some(_) if self.is_upgraded() && self.instances[id].is_terminating() => {}
             Some(_) => {
                 let input = output;
                 let what = What::ExecutionTerminated { input, recurse };
                 self.tell(id, None, Event::inbound(what));
+                self.pass_termination_on(id);
             }
         }
+    }
+
+    /// Returns the instances that the server ends by itself if no worker takes their termination.
+    pub(crate) fn terminations(&self) -> Vec<Id> {
+        let terminating = self.instances.iter().filter(|(_, it)| it.is_terminating());
+        terminating.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Terminates the children of an instance for which a termination waits.
+    pub(super) fn pass_termination_on(&mut self, id: &str) {
+        if self.is_upgraded() {
+            let inbox = self.instances[id].inbox.iter();
+            let waiting: Vec<Event> = inbox.map(|it| it.event.clone()).collect();
+            self.terminate_children(id, &waiting);
+        }
+    }
+
+    /// Ends an instance that has taken a termination in its turn, if its worker has not.
+    pub(super) fn end_if_terminated(&mut self, id: &str, taken: &[Event]) {
+        let output = taken.iter().find_map(|event| match &event.what {
+            What::ExecutionTerminated { input, .. } => Some(input.clone()),
+            _ => None,
+        });
+        let (Some(output), true) = (output, self.is_upgraded() && self.instances[id].is_live())
+        else {
+            return;
+        };
+        self.terminate_children(id, taken);
+        self.write_forced_end(id, None, output);
     }
 
     /// Terminates every child that was started and has no result when the parent's end is committed. If a turn has two
@@ -65,9 +104,9 @@ impl Model {
         if self.slips(Slip::TerminationSparesChildren) {
             return;
         }
-        let parent = &self.instances[id];
+        let parent = self.instance(id);
         let execution = parent.execution.clone();
-        for (number, child) in parent.children.clone() {
+        for (number, child) in std::mem::take(&mut parent.children) {
             let says = Says::TerminateChild {
                 parent: (id.to_owned(), execution.clone(), number),
                 output: output.clone(),
@@ -109,6 +148,15 @@ impl Model {
 
     /// Writes the end of the history without a worker. If the generation has not begun, also writes its beginning.
     pub(super) fn end_by_force(&mut self, id: &str, output: Text, recurse: bool) {
+        let input = output.clone();
+        self.write_forced_end(
+            id,
+            Some(What::ExecutionTerminated { input, recurse }),
+            output,
+        );
+    }
+
+    fn write_forced_end(&mut self, id: &str, terminated: Option<What>, output: Text) {
         let now = self.now;
         let instance = self.instance(id);
         if instance.history.is_empty() {
@@ -120,18 +168,13 @@ impl Model {
             };
             instance.history.extend([turn, started]);
         }
-        let input = output.clone();
-        instance.history.extend(
-            [
-                What::ExecutionTerminated { input, recurse },
-                What::ExecutionCompleted {
-                    status: Status::Terminated,
-                    result: output.clone(),
-                    failure: None,
-                },
-            ]
-            .map(Event::inbound),
-        );
+        let completed = What::ExecutionCompleted {
+            status: Status::Terminated,
+            result: output.clone(),
+            failure: None,
+        };
+        let events = terminated.into_iter().chain([completed]);
+        instance.history.extend(events.map(Event::inbound));
         instance.status = Status::Terminated;
         instance.output = output;
         self.after_the_end(id);

@@ -35,6 +35,7 @@ mod turns;
 
 use std::collections::BTreeMap;
 
+use longhaul_engine::FeatureLevel;
 use longhaul_types::Timestamp;
 
 pub(crate) use entities::BatchItem;
@@ -54,19 +55,26 @@ pub(crate) struct Model {
     entities: BTreeMap<Id, Entity>,
     post: Post,
     numbers: u64,
+    level: FeatureLevel,
     slip: Option<Slip>,
 }
 
 impl Model {
-    pub(crate) fn new(now: Timestamp, map: Map, slip: Option<Slip>) -> Self {
+    pub(crate) fn new(now: Timestamp, map: Map, level: FeatureLevel, slip: Option<Slip>) -> Self {
         Self {
             now,
             instances: BTreeMap::new(),
             entities: BTreeMap::new(),
             post: Post::new(map),
             numbers: 0,
+            level,
             slip,
         }
+    }
+
+    /// Returns whether the rules of release 0.3 hold.
+    fn is_upgraded(&self) -> bool {
+        self.level >= FeatureLevel::V0_3
     }
 
     fn slips(&self, slip: Slip) -> bool {

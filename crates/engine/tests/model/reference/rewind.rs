@@ -194,6 +194,9 @@ impl Model {
                 continue;
             };
             let kept = without(&instance.history, &undone(&instance.history));
+            if self.is_upgraded() && has_timer_after_failure(&instance.history) {
+                return false;
+            }
             let children = waited_for(&kept);
             let children: Vec<Id> = children.iter().map(|(_, it)| child_id(it)).collect();
             let distinct: BTreeSet<&Id> = children.iter().collect();
@@ -204,6 +207,17 @@ impl Model {
         }
         true
     }
+}
+
+/// Returns whether a timer was created in the turn of a failure, as retry policies do.
+fn has_timer_after_failure(history: &[Event]) -> bool {
+    let mut turns = history.split(|event| matches!(event.what, What::OrchestratorStarted));
+    turns.any(|turn| {
+        let is_failure =
+            |it: &&Event| matches!(it.what, What::TaskFailed { .. } | What::ChildFailed { .. });
+        let mut after = turn.iter().skip_while(|it| !is_failure(it));
+        after.any(|it| matches!(it.what, What::TimerCreated { .. }))
+    })
 }
 
 fn is_plain(instance: &Instance) -> bool {

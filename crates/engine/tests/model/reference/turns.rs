@@ -120,6 +120,7 @@ impl Model {
         instance.status = status_after(instance.status, &taken);
         instance.set_custom_status(answer.custom_status.as_deref());
         self.act(id, answer, &taken);
+        self.end_if_terminated(id, &taken);
         let episode = self.number();
         if let Some(instance) = self.instances.get_mut(id) {
             instance.episode = episode;
@@ -153,6 +154,7 @@ impl Model {
             }
         }
         self.fire_if_due(id, made_after);
+        self.pass_termination_on(id);
         match ending.map(|act| (act.id, &act.deed)) {
             Some((
                 action,

@@ -1,13 +1,13 @@
 //! Invariants that must hold after every command, numbered as in `docs/internals/invariants.md`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use longhaul_engine::dispatch::committed_history;
 use longhaul_engine::effects::Outcome;
 use longhaul_engine::instance::Instance;
 use longhaul_engine::mem::MemTables;
-use longhaul_engine::{Command, InstanceKey, Reply, Status, invariants};
+use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply, Status, invariants};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_types::Timestamp;
@@ -173,33 +173,72 @@ fn rewinding_removes_failures_alone(
         return;
     }
     let old_history = self::history(before, key);
-    let is_start = |event: &HistoryEvent| kind_name(event) == "ExecutionStarted";
     let (last, kept) = history.split_last().expect("not empty");
     assert_eq!(kind_name(last), "ExecutionRewound");
-    let timers = |events: &[HistoryEvent]| {
-        events
-            .iter()
-            .filter(|it| kind_name(it) == "TimerCreated")
-            .count()
-    };
-    let may_renumber = before.partition.level >= longhaul_engine::FeatureLevel::V0_3
-        && timers(kept) < timers(&old_history);
-    let is_renumbered = |one: &HistoryEvent, other: &HistoryEvent| {
-        may_renumber && kind_name(one) == kind_name(other) && one.timestamp == other.timestamp
-    };
-    let mut kept = kept.iter().peekable();
-    let mut turns = old_history
+    let mut removable = vec![Vec::new()];
+    if before.partition.level >= FeatureLevel::V0_3 {
+        for timer in timers_after_failures(&old_history) {
+            let with_it: Vec<_> = removable
+                .iter()
+                .map(|set| [&set[..], &[timer]].concat())
+                .collect();
+            removable.extend(with_it);
+        }
+    }
+    let is_explained = removable
+        .iter()
+        .any(|timers| lacks_only_failures(&old_history, timers, kept));
+    assert!(
+        is_explained,
+        "{key:?}: {old_history:#?} was rewound to {kept:#?}"
+    );
+    assert_eq!(new.execution.as_str(), started_as(history), "{key:?}");
+    assert!(new.created_at == old.created_at && new.input == old.input && new.tags == old.tags);
+}
+
+/// Returns the places of the timers that were created in the turn of a failure, as a retry policy does.
+fn timers_after_failures(history: &[HistoryEvent]) -> Vec<usize> {
+    let (mut places, mut failures) = (Vec::new(), 0);
+    for (place, event) in history.iter().enumerate() {
+        match kind_name(event) {
+            "OrchestratorStarted" => failures = 0,
+            "TaskFailed" | "SubOrchestrationInstanceFailed" => failures += 1,
+            "TimerCreated" if failures > 0 => {
+                failures -= 1;
+                places.push(place);
+            }
+            _ => {}
+        }
+    }
+    places
+}
+
+/// Returns whether `kept` is `old` without the timers at these places, without some failures and their requests, and without
+/// decisions of the last turn. All other events must be equal, but for the ids that close the gaps of the timers.
+fn lacks_only_failures(old: &[HistoryEvent], timers: &[usize], kept: &[HistoryEvent]) -> bool {
+    let gaps: BTreeSet<i32> = timers.iter().map(|place| old[*place].event_id).collect();
+    let is_start = |event: &HistoryEvent| kind_name(event) == "ExecutionStarted";
+    let mut turns = old
         .iter()
         .filter(|event| kind_name(event) == "OrchestratorStarted");
     let last_turn = turns.next_back().expect("it failed in a turn").timestamp;
+    let mut kept = kept.iter().peekable();
     let (mut is_last_turn, mut failures, mut requests) = (false, 0, 0);
-    for event in &old_history {
+    let mut unfired = BTreeSet::new();
+    for (place, event) in old.iter().enumerate() {
         let kind = kind_name(event);
         is_last_turn |= kind == "OrchestratorStarted" && event.timestamp == last_turn;
+        if timers.contains(&place) {
+            unfired.insert(event.event_id);
+            continue;
+        }
+        if matches!(&event.event_type, Some(EventType::TimerFired(it)) if unfired.remove(&it.timer_id))
+        {
+            continue;
+        }
+        let expected = renumbered(event, &gaps);
         if kept
-            .next_if(|it| {
-                *it == event || is_renumbered(it, event) || is_start(it) && is_start(event)
-            })
+            .next_if(|it| **it == expected || is_start(it) && is_start(event))
             .is_some()
         {
             continue;
@@ -207,19 +246,27 @@ fn rewinding_removes_failures_alone(
         match kind {
             "TaskFailed" | "EntityOperationFailed" => failures += 1,
             "SubOrchestrationInstanceFailed" => {}
-            "TimerCreated" | "TimerFired" if may_renumber => {}
             _ if is_last_turn && event.event_id >= 0 => {}
             "TaskScheduled" | "EntityOperationCalled" => requests += 1,
-            _ => panic!("{key:?}: {event:?} was removed"),
+            _ => return false,
         }
     }
-    assert_eq!(kept.next(), None, "{key:?}: more than was there");
-    assert!(
-        requests <= failures,
-        "{key:?}: more than failures was removed"
-    );
-    assert_eq!(new.execution.as_str(), started_as(history), "{key:?}");
-    assert!(new.created_at == old.created_at && new.input == old.input && new.tags == old.tags);
+    kept.next().is_none() && requests <= failures
+}
+
+/// Returns an event whose action id is lower by the number of gaps below it.
+fn renumbered(event: &HistoryEvent, gaps: &BTreeSet<i32>) -> HistoryEvent {
+    let mut event = event.clone();
+    let id = match &mut event.event_type {
+        Some(EventType::TaskCompleted(it)) => &mut it.task_scheduled_id,
+        Some(EventType::TaskFailed(it)) => &mut it.task_scheduled_id,
+        Some(EventType::SubOrchestrationInstanceCompleted(it)) => &mut it.task_scheduled_id,
+        Some(EventType::SubOrchestrationInstanceFailed(it)) => &mut it.task_scheduled_id,
+        Some(EventType::TimerFired(it)) => &mut it.timer_id,
+        _ => &mut event.event_id,
+    };
+    *id -= i32::try_from(gaps.iter().filter(|gap| (0..*id).contains(gap)).count()).expect("few");
+    event
 }
 
 fn started_as(history: &[HistoryEvent]) -> &str {

@@ -324,15 +324,16 @@ async fn groups_elect_replicate_and_hand_over() {
         cluster.converge(group).await;
     }
     let (at, old, old_term) = cluster.leader(0).await;
-    // On a busy machine, a round of heartbeats may take longer than the barrier waits.
+    // On a busy machine, the barrier may ask to be repeated. Any other error means that the leadership is lost.
     let confirmed = async {
-        while old.read_barrier().await.is_err() {
-            tokio::task::yield_now().await;
+        loop {
+            match old.read_barrier().await {
+                Err(crate::ReadError::RetryHere) => tokio::task::yield_now().await,
+                ended => return ended,
+            }
         }
     };
-    time::timeout(DEADLINE, confirmed)
-        .await
-        .expect("a majority answers");
+    assert_eq!(time::timeout(DEADLINE, confirmed).await, Ok(Ok(())));
     let next = (at + 1) % 3;
     let trigger = old.raft().trigger();
     let asked = trigger.transfer_leader(cluster.nodes[next].id).await;
