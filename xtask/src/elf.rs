@@ -124,8 +124,14 @@ pub(crate) fn requirements(binary: &[u8]) -> Result<Requirements> {
 /// Directories of the dynamic loader that exist on every distribution.
 const LOADER_DIRS: [&str; 2] = ["/lib", "/lib64"];
 
-/// Returns the content of each library that a binary is linked with, directly or through others, by file name. The
-/// dynamic loader is one of them.
+/// The libraries that glibc loads when it looks up a host name. No binary names them.
+const RESOLVERS: [&str; 2] = ["libnss_files.so.2", "libnss_dns.so.2"];
+
+/// The version from which on glibc contains them.
+const WITH_RESOLVERS: &str = "GLIBC_2.34";
+
+/// Returns the content of each library that a binary needs, directly or through others, by file name. The dynamic loader
+/// is one of them.
 ///
 /// The binary is not run, so that it can be one for another architecture.
 pub(crate) fn libraries(binary: &[u8]) -> Result<BTreeMap<String, Vec<u8>>> {
@@ -147,9 +153,22 @@ pub(crate) fn libraries(binary: &[u8]) -> Result<BTreeMap<String, Vec<u8>>> {
         }
         let (content, needed) = find(&name, arch, &dirs)?;
         wanted.extend(needed);
+        if name == "libc.so.6" && !defines_version(&content, WITH_RESOLVERS)? {
+            wanted.extend(RESOLVERS.map(str::to_owned));
+        }
         files.insert(name, content);
     }
     Ok(files)
+}
+
+/// Returns whether a library has symbols of this version.
+fn defines_version(library: &[u8], version: &str) -> Result<bool> {
+    let elf = Elf::parse(library).context("not a Linux library")?;
+    let has_name = |definition: goblin::elf::symver::Verdef<'_>| {
+        let mut names = definition.iter();
+        names.any(|name| elf.dynstrtab.get_at(name.vda_name) == Some(version))
+    };
+    Ok(elf.verdef.iter().flatten().any(has_name))
 }
 
 /// Returns the directories in which libraries for `arch` may be, in the order of their precedence.
@@ -170,7 +189,7 @@ fn library_dirs(arch: Arch) -> Result<Vec<PathBuf>> {
 
 /// Returns the directories in which a compiler has the libraries that its programs need.
 fn dirs_of_compiler(compiler: &Path) -> Vec<PathBuf> {
-    let libraries = ["libc.so.6", "libgcc_s.so.1"];
+    let libraries = ["libc.so.6", "libgcc_s.so.1", RESOLVERS[0]];
     let paths = libraries.iter().filter_map(|library| {
         let argument = format!("-print-file-name={library}");
         let output = Command::new(compiler).arg(argument).output().ok()?;
@@ -244,5 +263,16 @@ mod tests {
         let missing = find("libmissing.so", Arch::HOST, &["/lib".into()]);
         let error = missing.expect_err("there is no such library").to_string();
         assert!(error.contains("libmissing.so") && error.contains("LD_LIBRARY_PATH"));
+    }
+
+    #[test]
+    fn only_a_glibc_without_resolvers_of_its_own_gets_them_as_libraries() {
+        let libraries = libraries(&this_program()).expect("found");
+        let defines =
+            |version| defines_version(&libraries["libc.so.6"], version).expect("a library");
+        assert!(defines("GLIBC_2.17") && !defines("GLIBC_9.99"));
+        for resolver in RESOLVERS {
+            assert_ne!(libraries.contains_key(resolver), defines(WITH_RESOLVERS));
+        }
     }
 }

@@ -23,7 +23,11 @@ pub(crate) fn dir() -> Result<PathBuf> {
         .output()?;
     if !output.status.success() {
         let reason = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("cargo cannot fetch the sources of RocksDB: {reason}").into());
+        let advice = "to build without a network, prepare them with `cargo vendor --sync crates/rocksdb/sources/Cargo.toml`, or \
+                      with `cargo fetch --manifest-path crates/rocksdb/sources/Cargo.toml`";
+        return Err(
+            format!("cargo cannot fetch the sources of RocksDB; {advice}\n{reason}").into(),
+        );
     }
     let metadata: Value = serde_json::from_slice(&output.stdout)?;
     let packages = metadata["packages"].as_array().into_iter().flatten();
