@@ -13,7 +13,7 @@ STEPS_WITHIN_S=120
 ACTIVITY_S=6
 STOP_TIMEOUT_S=2
 # Checks that need a machine.
-ON_MACHINES=9
+ON_MACHINES=10
 
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 here="$root/tests/install"
@@ -86,11 +86,12 @@ print("".join(commands))
 PYTHON
 }
 
-# Runs the commands of a section in a directory of the machine. They run as root, which has no need for sudo.
+# Runs the commands of a section in a directory of the machine. They run as root, and the machine need not have sudo.
 follow() {
-    local steps
+    local steps sudo
     steps="$(commands "$1" "$2")"
-    on_machine env --chdir="$3" bash -o pipefail -ec "sudo() { \"\$@\"; }; $steps"
+    sudo='sudo() { if [ "$1" = -u ]; then runuser -u "$2" -- "${@:3}"; else "$@"; fi; }'
+    on_machine env --chdir="$3" bash -o pipefail -ec "$sudo; $steps"
 }
 
 # Runs the program with the network of the machine.
@@ -212,6 +213,66 @@ node_joins_a_cluster() {
     follow "$guide" "A node of a cluster" /root/cluster
 }
 
+# The service is the first of three nodes. Its data is lost, and it is restored onto a new volume.
+cluster_is_restored() {
+    local page="$root/docs/operate/backups.md" admin=(--key-file /etc/longhaul/admin.key)
+    on_machine longhaul cluster init n1=127.0.0.1 n2=127.0.0.1:8091 n3=127.0.0.1:8101 --dir /root/three
+    follow "$page" "Stopping the old cluster" /
+    on_machine bash -ec 'cp three/n1/* /etc/longhaul/; systemctl start --no-block longhaul'
+    other_nodes_start old
+    on_machine longhaul cluster wait "${admin[@]}"
+    on_machine longhaul key create shop --role contributor "${admin[@]}" | on_machine tee shop.key >/dev/null
+    on_machine longhaul instance start Pay --id payment --key-file shop.key
+    follow "$page" "Taking a backup" /
+
+    on_machine systemctl stop longhaul-old-n2 longhaul-old-n3
+    follow "$page" "Stopping the old cluster" /
+    on_machine bash -ec '
+        mount -t tmpfs -o "mode=700,uid=$(id -u longhaul),gid=$(id -g longhaul)" tmpfs /var/lib/longhaul
+        mkdir -m 700 /var/lib/longhaul/lost+found'
+    other_nodes_start new
+    follow "$page" Restoring /
+    on_machine longhaul cluster status "${admin[@]}" | grep "3 replicas each"
+    on_machine systemctl stop longhaul
+    on_machine longhaul instance get payment --key-file shop.key --endpoint http://127.0.0.1:8090
+    on_machine systemctl stop longhaul-new-n2 longhaul-new-n3
+    on_machine umount /var/lib/longhaul
+}
+
+# Starts n2 and n3 of that cluster, with new data directories.
+other_nodes_start() {
+    local node port=8090
+    for node in n2 n3; do
+        on_machine sed --in-place "s|/etc/longhaul|/root/three/$node|g" "three/$node/longhaul.toml"
+        on_machine systemd-run --unit "longhaul-$1-$node" --setenv LONGHAUL_LISTEN__METRICS=off \
+            --setenv LONGHAUL_LISTEN__DASHBOARD=off --setenv LONGHAUL_NODE__SHUTDOWN_GRACE=0s \
+            longhaul server --config "/root/three/$node/longhaul.toml" --data "/root/$1-$node" --port "$port"
+        port=$((port + 10))
+    done
+}
+
+# The first x86-64 processor has none of the instructions for checksums and ciphers. The second start reads what the first wrote.
+runs_on_the_oldest_processor() {
+    local log="$scratch/qemu.log" deadline endpoint server
+    for _ in first second; do
+        deadline=$((SECONDS + STEPS_WITHIN_S))
+        : >"$log"
+        timeout "$STEPS_WITHIN_S" qemu-x86_64 -cpu Opteron_G1 "$LONGHAUL_BIN" dev --tls --data "$scratch/qemu" \
+            --port 0 --dashboard-port 0 >"$log" &
+        server=$!
+        until endpoint="$(grep --only-matching --max-count 1 'https://localhost:[0-9]*;' "$log")"; do
+            kill -0 "$server"
+            [ "$SECONDS" -lt "$deadline" ]
+            sleep 0.2
+        done
+        endpoint="${endpoint%;}"
+        "$LONGHAUL_BIN" cluster wait --endpoint "$endpoint" --ca "$scratch/qemu/tls/ca.pem"
+        timeout "$PROGRAM_WITHIN_S" "$python" "$here/program.py" "${endpoint/https/http}" | grep --line-regexp 42
+        kill "$server"
+        wait "$server"
+    done
+}
+
 package_is_removed() {
     follow "$guide" "Upgrading and uninstalling" /root
     on_machine bash -ec '
@@ -227,6 +288,13 @@ check "packages are written" ${XTASK:-cargo xtask} dist --binary "$LONGHAUL_BIN"
 check "image is written" ${XTASK:-cargo xtask} image --binary "$LONGHAUL_BIN" "$packages/longhaul.tar"
 check "image equals that of the Dockerfile" python3 "$here/image.py" compare "$packages/longhaul.tar" "$root"
 check "checksums match" env --chdir="$packages" sha256sum --check --strict SHA256SUMS
+skipped=0
+if [ "$(uname -m)" = x86_64 ] && type qemu-x86_64 >/dev/null 2>&1; then
+    check "server runs on the oldest processor" runs_on_the_oldest_processor
+else
+    echo "SKIPPED: this is not an x86-64 with qemu-user"
+    skipped=1
+fi
 
 if reason="$("$here/machine.sh" check)"; then
     new_machine
@@ -241,11 +309,13 @@ if reason="$("$here/machine.sh" check)"; then
     check "service requires keys" keys_are_required
     check "upgrade keeps configuration and data" upgrade_keeps_configuration_and_data
     check "service becomes a node of a cluster" node_joins_a_cluster
+    check "cluster of three is restored onto a volume, with its keys" cluster_is_restored
     check "package is removed with its data" package_is_removed
-    more=""
 else
     echo "SKIPPED: $reason"
-    more=", $ON_MACHINES skipped"
+    skipped=$((skipped + ON_MACHINES))
 fi
+more=""
+[ "$skipped" -eq 0 ] || more=", $skipped skipped"
 echo "$passed passed, $failed failed$more"
 [ "$failed" -eq 0 ]

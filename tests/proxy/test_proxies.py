@@ -9,13 +9,12 @@ import tempfile
 import threading
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, chdir, closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeVar
 
 import grpc
 import pytest
@@ -38,9 +37,6 @@ PROGRAM_JS = Path(__file__).parents[1] / "sdk" / "identity" / "javascript" / "pr
 WAITS = 200
 # More than the default timeout of nginx.
 LONG_WAIT_S = 62.0
-MOST_REPETITIONS = 100
-
-Result = TypeVar("Result")
 
 each_proxy = pytest.mark.parametrize("kind", [
     pytest.param(kind, marks=pytest.mark.skipif(kind not in PROGRAMS, reason=f"{kind} cannot be had"))
@@ -199,18 +195,6 @@ def test_waits_and_worker_streams_last_longer_than_a_minute(routes: dict[str, Ro
     assert state and state.get_output() == 42
 
 
-def repeated(call: Callable[..., Result], *arguments: object, **options: object) -> Result:
-    """Makes a call again if a proxy has ended it with status 502. The SDK repeats only calls that a node has ended."""
-    for _ in range(MOST_REPETITIONS):
-        try:
-            return call(*arguments, **options)
-        except grpc.RpcError as error:
-            if "http2 header with status: 502" not in (error.details() or ""):
-                raise
-            time.sleep(0.1)
-    return call(*arguments, **options)
-
-
 def test_programs_continue_while_nodes_restart(nodes: list[Node], routes: dict[str, Route]):
     """Restarts one node after the other while programs behind each proxy start orchestrations and wait for them."""
     restarted = threading.Event()
@@ -219,8 +203,8 @@ def test_programs_continue_while_nodes_restart(nodes: list[Node], routes: dict[s
     def work(kind: str) -> None:
         client = routes[kind].program.client
         while not restarted.is_set():
-            instance = repeated(client.schedule_new_orchestration, "order", input=21)
-            state = repeated(client.wait_for_orchestration_completion, instance)
+            instance = client.schedule_new_orchestration("order", input=21)
+            state = client.wait_for_orchestration_completion(instance)
             assert state and state.get_output() == 42
             completed[kind] += 1
 

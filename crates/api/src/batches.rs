@@ -86,6 +86,9 @@ pub struct BatchPlan {
     pub sample: Vec<OrchestrationRow>,
     /// The parsed filter, term by term.
     pub terms: Vec<Term>,
+    /// The listed ids that no instance has. Absent if there are none.
+    #[serde(rename = "notFound", default, skip_serializing_if = "Vec::is_empty")]
+    pub not_found: Vec<String>,
 }
 
 /// A batch job.

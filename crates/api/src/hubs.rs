@@ -34,7 +34,10 @@ pub struct Hub {
     pub summary: HubSummary,
     /// How long ended instances are kept.
     pub retention: Retention,
-    /// Whether task hubs can be created and deleted over HTTP and gRPC.
+    /// Maximum size of one payload in this task hub. Servers of earlier releases leave it out.
+    #[serde(rename = "payloadBytes", skip_serializing_if = "Option::is_none")]
+    pub payload_bytes: Option<u64>,
+    /// Whether the caller can create and delete task hubs, given the rights.
     pub manageable: bool,
 }
 
@@ -46,7 +49,7 @@ pub struct Retention {
     pub description: String,
     /// Retention time by final status. Instances with an absent status are kept until they are purged.
     pub by_status: BTreeMap<Status, RetentionAge>,
-    /// The part of the configuration that defines the rules.
+    /// Where the rules are defined.
     pub origin: String,
 }
 
@@ -73,6 +76,18 @@ pub struct HubList {
 pub struct HubCreation {
     /// Name of the new task hub. Allowed are letters, digits, `-`, `_` and `.`.
     pub name: String,
+}
+
+/// A request to change the settings of a task hub. Absent ones stay as they are; with the value `default`, the configuration
+/// of the nodes applies again.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct HubChange {
+    /// Maximum size of one payload, such as `16MiB`.
+    pub payload_limit: Option<String>,
+    /// How long ended instances are kept, such as `7days`; with `never`, they are not deleted.
+    pub retention: Option<String>,
 }
 
 /// Confirmation of a deletion.

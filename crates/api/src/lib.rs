@@ -46,7 +46,9 @@ pub use common::{
 pub use comparison::{ComparedStep, Comparison, Difference, Step, StepKind, StepOutcome};
 pub use entities::{CleanRequest, Cleaned, Entity, SignalRequest};
 pub use history::{History, HistoryEvent, HistoryEventType};
-pub use hubs::{Confirmation, Hub, HubCreation, HubList, HubSummary, Retention, RetentionAge};
+pub use hubs::{
+    Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, Retention, RetentionAge,
+};
 pub use live::{InstanceChanged, ListChanged, LiveHello, LiveOverview};
 pub use orchestrations::{
     Actions, Ancestor, ChildRow, Field, InstanceRef, Name, Names, Orchestration, OrchestrationRow,

@@ -56,6 +56,30 @@ pub fn dns_names_of(der: &[u8]) -> Vec<String> {
     names.collect()
 }
 
+/// Returns the distinguished name of a certificate's subject, such as `CN=orders, O=Shop`.
+#[must_use]
+pub fn distinguished_name_of(der: &[u8]) -> Option<String> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    Some(certificate.subject().to_string())
+}
+
+/// Returns why clients refuse a certificate as that of a server, at any time and with any authority.
+#[must_use]
+pub fn why_no_server_certificate(der: &[u8]) -> Option<&'static str> {
+    let Ok((_, certificate)) = X509Certificate::from_der(der) else {
+        return Some("it is damaged");
+    };
+    let usage = certificate.extended_key_usage().ok().flatten();
+    if usage.is_some_and(|usage| !usage.value.server_auth) {
+        return Some("its extended key usage lacks serverAuth");
+    }
+    let names = certificate.subject_alternative_name().ok().flatten();
+    let mut names = names.iter().flat_map(|it| &it.value.general_names);
+    let has_host =
+        names.any(|name| matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_)));
+    (!has_host).then_some("it has no host name or address among its subject alternative names")
+}
+
 /// Returns whether a certificate is that of a root authority, which clients have to trust.
 #[must_use]
 pub fn is_root(der: &[u8]) -> bool {

@@ -32,7 +32,10 @@ pub use caller::{
     CallRights, Caller, CredentialKind, Forbidden, SignIn, SignInError, StreamHolder,
 };
 pub use calls::{Audited, Needs, Rule};
-pub use certificate::{begins_at, dns_names_of, expires_at, is_root, subject_of};
+pub use certificate::{
+    begins_at, distinguished_name_of, dns_names_of, expires_at, is_root, subject_of,
+    why_no_server_certificate,
+};
 pub use claims::Claims;
 pub use grant::{
     CERTIFICATES, ClaimValue, Grant, HubPattern, InvalidGrant, InvalidHubPattern, TextPattern,

@@ -62,7 +62,7 @@ impl Context {
             None => endpoint,
         };
         let endpoint = match &self.ca {
-            Some(file) => endpoint.with_authorities(credentials::read(file)?),
+            Some(file) => endpoint.with_authorities(credentials::authorities_in(file)?),
             None => endpoint,
         };
         Ok(match (&self.key_file, &self.token_command) {
@@ -79,7 +79,9 @@ impl Contexts {
         let Some(path) = path(|name| std::env::var_os(name)) else {
             return Ok(Self::default());
         };
-        let text = match std::fs::read_to_string(&path) {
+        let text = match std::fs::read(&path)
+            .and_then(|bytes| Ok(longhaul_types::text::decode(&bytes)?))
+        {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 return Ok(Self::default());

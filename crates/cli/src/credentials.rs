@@ -2,7 +2,6 @@
 //!
 //! Neither can be typed as an argument, because other users of the machine see the arguments of all processes.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -10,6 +9,7 @@ use clap::Args;
 use longhaul_client::Endpoint;
 
 use crate::exit_code::Failure;
+use crate::text_file;
 
 /// The variable with a key or token.
 const KEY: &str = "LONGHAUL_KEY";
@@ -66,7 +66,7 @@ impl SignInArgs {
             None => endpoint,
         };
         match authorities {
-            Some(file) => Ok(endpoint.with_authorities(read(&file)?)),
+            Some(file) => Ok(endpoint.with_authorities(authorities_in(&file)?)),
             None => Ok(endpoint),
         }
     }
@@ -74,16 +74,13 @@ impl SignInArgs {
 
 /// Returns the key or token in a file.
 pub(crate) fn of_file(file: &Path) -> Result<String, Failure> {
-    let text = match file == Path::new("-") {
-        true => {
-            let mut text = String::new();
-            std::io::stdin().read_to_string(&mut text)?;
-            text
-        }
-        false => String::from_utf8_lossy(&read(file)?).into_owned(),
-    };
+    let text = text_file::trimmed(file)?;
+    let name = text_file::name(file);
     match text.trim() {
-        "" => Err(Failure::mistyped(format!("{} is empty", file.display()))),
+        "" => Err(Failure::mistyped(format!("{name} is empty"))),
+        credential if credential.contains('\n') => Err(Failure::mistyped(format!(
+            "{name} has several lines; it must have the key or token alone, on one line"
+        ))),
         credential => Ok(credential.to_owned()),
     }
 }
@@ -108,10 +105,9 @@ pub(crate) fn of_command(command: &str) -> Result<String, Failure> {
     }
 }
 
-/// Reads a file.
-pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(file)
-        .map_err(|error| Failure::mistyped(format!("cannot read {}: {error}", file.display())))
+/// Reads a PEM file with authorities.
+pub(crate) fn authorities_in(file: &Path) -> Result<Vec<u8>, Failure> {
+    text_file::trimmed(file).map(String::into_bytes)
 }
 
 #[cfg(test)]

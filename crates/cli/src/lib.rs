@@ -29,6 +29,7 @@ mod session;
 mod target;
 mod terminal;
 mod text;
+mod text_file;
 
 pub use credentials::SignInArgs;
 pub use output::Output;

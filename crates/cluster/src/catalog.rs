@@ -11,10 +11,10 @@ mod plan;
 #[cfg(test)]
 mod tests;
 
-use longhaul_auth::{KeyId, KeyRecord, Revoke};
+use longhaul_auth::{KeyId, KeyRecord, Revoke, RevokeKind};
 use longhaul_types::{HubId, HubName, NodeId, PartitionCount, PartitionId};
 
-pub use hubs::{Hub, Hubs};
+pub use hubs::{Hub, HubSetting, HubSettings, Hubs, Keep};
 pub use keys::Keys;
 pub use members::{Addresses, Join, Member, MemberState, Members};
 pub(crate) use plan::same;
@@ -122,6 +122,8 @@ pub enum Command {
     RaiseProtocol(u32),
     /// Locks a principal out, lets it in again, or ends one of its sessions. Needs version 6 in [`Catalog::protocol`].
     Revoke(Revoke),
+    /// Changes a setting of a task hub. Needs version 6 in [`Catalog::protocol`].
+    SetHub(HubName, HubSetting),
 }
 
 /// The reply to a [`Command`].
@@ -262,6 +264,10 @@ impl Catalog {
                 self.hubs.forget(hub);
                 Ok(Reply::Done)
             }
+            Command::SetHub(name, setting) => {
+                self.hubs.set(&name, setting);
+                Ok(Reply::Done)
+            }
             Command::PutKey(key) => self.keys.put(key).map(|()| Reply::Done),
             Command::RemoveKey(id) => {
                 self.keys.remove(&id);
@@ -283,6 +289,28 @@ impl Catalog {
             }
         };
         outcome.unwrap_or_else(Reply::Refused)
+    }
+
+    /// Returns the commands that give another cluster with the same task hubs the keys, lock-outs and settings of this one.
+    /// Sign-outs are left out, because sessions are valid only in the cluster that has issued them.
+    #[must_use]
+    pub fn keys_and_settings(&self) -> Vec<Command> {
+        let protocol = (self.protocol > 0).then_some(Command::RaiseProtocol(self.protocol));
+        let keys = self.keys.all().values().cloned().map(Command::PutKey);
+        let revocations = self.keys.revocations().0.iter();
+        let lock_outs = revocations.filter_map(|(principal, revocation)| {
+            Some(Command::Revoke(Revoke {
+                principal: principal.clone(),
+                at: revocation.locked_out_at?,
+                kind: RevokeKind::LockOut,
+            }))
+        });
+        let settings = self.hubs.list().flat_map(|hub| {
+            let changes = hub.settings.changes();
+            changes.map(|setting| Command::SetHub(hub.name.clone(), setting))
+        });
+        let commands = protocol.into_iter().chain(keys).chain(lock_outs);
+        commands.chain(settings).collect()
     }
 
     /// Returns the partitions with a replica on `node`, including one that is being added.

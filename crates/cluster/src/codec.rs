@@ -4,12 +4,14 @@
 //! command.rs   entries of the log
 //! reply.rs     replies, which are part of the state too
 //! state.rs     the catalog, its file, and the position in the log
-//! keys.rs      keys, which are part of commands and of the state
+//! hubs.rs      task hubs, which are part of commands and of the state
+//! keys.rs      keys, which are part of both, too
 //! control.rs   messages that are sent and never stored
 //! ```
 
 mod command;
 mod control;
+mod hubs;
 mod keys;
 mod reply;
 mod state;
@@ -20,6 +22,7 @@ use longhaul_proto::cluster::v1 as proto;
 use longhaul_types::{HubName, NodeId, PartitionCount, PartitionId};
 use prost::Message;
 
+pub use command::{decode_commands, encode_commands};
 pub(crate) use command::{
     decode_entry, encode_entry, entry, entry_message, found, found_message, join, join_message,
 };

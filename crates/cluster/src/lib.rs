@@ -17,5 +17,5 @@ pub mod meta;
 #[cfg(test)]
 mod testing;
 
-pub use codec::DecodeFault;
+pub use codec::{DecodeFault, decode_commands, encode_commands};
 pub use durable_file::FileError;

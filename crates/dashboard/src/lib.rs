@@ -49,7 +49,7 @@ pub use batches::run as run_jobs;
 pub use connecting::{Connecting, PortTls, trust};
 pub use late::LateApi;
 pub use load::load;
-pub use state::{Calls, Diagnose, Hubs, SetLogLevel, Settings, Setup};
+pub use state::{Calls, Diagnose, HubRefusal, Hubs, OwnSettings, SetLogLevel, Settings, Setup};
 
 use axum::{Router, middleware};
 

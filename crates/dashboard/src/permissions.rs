@@ -123,6 +123,11 @@ impl Permitted {
         &self.0
     }
 
+    /// Returns whether the caller has presented a credential.
+    pub(crate) fn is_signed_in(&self) -> bool {
+        self.0.credential.kind != CredentialKind::None
+    }
+
     /// Returns the rights in a task hub.
     pub(crate) fn in_hub(&self, hub: &str) -> Rights {
         self.0.permissions.in_hub(hub)

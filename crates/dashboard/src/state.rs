@@ -94,8 +94,59 @@ pub trait Hubs: Send + Sync + 'static {
     /// Whether clients may create and delete task hubs.
     fn is_managed(&self) -> bool;
 
-    /// Creates a task hub if it does not exist, even if clients may not create any. Returns the reason if it fails.
-    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, String>>;
+    /// Returns the settings that apply in a task hub.
+    fn settings(&self, name: &HubName) -> OwnSettings;
+
+    /// Creates a task hub if it does not exist, even if clients may not create any.
+    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubRefusal>>;
+
+    /// Changes the settings of a task hub.
+    fn change(
+        &self,
+        name: HubName,
+        change: &longhaul_api::HubChange,
+    ) -> BoxFuture<'static, Result<(), HubRefusal>>;
+
+    /// Deletes a task hub, even if clients may not delete any.
+    fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubRefusal>>;
+}
+
+/// The settings that a task hub can have of its own.
+#[derive(Debug, Clone, Copy)]
+pub struct OwnSettings {
+    /// The limit for payloads that applies in it.
+    pub payload_bytes: u64,
+    /// Whether its retention was set for it, and does not come from the configuration.
+    pub has_own_retention: bool,
+}
+
+/// The reason why a task hub was not created, changed or deleted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HubRefusal {
+    /// A value is invalid. Nothing has changed.
+    #[error("{reason}")]
+    Invalid {
+        /// The field of the request.
+        field: &'static str,
+        /// What is wrong, and the right form.
+        reason: String,
+    },
+    /// The state of the cluster does not allow it. Nothing has changed.
+    #[error("{0}")]
+    NotNow(String),
+    /// The cluster has not confirmed the change. It may still take effect.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl From<HubRefusal> for Refusal {
+    fn from(refusal: HubRefusal) -> Self {
+        match refusal {
+            HubRefusal::Invalid { field, reason } => Self::invalid(reason).about(field),
+            HubRefusal::NotNow(reason) => Self::new(ErrorCode::FailedPrecondition, reason),
+            HubRefusal::Unavailable(reason) => Self::new(ErrorCode::Unavailable, reason),
+        }
+    }
 }
 
 /// The task hub of a request.
@@ -181,8 +232,7 @@ impl Dashboard {
         if let Some(hub) = self.jobs_hub() {
             return Ok(hub);
         }
-        let made = self.hubs().make(jobs_hub_name()).await;
-        made.map_err(|why| Refusal::new(ErrorCode::Unavailable, why))
+        Ok(self.hubs().make(jobs_hub_name()).await?)
     }
 
     pub(crate) fn hubs(&self) -> &dyn Hubs {

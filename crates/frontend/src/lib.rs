@@ -44,7 +44,7 @@ pub use config::{Config, ConfigError};
 pub use contract::{Contract, SERVICES};
 pub use history_chunks::HistoryChunks;
 pub use hubs::{ChangeRefused, Existing, Hubs, UnknownHub};
-pub use limits::Limits;
+pub use limits::{Limits, PayloadLimits};
 pub use memory::MessageMemory;
 pub use metadata::{ClientConnection, ConnectionClosed, parse_timeout};
 pub use task_hub_service::{CompletionContext, Dependencies, Server, TaskHubService, service};

@@ -1,6 +1,19 @@
 //! Limits on the contents of calls and completions. The operator can change them.
 
-use longhaul_types::limits;
+use std::collections::BTreeMap;
+
+use longhaul_types::{HubId, limits};
+use tokio::sync::watch;
+
+/// The task hubs that have a limit for payloads of their own, in bytes.
+#[derive(Clone, Debug)]
+pub struct PayloadLimits(pub watch::Receiver<BTreeMap<HubId, usize>>);
+
+impl Default for PayloadLimits {
+    fn default() -> Self {
+        Self(watch::channel(BTreeMap::new()).1)
+    }
+}
 
 /// Limits on the contents of calls and completions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +52,15 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// Returns the limits that apply in a task hub.
+    pub(crate) fn in_hub(&self, hub: HubId, own: &PayloadLimits) -> Self {
+        let own = own.0.borrow().get(&hub).copied();
+        Self {
+            payload_bytes: own.unwrap_or(self.payload_bytes),
+            ..*self
+        }
+    }
+
     /// Returns the name of the first limit that is 0, because such a limit would refuse everything.
     pub(crate) fn zero(&self) -> Option<&'static str> {
         let Self {

@@ -106,7 +106,8 @@ impl Partition {
             if input > input_bytes_max {
                 let reason = format!(
                     "the orchestration continues as new with an input of {input} bytes, but at most {input_bytes_max} are \
-                     allowed; keep large data elsewhere and pass a reference to it, or raise limits.payload"
+                     allowed; keep large data elsewhere and pass a reference to it, or raise limits.payload, or \
+                     the task hub's own limit with `longhaul hub set`"
                 );
                 return Ok(refuse(context, &reason, now.at));
             }

@@ -27,7 +27,7 @@ pub enum Refusal {
     Cluster,
     /// The link has reached another node than intended, because an address is outdated.
     #[error(
-        "the node ids do not match: found {theirs}, expected {expected}; an address may be outdated"
+        "the node ids do not match: found {theirs}, expected {expected}; an address is outdated, or a node was replaced"
     )]
     Node {
         /// The node that responded, or the node that was asked for.

@@ -61,6 +61,48 @@ impl TlsFiles {
     pub fn check(self) -> Result<(), TlsError> {
         Tls::load(self).map(drop)
     }
+
+    /// Returns why other nodes with the same authorities and name refuse a chain of certificates at the time `at`.
+    #[must_use]
+    pub fn why_refused(
+        &self,
+        chain: &[CertificateDer<'_>],
+        roots: RootCertStore,
+        at: UnixTime,
+    ) -> Option<String> {
+        let (certificate, intermediates) = chain.split_first()?;
+        let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
+        let algorithms = provider.signature_verification_algorithms.all;
+        let as_server = ParsedCertificate::try_from(certificate).and_then(|parsed| {
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &roots,
+                intermediates,
+                at,
+                algorithms,
+            )?;
+            // With a name for each node, the right one is known only once the node has its id.
+            let name = ServerName::try_from(self.name.as_str())
+                .ok()
+                .filter(|_| !self.name.contains(NODE));
+            name.map_or(Ok(()), |name| verify_server_name(&parsed, &name))
+        });
+        let of_clients = WebPkiClientVerifier::builder_with_provider(roots, provider)
+            .build()
+            .ok()?;
+        let verified =
+            as_server.and_then(|()| of_clients.verify_client_cert(certificate, intermediates, at));
+        Some(match verified.err()? {
+            rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer) => {
+                format!(
+                    "none of the authorities in {} has issued it",
+                    self.authorities.display()
+                )
+            }
+            rustls::Error::InvalidCertificate(reason) => reason.to_string(),
+            other => other.to_string(),
+        })
+    }
 }
 
 /// The reason why certificates cannot be used.

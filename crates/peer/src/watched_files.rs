@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_types::text;
 use parking_lot::RwLock;
 
 /// A file cannot be read.
@@ -18,7 +19,7 @@ pub struct UnreadableFile {
     pub cause: io::Error,
 }
 
-/// Makes the value from the contents of the files, in their order.
+/// Makes the value from the contents of the files, in their order, as [`text::decode_trimmed`] returns them.
 type Make<T, E> = Box<dyn Fn(&[Vec<u8>]) -> Result<T, E> + Send + Sync>;
 
 /// A value that is made from files.
@@ -127,7 +128,9 @@ where
 
 fn read(paths: &[PathBuf]) -> Result<Vec<Vec<u8>>, UnreadableFile> {
     let contents = paths.iter().map(|path| {
-        std::fs::read(path).map_err(|cause| UnreadableFile {
+        let read = std::fs::read(path);
+        let read = read.and_then(|bytes| Ok(text::decode_trimmed(&bytes)?.into_bytes()));
+        read.map_err(|cause| UnreadableFile {
             path: path.clone(),
             cause,
         })

@@ -24,6 +24,7 @@ use longhaul_partition::SystemClock;
 use longhaul_types::HubName;
 
 use crate::auth::Gate;
+use crate::certificate_watch::CertificateWatch;
 use crate::config::{Anonymous, Config, Loaded, LogFormat, LogLevel, Peer};
 use crate::kubernetes_credentials::CredentialsArgs;
 use crate::membership;
@@ -89,7 +90,7 @@ pub enum Command {
     /// Back up a running cluster into a directory, or verify a backup
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Create a new cluster of one node from a backup; `longhaul server` then runs it
+    /// Create a new cluster from a backup, with its keys; `longhaul server` then runs it, and the other nodes join
     Restore(RestoreArgs),
     /// Run the hooks of pods in Kubernetes
     #[command(subcommand)]
@@ -242,7 +243,7 @@ pub struct DevArgs {
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     /// Directory of the backup; with several backups of `backup create --keep`, the newest is restored
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "DIR", value_parser = longhaul_cli::operate::backup::parse_directory)]
     pub backup: PathBuf,
 
     /// Do nothing if this node has data, if another node of `cluster.peers` restores the backup, or if one of them belongs
@@ -316,11 +317,12 @@ impl ConfigArgs {
         Ok(loaded)
     }
 
-    /// Checks the configuration, and the certificate files that it names.
+    /// Checks the configuration, and the certificate files that it names. Returns the problems of certificates with which a
+    /// node still starts.
     ///
     /// # Errors
     /// The configuration is invalid, or a file cannot be used.
-    pub fn check(&self) -> anyhow::Result<()> {
+    pub fn check(&self) -> anyhow::Result<Vec<String>> {
         let loaded = self.load()?;
         if let Some(files) = membership::tls_files(&loaded.config) {
             let checked = files.check();
@@ -330,7 +332,8 @@ impl ConfigArgs {
         checked.with_context(|| format!("listen.tls ({})", loaded.origin("listen.tls")))?;
         let clock = Arc::new(SystemClock);
         Gate::new(loaded.config.auth.clone(), clock).context("a file of the section [auth]")?;
-        Ok(())
+        let findings = CertificateWatch::load(&loaded.config)?.findings(&SystemClock);
+        Ok(findings.into_iter().map(|it| it.what).collect())
     }
 }
 

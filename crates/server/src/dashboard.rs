@@ -5,17 +5,19 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_api as api;
-use longhaul_dashboard::{Api, Calls, Connecting, Diagnose, Exposure, LateApi, Settings, Setup};
+use longhaul_dashboard::{
+    Api, Calls, Connecting, Diagnose, Exposure, HubRefusal, LateApi, OwnSettings, Settings, Setup,
+};
 use longhaul_partition::RetentionAges;
 use longhaul_types::{HubId, HubName};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::auth::{Gate, NodeAccounts};
-use crate::config::{Config, Loaded};
+use crate::config::{ByteCount, Config, Loaded};
 use crate::data_dir::hex;
 use crate::http::Metrics;
-use crate::hubs::HubRegistry;
+use crate::hubs::{HubError, HubRegistry, settings};
 use crate::listen::ListenAddress;
 use crate::node::{DataPlace, Ports};
 use crate::telemetry::logs;
@@ -99,6 +101,8 @@ fn new_api(parts: &Parts<'_>, stopping: CancellationToken) -> Api {
             registry: parts.hubs.clone(),
             dynamic: config.hubs.dynamic,
             managed: config.hubs.manage_over_rpc,
+            payload_max: config.limits.payload,
+            message_max: config.limits.message,
         }),
         accounts: Arc::new(NodeAccounts {
             gate: parts.gate.clone(),
@@ -158,6 +162,8 @@ struct ShownHubs {
     registry: Arc<HubRegistry>,
     dynamic: bool,
     managed: bool,
+    payload_max: ByteCount,
+    message_max: ByteCount,
 }
 
 impl longhaul_dashboard::Hubs for ShownHubs {
@@ -184,13 +190,47 @@ impl longhaul_dashboard::Hubs for ShownHubs {
         self.managed
     }
 
-    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, String>> {
+    fn settings(&self, name: &HubName) -> OwnSettings {
+        let own = self.registry.settings(name);
+        OwnSettings {
+            payload_bytes: own.payload_bytes.unwrap_or(self.payload_max.0),
+            has_own_retention: own.retention.is_some(),
+        }
+    }
+
+    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubRefusal>> {
         let registry = self.registry.clone();
+        async move { registry.create(&name).await.map_err(refused) }.boxed()
+    }
+
+    fn change(
+        &self,
+        name: HubName,
+        change: &api::HubChange,
+    ) -> BoxFuture<'static, Result<(), HubRefusal>> {
+        let (registry, settings) = (
+            self.registry.clone(),
+            settings::parse(change, self.message_max),
+        );
         async move {
-            let made = registry.create(&name).await;
-            made.map_err(|error| error.to_string())
+            for setting in settings? {
+                registry.set(&name, setting).await.map_err(refused)?;
+            }
+            Ok(())
         }
         .boxed()
+    }
+
+    fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubRefusal>> {
+        let registry = self.registry.clone();
+        async move { registry.delete(&name).await.map_err(refused) }.boxed()
+    }
+}
+
+fn refused(error: HubError) -> HubRefusal {
+    match error {
+        HubError::Full { .. } | HubError::Upgrading => HubRefusal::NotNow(error.to_string()),
+        HubError::Unavailable(_) => HubRefusal::Unavailable(error.to_string()),
     }
 }
 

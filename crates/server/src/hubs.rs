@@ -7,6 +7,7 @@
 pub(crate) mod deletion;
 pub(crate) mod retention;
 mod rpc;
+pub(crate) mod settings;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -15,10 +16,12 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
-use longhaul_cluster::catalog::{Catalog, Command, Refusal, Reply};
-use longhaul_partition::RetentionPolicy;
+use longhaul_cluster::catalog::{Catalog, Command, HubSetting, HubSettings, Refusal, Reply};
+use longhaul_engine::FeatureLevel;
+use longhaul_partition::{RetentionAges, RetentionPolicy};
 use longhaul_types::limits::HUBS_MAX;
 use longhaul_types::{HubId, HubName};
 use parking_lot::RwLock;
@@ -27,8 +30,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::config::Retention;
+use crate::upgrade;
 
 pub(crate) use rpc::HubsOverRpc;
+
+/// How long a change of settings waits for this node's copy of the catalog.
+const CATALOG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Gives access to the catalog of the cluster.
 pub(crate) trait Decisions: Send + Sync + 'static {
@@ -71,6 +78,11 @@ pub enum HubError {
         /// The name of the new hub.
         name: HubName,
     },
+    /// Some nodes run a release that does not know settings of hubs. Nothing has changed.
+    #[error(
+        "task hubs can have settings of their own once all nodes run this release, without node.compatible_with"
+    )]
+    Upgrading,
     /// The cluster did not respond, or with an unexpected reply. The change may still take effect.
     #[error("the cluster has not answered: {0}")]
     Unavailable(String),
@@ -182,6 +194,38 @@ impl HubRegistry {
                 .await?;
         }
         Ok(())
+    }
+
+    /// Changes a setting of the hub called `name`, if there is one.
+    ///
+    /// # Errors
+    /// [`HubError`].
+    pub async fn set(&self, name: &HubName, setting: HubSetting) -> Result<(), HubError> {
+        // A cluster that has just been formed or upgraded records its level within a second.
+        let upgraded = self.seen(|catalog| upgrade::level(catalog) >= FeatureLevel::V0_3);
+        let upgraded = tokio::time::timeout(CATALOG_TIMEOUT, upgraded).await;
+        upgraded.map_err(|_| HubError::Upgrading)??;
+        self.decide(name, Command::SetHub(name.clone(), setting))
+            .await?;
+        let seen = self.seen(|catalog| {
+            let hub = catalog.hubs.get(name);
+            hub.is_none_or(|hub| hub.settings.with(setting) == hub.settings)
+        });
+        // The change is committed, but a later one may have replaced it already.
+        tokio::time::timeout(CATALOG_TIMEOUT, seen)
+            .await
+            .unwrap_or(Ok(()))
+    }
+
+    /// Returns the settings that the hub called `name` has of its own.
+    #[must_use]
+    pub fn settings(&self, name: &HubName) -> HubSettings {
+        let catalog = self.view.catalog.borrow();
+        catalog
+            .hubs
+            .get(name)
+            .map(|hub| hub.settings)
+            .unwrap_or_default()
     }
 
     /// Returns the deleted hubs whose content may not be completely removed yet.
@@ -306,10 +350,14 @@ impl View {
             deleted.insert(folded);
         }
         *doomed = catalog.hubs.doomed().collect();
-        let policy = self
-            .retention
-            .policy(by_folded_name.values().map(|hub| (hub.id, &hub.name)));
-        drop(hubs);
+        let names = by_folded_name.values().map(|hub| (hub.id, &hub.name));
+        let mut policy = self.retention.policy(names);
+        let own = catalog
+            .hubs
+            .list()
+            .filter_map(|hub| Some((hub.id, RetentionAges::same(hub.settings.retention?.age()))));
+        policy.by_hub.extend(own);
+        // Under the lock, too: an older policy would purge instances that the newer one keeps.
         self.policy.send_replace(policy);
     }
 }

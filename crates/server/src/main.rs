@@ -62,8 +62,15 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bench(args) => return longhaul_cli::bench::run(args),
         Command::Config { command } => match command {
             ConfigCommand::Check(config) => {
-                config.check()?;
-                say("the configuration is valid\n")?;
+                let problems = config.check()?;
+                if problems.is_empty() {
+                    say("the configuration is valid\n")?;
+                } else {
+                    let problems = problems.join("\n  ");
+                    say(&format!(
+                        "a node starts with this configuration, but\n  {problems}\n"
+                    ))?;
+                }
             }
             ConfigCommand::Show { origin, config } => {
                 say(&config.load()?.without_secrets().show(origin))?;

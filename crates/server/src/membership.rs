@@ -59,7 +59,7 @@ pub(crate) struct Member {
     addresses: AddressBook,
 }
 
-/// Reads this node's identity, or forms or joins a cluster to get one. Waits for as long as that takes.
+/// Reads this node's identity, or forms a cluster with `spec` or joins one to get it. Waits for as long as that takes.
 ///
 /// # Errors
 /// The directory belongs to another cluster, or the cluster refuses this node.
@@ -67,6 +67,7 @@ pub(crate) async fn become_member(
     config: &Config,
     data: &mut DataDir,
     place: Place,
+    spec: ClusterSpec,
     environment: &Environment,
 ) -> anyhow::Result<Member> {
     let described = describe(config, data, &place);
@@ -90,7 +91,7 @@ pub(crate) async fn become_member(
         known: membership
             .map(|Membership { cluster_id, node }| ClusterMembership { cluster_id, node }),
         begin: Begin::WithPeers,
-        founding: founding(config, &*environment.randomness)?,
+        founding: spec,
         record: data.founding_file(),
         sync: data.sync() == Sync::Always,
         way,
@@ -287,7 +288,10 @@ impl FormationTransport for NoTransport {
 }
 
 /// Returns the settings of the cluster that this node may found.
-fn founding(config: &Config, randomness: &dyn Randomness) -> anyhow::Result<ClusterSpec> {
+pub(crate) fn cluster_spec(
+    config: &Config,
+    randomness: &dyn Randomness,
+) -> anyhow::Result<ClusterSpec> {
     let partitions = u16::try_from(config.cluster.partitions)
         .ok()
         .and_then(PartitionCount::new);

@@ -10,20 +10,23 @@ mod sockets;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use longhaul_dashboard::{Calls, Connecting, LateApi};
 use longhaul_frontend::MessageMemory;
 use longhaul_partition::{Clock, Randomness, SystemRandomness, WorkerStreams};
-use longhaul_types::{HubName, Timestamp};
+use longhaul_proto::admin::v1::{Finding, Severity};
+use longhaul_types::HubName;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::sockets::Ports;
 use self::sockets::{Bound, HttpServers, Served};
+use crate::admin;
 use crate::auth::{self, Gate, Guard};
 use crate::background::Background;
+use crate::certificate_watch::CertificateWatch;
 use crate::clock::NodeClock;
 use crate::config::{Config, Loaded, Origin};
 use crate::dashboard::{self, Parts, ServedApi};
@@ -74,6 +77,8 @@ pub struct NodeSetup {
     /// The source of `cluster.partitions`, if it is configured explicitly. The start then fails if the cluster has
     /// another number of partitions.
     pub partitions_insisted_by: Option<String>,
+    /// The source of `cluster.replicas`, if it is configured explicitly. Health then notes if the cluster has another number.
+    pub replicas_asked_by: Option<String>,
     /// Whether the node also listens on the port that clients without a connection string use.
     pub plain_grpc: PlainGrpc,
     /// The node's clock.
@@ -120,14 +125,15 @@ impl NodeSetup {
         data: DataPlace,
         plain_grpc: PlainGrpc,
     ) -> anyhow::Result<Self> {
-        let partitions_insisted_by = match loaded.origin("cluster.partitions") {
+        let source_of = |key| match loaded.origin(key) {
             Origin::Default => None,
-            origin => Some(format!("cluster.partitions ({origin})")),
+            origin => Some(format!("{key} ({origin})")),
         };
         Ok(Self {
             config: loaded.config.clone(),
             data,
-            partitions_insisted_by,
+            partitions_insisted_by: source_of("cluster.partitions"),
+            replicas_asked_by: source_of("cluster.replicas"),
             plain_grpc,
             clock: Arc::new(NodeClock::new()),
             randomness: Arc::new(SystemRandomness::default()),
@@ -157,6 +163,7 @@ pub struct Node {
     linger: Duration,
     /// Use changed keys and certificates.
     _keeping_fresh: (AbortOnDropHandle<()>, Option<AbortOnDropHandle<()>>),
+    _watching_certificates: AbortOnDropHandle<()>,
     /// Dropped last, because it locks the directory.
     data: DataDir,
 }
@@ -172,7 +179,16 @@ impl Node {
         let bound = Bound::bind(config, setup.plain_grpc).await?;
         let ports = bound.ports();
         let tls = ClientTls::load(config).context("listen.tls")?;
-        let mut data = open_data(&setup).await?;
+        let environment = Environment {
+            clock: setup.clock.clone(),
+            randomness: setup.randomness.clone(),
+            on_fault: setup.on_fault.clone(),
+            memory: Plan::of_process(config),
+            removed: setup.removed.clone(),
+        };
+        let certificates = CertificateWatch::load(config)?;
+        let watching_certificates = certificates.clone().start(setup.clock.clone());
+        let mut data = open_data(&setup, &environment).await?;
         let gate = {
             let mut settings = config.auth.clone();
             settings.anonymous = auth::decide(config, &ports, &data)?;
@@ -205,13 +221,6 @@ impl Node {
             http,
         } = bound.serve_http(pages, tls.clone());
 
-        let environment = Environment {
-            clock: setup.clock.clone(),
-            randomness: setup.randomness.clone(),
-            on_fault: setup.on_fault.clone(),
-            memory: Plan::of_process(config),
-            removed: setup.removed.clone(),
-        };
         let place = Place {
             peers,
             clients: ports.grpc.clone(),
@@ -242,17 +251,24 @@ impl Node {
         let stopping = ShutdownSignals::default();
         let service = wiring::service(
             config,
-            &runtime.router,
+            &runtime,
             hubs.clone(),
             &environment,
             messages,
             stopping.clone(),
         )?;
         let findings = {
-            let gate = gate.clone();
-            Arc::new(move || gate.findings())
+            let (gate, clock) = (gate.clone(), setup.clock.clone());
+            let ignored = ignored_replicas(&runtime, &setup);
+            Arc::new(move || {
+                let mut findings = gate.findings();
+                findings.extend(certificates.findings(&*clock));
+                findings.extend(ignored.clone());
+                findings
+            })
         };
         let (admin, work) = runtime.admin(
+            config,
             &data,
             background.recent_stats.clone(),
             findings,
@@ -354,6 +370,7 @@ impl Node {
             shutdown_grace: config.node.shutdown_grace,
             linger: setup.linger,
             _keeping_fresh: (keeping_keys, keeping_certificate),
+            _watching_certificates: watching_certificates,
             data,
         })
     }
@@ -449,13 +466,11 @@ impl Node {
     }
 }
 
-async fn open_data(setup: &NodeSetup) -> anyhow::Result<DataDir> {
-    let mut fresh = Fresh {
-        directory: [0; 16],
-        now: system_time(setup.clock.now()),
+async fn open_data(setup: &NodeSetup, environment: &Environment) -> anyhow::Result<DataDir> {
+    let fresh = Fresh {
         rejoin: setup.config.node.rejoin,
+        ..environment.fresh_directory()
     };
-    setup.randomness.fill(&mut fresh.directory);
     let (dir, place) = (setup.config.node.data_dir.clone(), setup.data);
     let open = move || {
         Ok(match place {
@@ -480,8 +495,24 @@ fn check_partitions(runtime: &NodeRuntime, setup: &NodeSetup) -> anyhow::Result<
     }
 }
 
-fn system_time(now: Timestamp) -> SystemTime {
-    UNIX_EPOCH + now.since(Timestamp::EPOCH)
+/// Returns a finding if another number of replicas is configured than the cluster has, and logs it.
+fn ignored_replicas(runtime: &NodeRuntime, setup: &NodeSetup) -> Option<Finding> {
+    let (formed, asked) = (runtime.founding().replicas, setup.config.cluster.replicas);
+    let by = setup
+        .replicas_asked_by
+        .as_ref()
+        .filter(|_| u32::from(formed) != asked)?;
+    let what = format!(
+        "{by} is {asked}, which is ignored: the cluster was formed with {formed}, and that never changes"
+    );
+    tracing::warn!("{what}");
+    let advice = format!("set it to {formed}, or remove it");
+    Some(admin::finding(
+        Severity::Note,
+        "setting-ignored",
+        what,
+        advice,
+    ))
 }
 
 fn about(

@@ -124,16 +124,27 @@ impl ClientTls {
     /// # Errors
     /// The files cannot be used.
     pub(crate) fn load(config: &Config) -> Result<Option<Self>, TlsError> {
-        let Some(tls) = &config.listen.tls.0 else {
+        let (Some(tls), Some(paths)) = (&config.listen.tls.0, Self::paths(config)) else {
             return Ok(None);
         };
-        let mut paths = vec![tls.certificate.clone(), tls.key.clone()];
-        paths.extend(config.auth.authorities.0.clone());
         let of = paths.clone();
         Ok(Some(Self {
             files: WatchedFiles::load(paths, move |contents| Served::from(&of, contents))?,
             plaintext: tls.plaintext,
         }))
+    }
+
+    /// Returns the files of certificate, key and, if configured, the authorities of clients; `None` if TLS is off.
+    pub(crate) fn paths(config: &Config) -> Option<Vec<PathBuf>> {
+        let tls = config.listen.tls.0.as_ref()?;
+        let mut paths = vec![tls.certificate.clone(), tls.key.clone()];
+        paths.extend(config.auth.authorities.0.clone());
+        Some(paths)
+    }
+
+    /// Checks that the contents of these files can be used.
+    pub(crate) fn check(paths: &[PathBuf], contents: &[Vec<u8>]) -> Result<(), TlsError> {
+        Served::from(paths, contents).map(drop)
     }
 
     /// Uses changed files from now on, until the handle is dropped. Calls `on_change` after each change.
@@ -249,16 +260,17 @@ impl Served {
             Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
             None => builder.with_no_client_auth(),
         };
-        if let Some(expires) = longhaul_auth::expires_at(&chain[0]) {
-            #[allow(clippy::cast_precision_loss)]
-            gauge!(EXPIRY).set(expires as f64);
-        }
+        let expires = longhaul_auth::expires_at(&chain[0]);
         let authority = chain.last().filter(|last| longhaul_auth::is_root(last));
         let authority = authority.cloned();
         let mut config = builder
             .with_single_cert(chain, key)
             .map_err(TlsError::unusable)?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        if let Some(expires) = expires {
+            #[allow(clippy::cast_precision_loss)]
+            gauge!(EXPIRY).set(expires as f64);
+        }
         Ok(Self {
             config: Arc::new(config),
             authority,

@@ -1,14 +1,16 @@
 //! Connects the crates: opens the storage and the log, starts the partitions on them, and creates the SDKs' service.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
 use futures::future::join_all;
 use longhaul_cluster::catalog::{Catalog, ClusterSpec};
 use longhaul_cluster::meta::Meta;
 use longhaul_engine::FeatureLevel;
-use longhaul_frontend::{CompletionContext, Dependencies, Limits, MessageMemory, RemoteEncoder};
+use longhaul_frontend::{
+    CompletionContext, Dependencies, Limits, MessageMemory, PayloadLimits, RemoteEncoder,
+};
 use longhaul_partition::{Clock, Partition, Partitions, Randomness};
 use longhaul_peer::{Identity, Links};
 use longhaul_replication::{
@@ -16,7 +18,7 @@ use longhaul_replication::{
 };
 use longhaul_routing::{ClusterSetup, Router, RouterSetup};
 use longhaul_storage::{RocksStore, Store};
-use longhaul_types::HubName;
+use longhaul_types::{HubName, Timestamp};
 use longhaul_wal::{RealFiles, Wal};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -26,12 +28,12 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::admin::{self, AdminSetup, ClusterWork, OthersSetup};
 use crate::config::Config;
-use crate::data_dir::{DataDir, Sync};
+use crate::data_dir::{DataDir, Fresh, Sync};
 use crate::descriptors::Shares;
 use crate::fault::FaultHandler;
 use crate::full_disk;
 use crate::grpc::{EndLongCalls, Traced};
-use crate::hubs::{Creation, HubRegistry, HubsOverRpc};
+use crate::hubs::{Creation, HubRegistry, HubsOverRpc, settings};
 use crate::long_calls::LongCalls;
 use crate::membership::{self, CatalogDecisions, Member, MetaParts, Place};
 use crate::memory::Plan;
@@ -57,6 +59,19 @@ pub(crate) struct Environment {
     pub(crate) removed: CancellationToken,
 }
 
+impl Environment {
+    /// Returns the identity for a new data directory.
+    pub(crate) fn fresh_directory(&self) -> Fresh {
+        let mut directory = [0; 16];
+        self.randomness.fill(&mut directory);
+        Fresh {
+            directory,
+            now: UNIX_EPOCH + self.clock.now().since(Timestamp::EPOCH),
+            rejoin: false,
+        }
+    }
+}
+
 /// The log, the state, the catalog and the replicas of a running node, and its links with the other nodes.
 pub(crate) struct NodeRuntime {
     node: NodeId,
@@ -64,6 +79,7 @@ pub(crate) struct NodeRuntime {
     pub(crate) router: Router,
     pub(crate) meta: Meta,
     pub(crate) catalog: watch::Receiver<Arc<Catalog>>,
+    payload_limits: PayloadLimits,
     pub(crate) wal: Arc<Wal>,
     pub(crate) store: Arc<RocksStore>,
     /// Allows the features of this release when all nodes run it.
@@ -84,7 +100,9 @@ impl NodeRuntime {
         environment: &Environment,
         readiness: &Readiness,
     ) -> anyhow::Result<Self> {
-        let member = membership::become_member(config, data, place, environment).await?;
+        admin::restore::first_start::settle(config, data, environment).await?;
+        let spec = membership::cluster_spec(config, &*environment.randomness)?;
+        let member = membership::become_member(config, data, place, spec, environment).await?;
         let identity = member.identity;
         let (wal, store) = open_files(config, data, identity, environment, readiness).await?;
         // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.
@@ -157,6 +175,7 @@ impl NodeRuntime {
                 }
             }),
         });
+        let payload_limits = settings::payload_limits(&catalog);
         let router = Router::new(RouterSetup {
             node: identity.node,
             partitions: partitions.clone(),
@@ -170,6 +189,7 @@ impl NodeRuntime {
                 partitions: partitions.clone(),
                 clock: environment.clock.clone(),
                 limits: content_limits(config),
+                payload_limits: payload_limits.clone(),
             }),
             retry_timeout: RETRY_TIMEOUT,
             randomness: environment.randomness.clone(),
@@ -203,6 +223,7 @@ impl NodeRuntime {
             router,
             meta,
             catalog,
+            payload_limits,
             wal,
             store,
             _upgrading: upgrading,
@@ -229,6 +250,7 @@ impl NodeRuntime {
     /// Returns the routes of the admin API, and access to the work of all nodes.
     pub(crate) fn admin(
         &self,
+        config: &Config,
         data: &DataDir,
         course: RecentStats,
         findings: admin::LocalFindings,
@@ -244,6 +266,12 @@ impl NodeRuntime {
                 links: self.links.clone(),
                 members: membership::members(&self.catalog),
             }),
+            first_nodes: config
+                .cluster
+                .peers
+                .iter()
+                .map(|peer| peer.name.clone())
+                .collect(),
             data: data.path().to_owned(),
             course,
             findings,
@@ -516,7 +544,7 @@ pub(crate) struct ShutdownSignals {
 /// Creates the gRPC service for SDKs.
 pub(crate) fn service(
     config: &Config,
-    router: &Router,
+    runtime: &NodeRuntime,
     hubs: Arc<HubRegistry>,
     environment: &Environment,
     memory: Arc<MessageMemory>,
@@ -532,6 +560,7 @@ pub(crate) fn service(
         ..longhaul_frontend::Config::default()
     };
     frontend.validate()?;
+    let router = &runtime.router;
     let long_calls = LongCalls {
         hubs: hubs.clone(),
         default_hub: frontend.default_hub.clone(),
@@ -548,6 +577,7 @@ pub(crate) fn service(
         randomness: environment.randomness.clone(),
         draining: stopping.draining,
         memory,
+        payload_limits: runtime.payload_limits.clone(),
         config: frontend,
     });
     Ok(Traced(EndLongCalls::new(service, long_calls)))

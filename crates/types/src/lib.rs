@@ -7,6 +7,7 @@ mod ids;
 pub mod limits;
 mod node;
 mod partition;
+pub mod text;
 mod timestamp;
 
 pub use hub::{HubId, HubName, InvalidHubName};

@@ -360,6 +360,8 @@ export interface BatchPlan {
   eligible: number;
   sample: OrchestrationRow[];
   terms: Term[];
+  /** The listed ids that no instance has. */
+  notFound?: string[];
 }
 
 export interface Batch {

@@ -48,7 +48,7 @@ function Parts({ data, isCurrent }: { data: Cluster; isCurrent: boolean }) {
           <h2>Partitions</h2>
           <span className="soft">
             {present.length > 1
-              ? `Each partition has ${data.replicas} replicas. Click a follower to make it the leader.`
+              ? `Each partition should have ${data.replicas} replicas. Click a follower to make it the leader.`
               : "The cluster has only one node."}
           </span>
         </div>

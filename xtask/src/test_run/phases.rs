@@ -97,7 +97,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("crate", Computes, "the Rust SDK as a package", &["tests/sdk/rust/run.sh"]).needs(PYTHON).checks(13),
     suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(10),
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27),
-    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(13),
+    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(15),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(3),
     suite("crash", Computes, "one node that is killed 50 times under load", &["tests/crash/run.sh", "--rounds", "50"]).needs(PYTHON).checks(21),
     phase(Rest, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(short_chaos)).after(&["build", "release"]).checks(4),

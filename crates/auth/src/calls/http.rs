@@ -59,6 +59,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("POST", "/api/v1/hubs", OPERATE),
     ("GET", "/api/v1/hubs/{hub}", NUMBERS),
     ("DELETE", "/api/v1/hubs/{hub}", OWN),
+    ("POST", "/api/v1/hubs/{hub}/settings", OWN),
     ("GET", "/api/v1/hubs/{hub}/backlog", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/load", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/workers", NUMBERS),

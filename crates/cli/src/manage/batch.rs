@@ -1,5 +1,7 @@
 //! `longhaul batch`: jobs in which the server applies one action to many instances.
 
+use std::path::{Path, PathBuf};
+
 use clap::{Args, Subcommand, ValueEnum};
 use longhaul_api::{
     Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, BatchState,
@@ -13,6 +15,7 @@ use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::session::Session;
 use crate::target::{InHub, WatchedHub};
 use crate::text::or_dash;
+use crate::text_file;
 
 /// Subcommands of `longhaul batch`.
 #[derive(Debug, Subcommand)]
@@ -41,15 +44,19 @@ pub struct CreateArgs {
 
     /// Select the instances that match a filter, such as `status:running name:Order*`; instances created later are
     /// not included
-    #[arg(short, long, value_name = "FILTER", required_unless_present_any = ["ids", "all"])]
+    #[arg(short, long, value_name = "FILTER", required_unless_present_any = ["ids", "ids_from", "all"])]
     query: Option<String>,
 
     /// Select the instance with this id; may be repeated, at most 1000 times
     #[arg(long, value_name = "ID", conflicts_with = "query")]
     ids: Option<Vec<String>>,
 
+    /// Select the instances whose ids are in this file, one on each line, at most 1000; `-` reads standard input
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["query", "ids"])]
+    ids_from: Option<PathBuf>,
+
     /// Select all instances that exist now
-    #[arg(long, conflicts_with_all = ["query", "ids"])]
+    #[arg(long, conflicts_with_all = ["query", "ids", "ids_from"])]
     all: bool,
 
     /// Exclude sub-orchestrations from the selection
@@ -200,6 +207,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     if args.same_id && args.op != Op::Restart {
         return Err(Failure::mistyped("--same-id goes with --op restart"));
     }
+    let listed = args.ids_from.as_deref().map(ids_in).transpose()?;
     let api = Api::open_hub(&args.target)?;
     let output = args.target.target.output;
     let path = api.in_hub(&["batches"]);
@@ -212,7 +220,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         recursive: args.recursive.then_some(true),
         q: args.query.or_else(|| args.all.then(String::new)),
         root: args.root.then_some(true),
-        instance_ids: args.ids,
+        instance_ids: listed.or(args.ids),
         // Servers of earlier releases refuse fields that they do not know.
         zone,
         new_instance_ids: args.same_id.then_some(false),
@@ -220,6 +228,12 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         dry_run: Some(true),
         confirm: None,
     };
+    if args.yes && request.instance_ids.is_some() {
+        let plan: BatchPlan = api.post(&path, &request).await?;
+        if let Some(missing) = not_found(&plan) {
+            session.tell(missing);
+        }
+    }
     if !args.yes {
         let plan: BatchPlan = api.post(&path, &request).await?;
         session.say(
@@ -268,6 +282,31 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     })
 }
 
+/// Returns the ids in a file that has one on each line.
+fn ids_in(file: &Path) -> Result<Vec<String>, Failure> {
+    let text = text_file::trimmed(file)?;
+    let ids = text.lines().filter(|line| !line.is_empty());
+    let ids: Vec<String> = ids.map(str::to_owned).collect();
+    if ids.is_empty() {
+        let name = text_file::name(file);
+        return Err(Failure::mistyped(format!(
+            "{name} has no ids; write one on each line"
+        )));
+    }
+    Ok(ids)
+}
+
+/// Returns lines that name the listed ids without an instance; `None` if there are none.
+fn not_found(plan: &BatchPlan) -> Option<String> {
+    let heading = match plan.not_found.len() {
+        0 => return None,
+        1 => "1 id is not found:".to_owned(),
+        count => format!("{count} ids are not found:"),
+    };
+    let ids = plan.not_found.iter().map(|id| format!("\n  {id}"));
+    Some(heading + &ids.collect::<String>())
+}
+
 /// Returns whether a filter may name days, which depend on the time zone.
 fn has_days(query: &str) -> bool {
     let query = query.to_ascii_lowercase();
@@ -310,6 +349,9 @@ fn planned(plan: &BatchPlan, action: BatchAction, clock: &Clock) -> Document {
         plan.eligible
     )
     .into();
+    if let Some(missing) = not_found(plan) {
+        text.push(format!("\n{missing}\n"));
+    }
     let rows = plan.sample.iter().map(|row| {
         vec![
             row.instance_id.clone(),

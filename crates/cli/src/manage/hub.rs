@@ -1,7 +1,7 @@
-//! `longhaul hub`: lists, shows, creates and deletes task hubs.
+//! `longhaul hub`: lists, shows, creates, changes and deletes task hubs.
 
 use clap::Subcommand;
-use longhaul_api::{Confirmation, Hub, HubCreation, HubList, encoded};
+use longhaul_api::{Confirmation, Hub, HubChange, HubCreation, HubList, encoded};
 use serde_json::json;
 
 use super::{Api, shown};
@@ -29,6 +29,21 @@ pub enum HubCommand {
     Create {
         /// Name of the task hub: letters, digits, `-`, `_` and `.`
         name: String,
+        /// The server
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Change the settings of one task hub on all nodes; with the value `default`, their configuration applies again
+    #[command(group(clap::ArgGroup::new("settings").required(true).multiple(true)))]
+    Set {
+        /// Name of the task hub
+        name: String,
+        /// Maximum size of one input, output, event or custom status, such as `16MiB`
+        #[arg(long, value_name = "SIZE", group = "settings")]
+        payload_limit: Option<String>,
+        /// Delete instances this long after their end, such as `7days`, or `never`; applies to ended instances at once
+        #[arg(long, value_name = "AGE", group = "settings")]
+        retention: Option<String>,
         /// The server
         #[command(flatten)]
         target: Target,
@@ -83,6 +98,22 @@ pub(super) async fn execute(
                 shown(&hub, format!("{}: created", hub.summary.name)),
             )?;
         }
+        HubCommand::Set {
+            name,
+            payload_limit,
+            retention,
+            target,
+        } => {
+            let path = format!("{HUBS}/{}/settings", encoded(&name));
+            let change = HubChange {
+                payload_limit,
+                retention,
+            };
+            let hub: Hub = Api::open(&target)?.post(&path, &change).await?;
+            let mut facts = vec![("hub", hub.summary.name.clone())];
+            facts.extend(settings(&hub));
+            session.say(target.output, shown(&hub, Document::facts(facts)))?;
+        }
         HubCommand::Delete { name, yes, target } => {
             if !yes {
                 let what = format!("delete every instance and entity of task hub {name}");
@@ -126,7 +157,7 @@ fn one(hub: &Hub) -> Document {
         true => "none".to_owned(),
         false => counts.join(", "),
     };
-    Document::facts([
+    let facts = [
         ("hub", summary.name.clone()),
         ("instances", instances),
         ("workers", summary.workers.to_string()),
@@ -137,6 +168,18 @@ fn one(hub: &Hub) -> Document {
                 summary.queued, summary.out, summary.parked
             ),
         ),
-        ("retention", hub.retention.description.clone()),
-    ])
+    ];
+    Document::facts(facts.into_iter().chain(settings(hub)))
+}
+
+fn settings(hub: &Hub) -> impl Iterator<Item = (&'static str, String)> {
+    let payloads = hub.payload_bytes.map(|bytes| {
+        let size = match bytes.trailing_zeros() {
+            20.. => format!("{} MiB", bytes >> 20),
+            10.. => format!("{} KiB", bytes >> 10),
+            _ => format!("{bytes} bytes"),
+        };
+        ("payloads", format!("at most {size}"))
+    });
+    std::iter::once(("retention", hub.retention.description.clone())).chain(payloads)
 }

@@ -1,11 +1,12 @@
 //! Parses the inputs, times and tags that a user gives on the command line.
 
-use std::io::Read;
+use std::path::Path;
 
 use clap::Args;
 use longhaul_api::Time;
 
 use crate::exit_code::Failure;
+use crate::text_file;
 
 /// The input of an orchestration, an event or an entity operation.
 #[derive(Debug, Clone, Default, Args)]
@@ -25,14 +26,10 @@ impl Input {
         let Some(given) = &self.input else {
             return Ok(None);
         };
-        let text = match given.strip_prefix('@') {
-            Some(path) => std::fs::read_to_string(path)
-                .map_err(|error| Failure::mistyped(format!("{path}: {error}")))?,
-            None if given == "-" => {
-                let mut text = String::new();
-                std::io::stdin().read_to_string(&mut text)?;
-                text
-            }
+        let file = given.strip_prefix('@').or((given == "-").then_some("-"));
+        let text = match file.map(Path::new) {
+            Some(file) if self.raw => text_file::unchanged(file)?,
+            Some(file) => text_file::decoded(file)?,
             None => given.clone(),
         };
         if self.raw {

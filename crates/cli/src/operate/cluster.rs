@@ -23,6 +23,8 @@ const LASTING_WARNINGS: &[&str] = &[
     "work-parked",
     "activity-failing",
     "issuer-down",
+    "certificate-expiring",
+    "certificate-not-reloaded",
     "worker-unresponsive",
     "work-given-back",
 ];
@@ -39,7 +41,7 @@ pub enum ClusterCommand {
     Health(WatchedTarget),
     /// Wait until the cluster is healthy, and print its problems meanwhile; the nodes need not be running yet
     ///
-    /// Warnings about disks and clocks are printed, but not waited for.
+    /// Warnings about disks, clocks, certificates and applications are printed, but not waited for.
     Wait(WaitArgs),
     /// Check whether the cluster keeps working while a node restarts; exits with 0 if it does, 10 if not
     SafeToRestart {
@@ -129,7 +131,7 @@ async fn wait(
 ) -> Result<Outcome, Failure> {
     let endpoint = target.endpoint()?;
     let looking = async {
-        let mut known = BTreeSet::new();
+        let mut printed = BTreeSet::new();
         loop {
             let report = match Connection::open(&endpoint).await {
                 Ok(mut connection) => connection.health().await,
@@ -139,17 +141,9 @@ async fn wait(
                 Ok(report) if is_up(&report) => return Ok(report),
                 Ok(report) => {
                     let findings = report.findings.iter();
-                    let found: BTreeSet<String> = findings.map(|it| timeless(&it.what)).collect();
-                    for finding in &report.findings {
-                        if !known.contains(&timeless(&finding.what)) {
-                            session.tell(format!(
-                                "{}: {}",
-                                tables::severity(finding),
-                                finding.what
-                            ));
-                        }
+                    for finding in findings.filter(|it| printed.insert(subject(it))) {
+                        session.tell(format!("{}: {}", tables::severity(finding), finding.what));
                     }
-                    known = found;
                 }
                 Err(failure) if failure.kind == FailureKind::Unreachable => {
                     session.tell(failure.message);
@@ -174,9 +168,19 @@ async fn wait(
     Ok(Outcome::Done)
 }
 
-/// Returns a finding without its numbers. Durations and counts change every second while a problem lasts.
-fn timeless(what: &str) -> String {
-    what.chars().filter(|it| !it.is_ascii_digit()).collect()
+/// Returns what a finding is about. Its text changes while the problem lasts, because it has durations and lists of partitions.
+fn subject(finding: &wire::Finding) -> String {
+    let node = finding
+        .what
+        .split(' ')
+        .next()
+        .filter(|_| finding.kind == "node-down");
+    format!(
+        "{} {} {}",
+        finding.kind,
+        finding.hub,
+        node.unwrap_or_default()
+    )
 }
 
 /// Returns whether the report has no warning and no critical finding. Notes are ignored.

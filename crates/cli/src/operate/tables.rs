@@ -17,7 +17,7 @@ pub(super) fn status(cluster: &wire::Cluster) -> Document {
             format!(
                 "{}, {} replicas each; {}",
                 cluster.partition_count,
-                cluster.replicas,
+                replicas_in_short(cluster),
                 partitions_in_short(cluster)
             ),
         ),
@@ -36,6 +36,15 @@ pub(super) fn status(cluster: &wire::Cluster) -> Document {
 
 const MAYBE_OLD: &str =
     "no majority of the meta group answers: this may be old, and nothing can be changed";
+
+/// Returns the number of replicas that all partitions have, and the number that they should have if that is higher.
+fn replicas_in_short(cluster: &wire::Cluster) -> String {
+    let wanted = cluster.replicas as usize;
+    match cluster.partitions.iter().map(|it| it.voters.len()).min() {
+        Some(fewest) if fewest < wanted => format!("{fewest} of {wanted}"),
+        _ => wanted.to_string(),
+    }
+}
 
 fn partitions_in_short(cluster: &wire::Cluster) -> String {
     let count = |what: fn(&wire::Partition) -> bool| {

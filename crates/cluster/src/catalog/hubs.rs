@@ -6,6 +6,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use longhaul_types::{HubId, HubName, limits};
 
@@ -18,11 +19,71 @@ pub struct Hub {
     pub id: HubId,
     /// Its name, as written when it was created.
     pub name: HubName,
+    /// Its own settings.
+    pub settings: HubSettings,
+}
+
+/// The settings of one task hub. Where one is `None`, the configuration of the nodes applies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HubSettings {
+    /// Maximum size of one payload.
+    pub payload_bytes: Option<u64>,
+    /// How long ended instances are kept.
+    pub retention: Option<Keep>,
+}
+
+/// A new value for one of the [`HubSettings`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HubSetting {
+    /// For [`HubSettings::payload_bytes`].
+    PayloadBytes(Option<u64>),
+    /// For [`HubSettings::retention`].
+    Retention(Option<Keep>),
+}
+
+/// How long ended instances are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keep {
+    /// For this many seconds after their end.
+    Seconds(u64),
+    /// Until they are purged.
+    Forever,
+}
+
+impl Keep {
+    /// Returns the age at which instances are deleted; `None` if they are not.
+    #[must_use]
+    pub fn age(self) -> Option<Duration> {
+        match self {
+            Self::Seconds(seconds) => Some(Duration::from_secs(seconds)),
+            Self::Forever => None,
+        }
+    }
+}
+
+impl HubSettings {
+    /// Returns these settings with one changed.
+    #[must_use]
+    pub fn with(mut self, setting: HubSetting) -> Self {
+        match setting {
+            HubSetting::PayloadBytes(bytes) => self.payload_bytes = bytes,
+            HubSetting::Retention(keep) => self.retention = keep,
+        }
+        self
+    }
+
+    /// Returns the changes that lead from the default to these settings.
+    pub(super) fn changes(self) -> impl Iterator<Item = HubSetting> {
+        let payload = self.payload_bytes.map(Some).map(HubSetting::PayloadBytes);
+        let retention = self.retention.map(Some).map(HubSetting::Retention);
+        payload.into_iter().chain(retention)
+    }
 }
 
 impl PartialEq for Hub {
     fn eq(&self, other: &Self) -> bool {
-        self.id == other.id && self.name.as_str() == other.name.as_str()
+        (self.id, self.name.as_str(), self.settings)
+            == (other.id, other.name.as_str(), other.settings)
     }
 }
 
@@ -40,7 +101,7 @@ impl Hubs {
     pub(super) fn create(&mut self, name: HubName) -> Result<HubId, Refusal> {
         match self.get(&name) {
             Some(hub) => Ok(hub.id),
-            None => self.add(name),
+            None => self.add(name, HubSettings::default()),
         }
     }
 
@@ -51,8 +112,17 @@ impl Hubs {
         if self.len() + usize::from(listed) > limits::HUBS_MAX {
             return Err(full(&name));
         }
+        // Programs replace their hub to empty it. The settings are the operator's, and stay.
+        let settings = self.get(&name).map(|hub| hub.settings);
         self.delete(&name);
-        self.add(name)
+        self.add(name, settings.unwrap_or_default())
+    }
+
+    /// Changes a setting. Does nothing if the hub was deleted meanwhile.
+    pub(super) fn set(&mut self, name: &HubName, setting: HubSetting) {
+        if let Some(hub) = self.by_folded_name.get_mut(&name.folded()) {
+            hub.settings = hub.settings.with(setting);
+        }
     }
 
     pub(super) fn delete(&mut self, name: &HubName) {
@@ -91,13 +161,14 @@ impl Hubs {
         self.by_folded_name.len() + self.doomed.len()
     }
 
-    fn add(&mut self, name: HubName) -> Result<HubId, Refusal> {
+    fn add(&mut self, name: HubName, settings: HubSettings) -> Result<HubId, Refusal> {
         if self.len() >= limits::HUBS_MAX {
             return Err(full(&name));
         }
         self.last_id += 1;
         let id = HubId(self.last_id);
-        self.by_folded_name.insert(name.folded(), Hub { id, name });
+        self.by_folded_name
+            .insert(name.folded(), Hub { id, name, settings });
         Ok(id)
     }
 }

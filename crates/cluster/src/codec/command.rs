@@ -6,9 +6,9 @@ use longhaul_types::{HubId, NodeId};
 use prost::Message;
 
 use super::{
-    DecodeFault, array, decode, hub_name, ids, keys::key, keys::key_id, keys::key_message,
-    keys::revoke, keys::revoke_message, move_message, move_of, needed, nodes, partition,
-    partition_count, state::member_state, state::member_state_message,
+    DecodeFault, array, decode, hub_name, hubs::set_hub, hubs::set_hub_message, ids, keys::key,
+    keys::key_id, keys::key_message, keys::revoke, keys::revoke_message, move_message, move_of,
+    needed, nodes, partition, partition_count, state::member_state, state::member_state_message,
 };
 use crate::catalog::{Addresses, ClusterSpec, Command, Join};
 use crate::meta::RequestId;
@@ -19,6 +19,22 @@ pub(crate) fn encode_entry(request: RequestId, command: &Command) -> Bytes {
 
 pub(crate) fn decode_entry(bytes: &[u8]) -> Result<(RequestId, Command), DecodeFault> {
     entry(decode("an entry of the meta group", bytes)?)
+}
+
+/// Encodes commands for a backup.
+#[must_use]
+pub fn encode_commands(commands: &[Command]) -> Bytes {
+    let commands = commands.iter().map(command_message).collect();
+    proto::Commands { commands }.encode_to_vec().into()
+}
+
+/// Decodes the commands in a backup.
+///
+/// # Errors
+/// The bytes are damaged, or written by a newer release.
+pub fn decode_commands(bytes: &[u8]) -> Result<Vec<Command>, DecodeFault> {
+    let message: proto::Commands = decode("the keys and settings", bytes)?;
+    message.commands.into_iter().map(command).collect()
 }
 
 pub(crate) fn entry_message(request: RequestId, command: &Command) -> proto::Entry {
@@ -88,6 +104,7 @@ fn command_message(command: &Command) -> proto::Command {
         Command::EndSessions(since) => Kind::EndSessions(*since),
         Command::RaiseProtocol(version) => Kind::RaiseProtocol(*version),
         Command::Revoke(revoke) => Kind::Revoke(revoke_message(revoke)),
+        Command::SetHub(name, setting) => Kind::SetHub(set_hub_message(name, *setting)),
     };
     proto::Command { kind: Some(kind) }
 }
@@ -126,6 +143,7 @@ fn command(message: proto::Command) -> Result<Command, DecodeFault> {
             partition: partition(message.partition)?,
             voters: nodes(message.voters),
         },
+        Kind::SetHub(message) => set_hub(message)?,
         Kind::CreateHub(name) => Command::CreateHub(hub_name(&name)?),
         Kind::RecreateHub(name) => Command::RecreateHub(hub_name(&name)?),
         Kind::DeleteHub(name) => Command::DeleteHub(hub_name(&name)?),

@@ -5,19 +5,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_proto::cluster::v1 as proto;
 use longhaul_replication::{Applied, Position};
-use longhaul_types::{HubId, NodeId};
+use longhaul_types::NodeId;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     DecodeFault,
     command::{founding, founding_message, join, join_message, request_id, request_message},
-    decode, hub_name, ids,
+    decode,
+    hubs::{hubs, hubs_message},
+    ids,
     keys::{key, key_message, revocation, revocation_message},
     move_message, move_of, needed, nodes,
     reply::{reply, reply_message},
 };
-use crate::catalog::{Catalog, Hub, Hubs, Keys, Member, MemberState, Members, Phase, Plan};
+use crate::catalog::{Catalog, Keys, Member, MemberState, Members, Phase, Plan};
 use crate::meta::State;
 
 /// Format of the encoded state. Increased by every change that older releases cannot read.
@@ -180,31 +182,6 @@ fn member(message: proto::Member) -> Result<(NodeId, Member), DecodeFault> {
         replaced_by: message.replaced_by.map(NodeId),
     };
     Ok((NodeId(message.node), member))
-}
-
-fn hubs_message(hubs: &Hubs) -> proto::Hubs {
-    let listed = hubs.list().map(|hub| proto::Hub {
-        id: hub.id.0,
-        name: hub.name.as_str().to_owned(),
-    });
-    proto::Hubs {
-        last_id: hubs.last_id,
-        listed: listed.collect(),
-        doomed: hubs.doomed().map(|hub| hub.0).collect(),
-    }
-}
-
-fn hubs(message: proto::Hubs) -> Result<Hubs, DecodeFault> {
-    let listed = message.listed.into_iter().map(|hub| {
-        let name = hub_name(&hub.name)?;
-        let id = HubId(hub.id);
-        Ok((name.folded(), Hub { id, name }))
-    });
-    Ok(Hubs {
-        last_id: message.last_id,
-        by_folded_name: listed.collect::<Result<_, _>>()?,
-        doomed: message.doomed.into_iter().map(HubId).collect(),
-    })
 }
 
 fn plan_message(plan: &Plan) -> proto::Plan {

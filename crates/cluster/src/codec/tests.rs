@@ -11,8 +11,8 @@ use proptest::{collection, option, prelude::*};
 
 use super::*;
 use crate::catalog::{
-    Addresses, Catalog, ClusterSpec, Command, Hub, Hubs, Join, Keys, Member, MemberState, Members,
-    Move, Phase, Plan, Refusal, Reply,
+    Addresses, Catalog, ClusterSpec, Command, Hub, HubSetting, HubSettings, Hubs, Join, Keep, Keys,
+    Member, MemberState, Members, Move, Phase, Plan, Refusal, Reply,
 };
 use crate::meta::{RequestId, State};
 
@@ -191,6 +191,7 @@ fn state() -> State {
     let hub = Hub {
         id: HubId(2),
         name: name.clone(),
+        settings: HubSettings::default(),
     };
     let moving = |phase| {
         let change = Move {
@@ -370,6 +371,18 @@ fn any_hub() -> impl Strategy<Value = HubName> {
     "[A-Za-z]{3,6}".prop_map(|name| HubName::parse(&name).expect("a name"))
 }
 
+fn any_setting() -> impl Strategy<Value = HubSetting> {
+    let keep = prop_oneof![
+        Just(Keep::Forever),
+        any::<u64>().prop_map(Keep::Seconds),
+        Just(Keep::Seconds(0))
+    ];
+    prop_oneof![
+        option::of(any::<u64>()).prop_map(HubSetting::PayloadBytes),
+        option::of(keep).prop_map(HubSetting::Retention),
+    ]
+}
+
 fn any_key() -> impl Strategy<Value = KeyRecord> {
     let parts = (
         "[a-zä]{0,4}",
@@ -415,6 +428,7 @@ fn any_command() -> impl Strategy<Value = Command> {
         any_key().prop_map(Command::PutKey),
         any_key().prop_map(|key| Command::RemoveKey(key.id)),
         any::<u64>().prop_map(Command::EndSessions),
+        (any_hub(), any_setting()).prop_map(|(name, setting)| Command::SetHub(name, setting)),
     ]
 }
 

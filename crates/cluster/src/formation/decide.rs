@@ -37,7 +37,7 @@ pub(super) fn decide<'a>(
         match answer {
             Ok(found) if found.node.name == peer.name => empty.push(found),
             Ok(found) => reasons.push(format!(
-                "{} is expected at {}, but there is {}",
+                "{} is expected at {}, but there is {}; correct the list of peers",
                 peer.name, peer.address, found.node.name
             )),
             Err(reason) => reasons.push(format!("{} does not answer: {reason}", peer.name)),
@@ -75,14 +75,18 @@ pub(super) fn decide<'a>(
     }
 }
 
-/// Returns the peers that belong to a cluster.
+/// Returns the peers that belong to a cluster. A node with another name than the list has for its address does not count,
+/// because the address may have been given to a node of another cluster.
 ///
 /// # Errors
 /// They belong to different clusters.
 fn members<'a>(seen: &[Seen<'a>]) -> Result<Vec<&'a Peer>, FormationError> {
     let belong = seen.iter().filter_map(|Seen { peer, answer }| {
-        let belongs = answer.as_ref().ok()?.belongs?;
-        Some((*peer, belongs.cluster_id))
+        let found = answer
+            .as_ref()
+            .ok()
+            .filter(|it| it.node.name == peer.name)?;
+        Some((*peer, found.belongs?.cluster_id))
     });
     let belong: Vec<_> = belong.collect();
     if let Some((first, cluster)) = belong.first()

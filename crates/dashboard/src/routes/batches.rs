@@ -1,6 +1,6 @@
 //! Routes for batch jobs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -105,11 +105,16 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<Target, Refus
             ids.len()
         ))
         .about("instanceIds")
-        .hint("use a filter")),
-        (Some(ids), None) => Ok(Target::Listed {
-            count: ids.len() as u64,
-            ids: ids.clone(),
-        }),
+        .hint("use a filter, or divide the list among several jobs")),
+        (Some(ids), None) => {
+            // An id that is listed twice would be restarted twice.
+            let mut seen = BTreeSet::new();
+            let ids: Vec<String> = ids.iter().filter(|id| seen.insert(*id)).cloned().collect();
+            Ok(Target::Listed {
+                count: ids.len() as u64,
+                ids,
+            })
+        }
         (None, q) => {
             let q = q.clone().unwrap_or_default();
             let root = request.root.unwrap_or(false);
@@ -139,6 +144,7 @@ async fn plan(
         eligible: 0,
         sample: Vec::new(),
         terms: Vec::new(),
+        not_found: Vec::new(),
     };
     let mut count = |view: &InstanceView| {
         let permit = allowed_actions::in_batch(request.action, render::status(view.status));
@@ -155,8 +161,11 @@ async fn plan(
                 let key = InstanceKey::new(hub.id, InstanceId::trusted(id.as_str()));
                 async move { dashboard.look_up(&key).await }
             });
-            for view in join_all(views).await {
-                view?.iter().for_each(&mut count);
+            for (id, view) in ids.iter().zip(join_all(views).await) {
+                match view? {
+                    Some(view) => count(&view),
+                    None => plan.not_found.push(id.clone()),
+                }
             }
         }
         Target::Found {

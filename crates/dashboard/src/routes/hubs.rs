@@ -6,13 +6,12 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use longhaul_api::{
-    Confirmation, Hub, HubCreation, HubList, Name, Names, Retention, RetentionAge, Status,
-    StatusCounts,
+    Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, Retention, RetentionAge,
+    Status, StatusCounts,
 };
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_partition::RetentionAges;
 use longhaul_proto::admin::v1 as admin;
-use longhaul_proto::sidecar::{CreateTaskHubRequest, DeleteTaskHubRequest};
 use longhaul_types::{HubId, HubName};
 
 use super::{Answer, Done, answer, overview};
@@ -21,7 +20,7 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search::search;
-use crate::state::{Dashboard, to_hub};
+use crate::state::Dashboard;
 
 /// Number of newest instances from which names are collected.
 const NAMED_BY_MAX: usize = 200;
@@ -36,7 +35,7 @@ pub(super) async fn list(State(dashboard): State<Dashboard>, caller: Permitted) 
     let mut counts = dashboard.counts_of(&ids).await;
     let items = hubs
         .iter()
-        .map(|(id, name)| hub(&dashboard, &work, *id, name.as_str(), counts.remove(id)));
+        .map(|(id, name)| hub(&dashboard, &caller, &work, (*id, name), counts.remove(id)));
     answer(HubList {
         items: items.collect(),
         dynamic: dashboard.hubs().is_dynamic(),
@@ -48,12 +47,35 @@ pub(super) async fn list(State(dashboard): State<Dashboard>, caller: Permitted) 
     responses((status = 200, body = Hub)))]
 pub(super) async fn get(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path(name): Path<String>,
 ) -> Answer<Hub> {
     let found = dashboard.hub(&name)?;
     let work = dashboard.work(Some(found.id)).await?;
     let counts = dashboard.counts_of(&[found.id]).await.remove(&found.id);
-    answer(hub(&dashboard, &work, found.id, &found.name, counts))
+    answer(hub(
+        &dashboard,
+        &caller,
+        &work,
+        (found.id, &name_of(&found.name)?),
+        counts,
+    ))
+}
+
+/// Changes the limit for payloads or the retention of a task hub, on all nodes.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/settings", tag = "hubs", params(("hub" = String, Path)),
+    request_body = HubChange, responses((status = 200, body = Hub)))]
+pub(super) async fn change(
+    State(dashboard): State<Dashboard>,
+    caller: Permitted,
+    Path(name): Path<String>,
+    Body(change): Body<HubChange>,
+) -> Answer<Hub> {
+    let found = name_of(&dashboard.hub(&name)?.name)?;
+    let settings = serde_json::to_string(&change).unwrap_or_default();
+    crate::audit::notes().object("change", format!("task hub {found}: {settings}"));
+    dashboard.hubs().change(found, &change).await?;
+    get(State(dashboard), caller, Path(name)).await
 }
 
 /// Creates a task hub.
@@ -61,10 +83,10 @@ pub(super) async fn get(
     responses((status = 201, body = Hub)))]
 pub(super) async fn create(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Body(creation): Body<HubCreation>,
 ) -> Result<(StatusCode, Json<Hub>), Refusal> {
-    let name = HubName::parse(&creation.name)
-        .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("name"))?;
+    let name = name_of(&creation.name)?;
     crate::audit::notes().object("create", format!("task hub {name}"));
     if longhaul_auth::is_internal_hub(name.as_str()) {
         return Err(
@@ -78,14 +100,15 @@ pub(super) async fn create(
             format!("a task hub named {name} exists already"),
         ));
     }
-    let create = CreateTaskHubRequest {
-        recreate_if_exists: false,
-    };
-    let create = to_hub(name.as_str(), create)?;
-    dashboard.calls().create_task_hub(create).await?;
-    let made = dashboard.hub(name.as_str())?;
-    let work = admin::Work::default();
-    let made = hub(&dashboard, &work, made.id, &made.name, None);
+    need_management(&dashboard, &caller)?;
+    let id = dashboard.hubs().make(name.clone()).await?;
+    let made = hub(
+        &dashboard,
+        &caller,
+        &admin::Work::default(),
+        (id, &name),
+        None,
+    );
     Ok((StatusCode::CREATED, Json(made)))
 }
 
@@ -94,14 +117,35 @@ pub(super) async fn create(
     request_body = Confirmation, responses((status = 204)))]
 pub(super) async fn delete(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path(name): Path<String>,
     Body(confirmation): Body<Confirmation>,
 ) -> Result<Done, Refusal> {
     let found = dashboard.hub(&name)?;
     confirm(&found.name, Some(&confirmation.confirm))?;
-    let delete = to_hub(&found.name, DeleteTaskHubRequest {})?;
-    dashboard.calls().delete_task_hub(delete).await?;
+    crate::audit::notes().object("delete", format!("task hub {}", found.name));
+    need_management(&dashboard, &caller)?;
+    dashboard.hubs().delete(name_of(&found.name)?).await?;
     Ok(Done)
+}
+
+fn name_of(text: &str) -> Result<HubName, Refusal> {
+    HubName::parse(text).map_err(|invalid| Refusal::invalid(invalid.to_string()).about("name"))
+}
+
+/// Returns whether a caller who has the right may create and delete task hubs. On a server that is open to all, the right says
+/// nothing about the caller, so the configuration has to allow it, too.
+fn manages(dashboard: &Dashboard, caller: &Permitted) -> bool {
+    caller.is_signed_in() || dashboard.hubs().is_managed()
+}
+
+fn need_management(dashboard: &Dashboard, caller: &Permitted) -> Result<(), Refusal> {
+    if manages(dashboard, caller) {
+        return Ok(());
+    }
+    let message = "only callers who have signed in create and delete task hubs here";
+    Err(Refusal::new(longhaul_api::ErrorCode::PermissionDenied, message)
+        .hint("sign in with a key, list the task hub in hubs.create, or set hubs.manage_over_rpc = true"))
 }
 
 /// Returns names of orchestrations, activities and entities in use, for completion in forms.
@@ -207,19 +251,26 @@ pub(super) fn confirm(hub: &str, confirmed: Option<&str>) -> Result<(), Refusal>
 
 fn hub(
     dashboard: &Dashboard,
+    caller: &Permitted,
     work: &admin::Work,
-    id: HubId,
-    name: &str,
+    (id, name): (HubId, &HubName),
     counts: Option<StatusCounts>,
 ) -> Hub {
+    let settings = dashboard.hubs().settings(name);
+    let origin = if settings.has_own_retention {
+        "the settings of this task hub"
+    } else {
+        "[retention] in the configuration"
+    };
     Hub {
-        summary: overview::summary(work, id, name, counts),
-        retention: retention(dashboard.hubs().retention(id)),
-        manageable: dashboard.hubs().is_managed(),
+        summary: overview::summary(work, id, name.as_str(), counts),
+        retention: retention(dashboard.hubs().retention(id), origin),
+        payload_bytes: Some(settings.payload_bytes),
+        manageable: manages(dashboard, caller),
     }
 }
 
-fn retention(ages: RetentionAges) -> Retention {
+fn retention(ages: RetentionAges, origin: &str) -> Retention {
     let final_ones = Status::ALL
         .into_iter()
         .filter(|status| status.is_terminal());
@@ -256,7 +307,7 @@ fn retention(ages: RetentionAges) -> Retention {
     Retention {
         description,
         by_status,
-        origin: "[retention] in the configuration".to_owned(),
+        origin: origin.to_owned(),
     }
 }
 
@@ -269,7 +320,7 @@ mod tests {
     #[test]
     fn retention_is_described_in_a_sentence() {
         let days = |days: u64| Some(Duration::from_secs(days * 86_400));
-        let said = |ages| retention(ages).description;
+        let said = |ages| retention(ages, "").description;
         assert!(said(RetentionAges::same(None)).contains("until they are purged"));
         assert!(said(RetentionAges::same(days(30))).contains("purged 30d after"));
         let own = RetentionAges {

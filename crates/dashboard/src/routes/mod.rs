@@ -74,6 +74,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(overview::health))
         .routes(routes!(hubs::list, hubs::create))
         .routes(routes!(hubs::get, hubs::delete))
+        .routes(routes!(hubs::change))
         .routes(routes!(hubs::names))
         .routes(routes!(work::workers))
         .routes(routes!(work::backlog))

@@ -83,7 +83,7 @@ async fn add(
     event: HistoryEvent,
 ) -> Result<(), Status> {
     let dependencies = &service.dependencies;
-    let (now, limits) = (dependencies.clock.now(), &dependencies.config.limits);
+    let (now, limits) = (dependencies.clock.now(), &service.limits_in(hub));
     let key = ADD_ID.instance(hub, &instance.instance_id)?;
     if let Some(steer) = from_proto::steering(&key, &event, limits, || service.fresh_id())? {
         let action = match steer {

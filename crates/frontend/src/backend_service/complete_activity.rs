@@ -88,7 +88,7 @@ pub(crate) async fn complete(
     let Some(key) = completions.partitions.instance_of_token(hub, token) else {
         return Ok(ComputedOutcome::Unknown);
     };
-    let result: ActivityResult = activity_result(response, &completions.limits);
+    let result: ActivityResult = activity_result(response, &completions.limits_in(hub));
     partition
         .complete_activity_event(&key, lease, task_id, result)
         .await

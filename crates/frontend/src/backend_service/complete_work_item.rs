@@ -130,7 +130,7 @@ pub(crate) async fn complete_turn(
         .chain([turn])
         .reduce(joined)
         .expect("one part at least");
-    match computed_turn(whole, completions.clock.now(), &completions.limits) {
+    match computed_turn(whole, completions.clock.now(), &completions.limits_in(hub)) {
         Ok(turn) => partition.complete_computed_turn(&answering, turn).await,
         Err(refusal) => partition.fail_turn(&answering, &refusal.to_string()).await,
     }
@@ -149,7 +149,7 @@ pub(crate) async fn complete_batch(
     else {
         return Ok(ComputedOutcome::Unknown);
     };
-    match computed_batch(batch, completions.clock.now(), &completions.limits) {
+    match computed_batch(batch, completions.clock.now(), &completions.limits_in(hub)) {
         Ok(batch) => partition.complete_computed_batch(&answering, batch).await,
         Err(refusal) => {
             partition
@@ -172,7 +172,7 @@ fn answering(
         lease,
         key: completions.partitions.instance_of_token(hub, token)?,
         count: u32::try_from(count).ok()?,
-        input_bytes_max: completions.limits.payload_bytes,
+        input_bytes_max: completions.limits_in(hub).payload_bytes,
         keep: keep == Keep::Yes,
     })
 }

@@ -69,7 +69,7 @@ pub(super) async fn complete(
     let Some(lease) = lease else {
         return Ok(Completed::NotLeased(response));
     };
-    let result = from_proto::activity_result(response, &context.limits);
+    let result = from_proto::activity_result(response, &context.limits_in(hub));
     partition.complete_activity(lease, result).await?;
     Ok(Completed::Yes)
 }

@@ -3,6 +3,7 @@
 use longhaul_partition::{LeaseId, Partition, ProposeError, WorkKind};
 use longhaul_proto::sidecar::{CompleteTaskResponse, EntityBatchResult};
 use longhaul_routing::CompletionKind;
+use longhaul_types::HubId;
 use tonic::{Request, Status};
 
 use super::TaskHubService;
@@ -24,7 +25,7 @@ pub(super) async fn call(
     if let Some((client, lease)) = router.by_token(hub, WorkKind::Entity, token) {
         let context = &service.completions;
         let here = |partition: Partition, result| async move {
-            complete(context, &partition, lease, result).await
+            complete(context, &partition, hub, lease, result).await
         };
         completion::run(&client, hub, CompletionKind::Batch, result, here).await?;
     }
@@ -35,13 +36,14 @@ pub(super) async fn call(
 pub(super) async fn complete(
     context: &CompletionContext,
     partition: &Partition,
+    hub: HubId,
     lease: LeaseId,
     result: EntityBatchResult,
 ) -> Result<Completed<EntityBatchResult>, ProposeError> {
     let Some(lease) = partition.batch_lease(lease) else {
         return Ok(Completed::NotLeased(result));
     };
-    let answer = from_proto::batch_answer(result, &context.limits);
+    let answer = from_proto::batch_answer(result, &context.limits_in(hub));
     partition.complete_batch(lease, answer).await?;
     Ok(Completed::Yes)
 }

@@ -73,7 +73,7 @@ pub(super) async fn complete(
             });
         }
         (Some(id), Part::Partial { index }) => {
-            return Box::pin(buffer(context, partition, id, index, response)).await;
+            return Box::pin(buffer(context, partition, hub, id, index, response)).await;
         }
         (Some(id), Part::Last) => partition.turn_lease(id),
         (None, _) => {
@@ -84,13 +84,13 @@ pub(super) async fn complete(
     let Some(mut lease) = lease else {
         return Ok(Completed::NotLeased(response));
     };
-    let last = answer(context, response);
+    let last = answer(context, hub, response);
     // Earlier parts stay buffered until the lease ends, because a worker whose call fails repeats only the last part.
     let whole = match lease.earlier.take() {
         Some(earlier) => after(earlier, last),
         None => last,
     };
-    let whole = from_proto::whole(whole, &context.limits);
+    let whole = from_proto::whole(whole, &context.limits_in(hub));
     partition.complete_turn(lease, whole).await?;
     Ok(Completed::Yes)
 }
@@ -122,8 +122,8 @@ fn part(response: &OrchestratorResponse) -> Part {
     }
 }
 
-fn answer(context: &CompletionContext, response: OrchestratorResponse) -> Answer {
-    from_proto::answer(response, context.clock.now(), &context.limits)
+fn answer(context: &CompletionContext, hub: HubId, response: OrchestratorResponse) -> Answer {
+    from_proto::answer(response, context.clock.now(), &context.limits_in(hub))
 }
 
 /// Buffers a part of an answer. Parts that are too large together fail the orchestration, because its worker would send
@@ -131,6 +131,7 @@ fn answer(context: &CompletionContext, response: OrchestratorResponse) -> Answer
 async fn buffer(
     context: &CompletionContext,
     partition: &Partition,
+    hub: HubId,
     id: LeaseId,
     index: i32,
     response: OrchestratorResponse,
@@ -139,7 +140,7 @@ async fn buffer(
         return Ok(Completed::NotLeased(response));
     }
     let bytes = response.encoded_len();
-    let part = answer(context, response);
+    let part = answer(context, hub, response);
     if let Err(too_large) = partition.buffer_partial(id, index, part, bytes)
         && let Some(lease) = partition.turn_lease(id)
     {

@@ -28,7 +28,7 @@ use tonic::Status;
 use super::{abandon, complete_activity_task, complete_entity_task, complete_orchestrator_task};
 use crate::backend_service::complete_work_item::{self, Keep};
 use crate::backend_service::{complete_activity, release, session};
-use crate::limits::Limits;
+use crate::limits::{Limits, PayloadLimits};
 use crate::status::{self, Repeat};
 
 /// Completes work items that are leased by partitions led on this node.
@@ -40,9 +40,16 @@ pub struct CompletionContext {
     pub clock: Arc<dyn Clock>,
     /// Limits on what workers send.
     pub limits: Limits,
+    /// The exceptions from them.
+    pub payload_limits: PayloadLimits,
 }
 
 impl CompletionContext {
+    /// Returns the limits that apply in a task hub.
+    pub(crate) fn limits_in(&self, hub: HubId) -> Limits {
+        self.limits.in_hub(hub, &self.payload_limits)
+    }
+
     /// Completes an item whose message another node has validated and forwarded. An unknown token has no effect.
     async fn complete_forwarded(
         self,
@@ -81,7 +88,7 @@ impl CompletionContext {
             CompletionKind::Batch => {
                 let result: EntityBatchResult = decode(message)?;
                 if let Some(lease) = lease(&result.completion_token) {
-                    complete_entity_task::complete(&self, &partition, lease, result)
+                    complete_entity_task::complete(&self, &partition, hub, lease, result)
                         .await?
                         .or_stale(&partition, hub, work)
                         .await?;

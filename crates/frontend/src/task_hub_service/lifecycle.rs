@@ -27,7 +27,7 @@ pub(super) async fn terminate(
     let at_once = request.metadata().contains_key(TERMINATE_AT_ONCE_HEADER);
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
-    let limits = &service.dependencies.config.limits;
+    let limits = &service.limits_in(hub);
     let command = match from_proto::terminate(key.clone(), request, limits)? {
         Command::Terminate {
             key,
@@ -57,7 +57,7 @@ pub(super) async fn suspend(
     Audit::of(&request).instance("suspend", &request.get_ref().instance_id);
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
-    let limits = &service.dependencies.config.limits;
+    let limits = &service.limits_in(hub);
     propose(
         service,
         &key,
@@ -76,7 +76,7 @@ pub(super) async fn resume(
     Audit::of(&request).instance("resume", &request.get_ref().instance_id);
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
-    let limits = &service.dependencies.config.limits;
+    let limits = &service.limits_in(hub);
     propose(
         service,
         &key,

@@ -48,6 +48,7 @@ use crate::config::Config;
 use crate::contract::Contract;
 use crate::history_chunks::HistoryChunks;
 use crate::hubs::Hubs;
+use crate::limits::{Limits, PayloadLimits};
 use crate::memory::MessageMemory;
 use crate::metadata;
 use crate::meters::Meters;
@@ -78,6 +79,8 @@ pub struct Dependencies {
     pub draining: CancellationToken,
     /// Memory for the messages of all calls.
     pub memory: Arc<MessageMemory>,
+    /// The task hubs with a limit for payloads of their own.
+    pub payload_limits: PayloadLimits,
     /// The validated configuration.
     pub config: Config,
 }
@@ -92,6 +95,7 @@ pub fn service(dependencies: Dependencies) -> Server {
         partitions: dependencies.router.partitions().clone(),
         clock: dependencies.clock.clone(),
         limits: dependencies.config.limits.clone(),
+        payload_limits: dependencies.payload_limits.clone(),
     };
     let service = TaskHubService {
         dependencies,
@@ -110,6 +114,11 @@ pub struct TaskHubService {
 }
 
 impl TaskHubService {
+    /// Returns the limits that apply in a task hub.
+    pub(crate) fn limits_in(&self, hub: HubId) -> Limits {
+        self.completions.limits_in(hub)
+    }
+
     /// Runs a call, and counts its result. This is not an `async fn`, because its future would contain the call twice.
     pub(crate) fn answer<T>(
         &self,

@@ -20,7 +20,7 @@ pub(super) async fn call(
     let name = service.name_of(Rpc::RaiseEvent, hub, &request);
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
-    let limits = &dependencies.config.limits;
+    let limits = &service.limits_in(hub);
     let command = from_proto::raise_event(key.clone(), request, dependencies.clock.now(), limits)?;
     let client = dependencies.router.client(&key);
     let reply = client

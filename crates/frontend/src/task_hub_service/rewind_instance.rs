@@ -28,7 +28,7 @@ pub(super) async fn call(
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
     let execution = service.fresh_id();
-    let reason = from_proto::rewind_reason(request, &dependencies.config.limits)?;
+    let reason = from_proto::rewind_reason(request, &service.limits_in(hub))?;
     let rewind = match from.clone() {
         None => Command::Rewind {
             key: key.clone(),

@@ -34,7 +34,7 @@ pub(super) async fn call(
         request,
         hub,
         dependencies.clock.now(),
-        &dependencies.config.limits,
+        &service.limits_in(hub),
         || service.random_bytes(),
     )?;
     let reply = dependencies

@@ -19,9 +19,8 @@ pub(crate) async fn call(
     service: &TaskHubService,
     request: Request<SkipGracefulOrchestrationTerminationsRequest>,
 ) -> Result<SkipGracefulOrchestrationTerminationsResponse, Status> {
-    let dependencies = &service.dependencies;
     let hub = service.hub(request.metadata()).await?;
-    let limits = &dependencies.config.limits;
+    let limits = &service.limits_in(hub);
     let audit = Audit::of(&request);
     let Skip { instances, reason } = from_proto::skip(request.into_inner(), hub, limits)?;
     for (id, _) in &instances {

@@ -26,7 +26,7 @@ pub(crate) async fn call(
         attempted,
         hub,
         dependencies.clock.now(),
-        &dependencies.config.limits,
+        &service.limits_in(hub),
         &mut || service.fresh_id(),
     )?;
     if create.reuse.replaces_running() {

@@ -180,6 +180,7 @@ fn serve(
         partitions: partitions.clone(),
         clock: Arc::new(Noon),
         limits: config.limits.clone(),
+        payload_limits: crate::PayloadLimits::default(),
     };
     let router = Router::new(RouterSetup {
         node,
@@ -196,6 +197,7 @@ fn serve(
         randomness,
         draining: CancellationToken::new(),
         memory,
+        payload_limits: crate::PayloadLimits::default(),
         config,
     })
 }

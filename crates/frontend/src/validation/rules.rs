@@ -205,7 +205,7 @@ pub(crate) static PAYLOAD_SIZE: Rule = limit(
     Max::Setting("limits.payload"),
     "larger than {max}",
     "{field} has {found} bytes, but at most {max} are allowed; keep large data elsewhere and pass a reference to it, or \
-     raise {setting}",
+     raise {setting}, or the task hub's own limit with `longhaul hub set`",
 );
 pub(crate) static TAG_COUNT: Rule = limit(
     Max::Setting("limits.tags"),

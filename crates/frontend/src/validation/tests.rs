@@ -69,7 +69,7 @@ fn a_refusal_says_field_value_and_limit() {
     assert_eq!(
         above.expect_err("too large").to_string(),
         "input has 9 bytes, but at most 8 are allowed; keep large data elsewhere and pass a reference to it, or raise \
-         limits.payload"
+         limits.payload, or the task hub's own limit with `longhaul hub set`"
     );
     assert_eq!(
         EVENT_INPUT.fits(Some("12345678"), &Limits::of_payload(8)),

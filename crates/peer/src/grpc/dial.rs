@@ -96,6 +96,11 @@ pub(super) async fn open(shared: Arc<Shared>, to: NodeId, class: Class) -> Resul
         Ok(Err(failure)) => failure,
         Err(_) => Failure::Unreachable("no answer in time".to_owned()),
     };
+    if let Failure::Refused(refusal) = &failure
+        && shared.warnings.is_due(format!("{to} {refusal}"))
+    {
+        tracing::warn!(node = %to, %class, %refusal, "a link with a node was refused; the next attempt waits");
+    }
     Err(slot.failed(to, class, failure))
 }
 
@@ -246,12 +251,6 @@ impl Slot {
                 (wait, OpenError::Absent { to, reason })
             }
             Failure::Refused(refusal) => {
-                tracing::warn!(
-                    node = %to,
-                    %class,
-                    %refusal,
-                    "a link with a node was refused; the next attempt waits"
-                );
                 meters::refused(&refusal);
                 let wait = attempts.backoff.refused();
                 (wait, OpenError::Refused { to, refusal })

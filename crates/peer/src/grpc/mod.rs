@@ -15,6 +15,7 @@ mod serve;
 mod service;
 #[cfg(test)]
 pub(crate) mod tests;
+mod warnings;
 
 use std::{collections::BTreeMap, fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -135,6 +136,7 @@ struct Shared {
     acceptors: Mutex<BTreeMap<Class, mpsc::Sender<Link>>>,
     slots: Mutex<BTreeMap<(NodeId, Class), Arc<dial::Slot>>>,
     meters: BTreeMap<Class, ClassMeters>,
+    warnings: warnings::RecentWarnings,
     /// Cancelled to end every link.
     closing: CancellationToken,
 }
@@ -180,6 +182,7 @@ impl GrpcLinks {
             acceptors: Mutex::default(),
             slots: Mutex::default(),
             meters: meters.into(),
+            warnings: warnings::RecentWarnings::default(),
             closing: CancellationToken::new(),
         });
         let mut jobs = JoinSet::new();

@@ -10,7 +10,10 @@ use tokio::{task::JoinSet, time};
 use tonic::{Status, body::Body, service::Routes};
 use tower::Service;
 
-use super::{GrpcConfig, Guard, Shared, Socket, dial::MESSAGE_OVERHEAD, service::PeerService};
+use super::{
+    GrpcConfig, Guard, Shared, Socket, dial::MESSAGE_OVERHEAD, service::PeerService,
+    warnings::RecentWarnings,
+};
 use crate::{
     link::FRAME_BYTES_MAX,
     meters,
@@ -90,14 +93,14 @@ fn path_is_of(service: &str, path: &str) -> bool {
 
 /// Accepts and serves connections. Never returns; if the future is dropped, all connections are closed.
 pub(super) async fn serve(doors: Doors, listen: &mut dyn Listen) {
-    let mut connections = JoinSet::new();
+    let (mut connections, warnings) = (JoinSet::new(), RecentWarnings::default());
     loop {
         let full = connections.len() >= doors.config.connections_max;
         tokio::select! {
             Some(_) = connections.join_next() => {}
             socket = listen.accept(), if !full => match socket {
                 Ok(socket) => {
-                    connections.spawn(connection(doors.clone(), socket));
+                    connections.spawn(connection(doors.clone(), socket, warnings.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -112,11 +115,13 @@ pub(super) async fn serve(doors: Doors, listen: &mut dyn Listen) {
 }
 
 /// Serves one connection until it ends.
-async fn connection(doors: Doors, socket: Socket) {
+async fn connection(doors: Doors, socket: Socket, warnings: RecentWarnings) {
     let peer = socket.peer;
     if let Err(refusal) = doors.guard.admit(peer) {
         meters::refused(&refusal);
-        tracing::warn!(%peer, %refusal, "a node's connection was refused");
+        if warnings.is_due(peer.ip().to_string()) {
+            tracing::warn!(%peer, %refusal, "a node's connection was refused");
+        }
         return;
     }
     let protected = time::timeout(
@@ -126,11 +131,13 @@ async fn connection(doors: Doors, socket: Socket) {
     let (io, caller) = match protected.await {
         Ok(Ok(protected)) => protected,
         Ok(Err(error)) => {
-            tracing::warn!(
-                %peer,
-                %error,
-                "the TLS handshake with a node failed; closing the connection"
-            );
+            // Texts about expired certificates contain the present time.
+            let reason = error
+                .to_string()
+                .replace(|it: char| it.is_ascii_digit(), "");
+            if warnings.is_due(format!("{} {reason}", peer.ip())) {
+                tracing::warn!(%peer, %error, "the TLS handshake with a node failed; closing the connection");
+            }
             return;
         }
         Err(_) => {

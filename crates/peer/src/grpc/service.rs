@@ -37,7 +37,9 @@ impl PeerService {
         let them = self
             .admit(first, &caller.unwrap_or_default())
             .map_err(|refusal| {
-                tracing::warn!(%class, %refusal, "refused a link from a node");
+                if self.0.warnings.is_due(refusal.to_string()) {
+                    tracing::warn!(%class, %refusal, "refused a link from a node");
+                }
                 meters::refused(&refusal);
                 Status::failed_precondition(refusal.to_string())
             })?;

@@ -49,7 +49,8 @@ struct Look<'a> {
     reports: &'a BTreeMap<u64, Report>,
 }
 
-pub(super) fn finding(
+/// Creates a finding that is about no task hub.
+pub(crate) fn finding(
     severity: Severity,
     kind: &str,
     what: String,
@@ -122,8 +123,15 @@ impl Look<'_> {
         let without_majority = self.numbers(stalled);
         let at_risk =
             self.numbers(|it| it.leader.is_some() && self.voters_down(it) > 0 && !stalled(it));
+        // The controller wants replicas on a node only a moment after it has joined.
+        let hosts = self
+            .members()
+            .filter(|node| node.state() != NodeState::Leaving && !self.is_down(node.id));
+        let possible = hosts.count().min(self.cluster.replicas as usize);
         let lacking = self.numbers(|it| {
-            it.leader.is_some() && self.voters_down(it) == 0 && it.voters.len() < it.wanted.len()
+            it.leader.is_some()
+                && self.voters_down(it) == 0
+                && it.voters.len() < it.wanted.len().max(possible)
         });
         let findings = [
             lost.map(|(partitions, are)| {

@@ -19,6 +19,7 @@ mod cluster_source;
 mod cluster_work;
 mod health;
 mod local_node;
+mod missing_nodes;
 mod node_poller;
 mod nodes;
 mod preconditions;
@@ -48,6 +49,7 @@ use crate::recent_stats::RecentStats;
 
 pub(crate) use cluster_source::{Cluster, Leaders};
 pub(crate) use cluster_work::ClusterWork;
+pub(crate) use health::finding;
 pub(crate) use nodes::OthersSetup;
 
 /// Returns the problems that only this node sees.
@@ -66,6 +68,8 @@ pub(crate) struct AdminSetup {
     pub(crate) partitions: Partitions,
     /// Connections to other nodes, of class `Admin`; `None` on a node that runs alone.
     pub(crate) others: Option<OthersSetup>,
+    /// The names in `cluster.peers`.
+    pub(crate) first_nodes: Arc<[String]>,
     /// The data directory of this node.
     pub(crate) data: PathBuf,
     /// The statistics of the last hours on this node.
@@ -95,6 +99,7 @@ fn service(setup: AdminSetup) -> Service {
         leaders,
         partitions,
         others,
+        first_nodes,
         data,
         course,
         findings,
@@ -120,7 +125,12 @@ fn service(setup: AdminSetup) -> Service {
         nodes: nodes.clone(),
         changes,
     };
-    let rounds = node_poller::keep_asking(nodes.clone(), cluster.clone(), last_backup.clone());
+    let rounds = node_poller::keep_asking(
+        nodes.clone(),
+        cluster.clone(),
+        first_nodes.clone(),
+        last_backup.clone(),
+    );
     let backups = Coordinator {
         cluster: cluster.clone(),
         leaders: leaders.clone(),
@@ -134,6 +144,7 @@ fn service(setup: AdminSetup) -> Service {
         cluster,
         leaders,
         nodes,
+        first_nodes,
         work,
         backups,
         _rounds: AbortOnDropHandle::new(tokio::spawn(rounds)),

@@ -1,5 +1,5 @@
 //! Periodically asks all other nodes for their clocks, to check that of this node, and for the time of the last backup.
-//! Also counts the nodes that the cluster can do without.
+//! Also counts the nodes that are down, and those that the cluster can do without.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::backup::LastBackup;
 use super::cluster_source::Cluster;
 use super::health::CLOCKS_APART;
 use super::nodes::Nodes;
-use super::preconditions;
+use super::{missing_nodes, preconditions};
 
 /// How often the nodes are asked.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -20,15 +20,17 @@ const INTERVAL: Duration = Duration::from_secs(15);
 const FIRST_INTERVAL: Duration = Duration::from_millis(500);
 
 const SKEW: &str = "longhaul_clock_skew_seconds";
+const DOWN: &str = "longhaul_cluster_nodes_down";
 const REMOVABLE: &str = "longhaul_nodes_safe_to_remove";
 
 /// Registers the metrics, and returns a future that polls the nodes and never ends.
 pub(super) fn keep_asking(
     nodes: Nodes,
     cluster: Arc<dyn Cluster>,
+    first_nodes: Arc<[String]>,
     last_backup: Arc<LastBackup>,
 ) -> impl Future<Output = ()> + Send {
-    let (skew, removable) = (gauge!(SKEW), gauge!(REMOVABLE));
+    let (skew, down, removable) = (gauge!(SKEW), gauge!(DOWN), gauge!(REMOVABLE));
     async move {
         let mut apart = false;
         loop {
@@ -51,6 +53,10 @@ pub(super) fn keep_asking(
             };
             let count = members.len();
             let reports = nodes.reports(members).await;
+            let missing = cluster
+                .copy()
+                .map_or(0, |it| missing_nodes::names(&first_nodes, &it).len());
+            down.set(u32::try_from(count - reports.len() + missing).unwrap_or(u32::MAX));
             let others = reports.iter().filter(|(node, _)| **node != nodes.here().0);
             let ahead: Vec<i64> = others.map(|(_, report)| report.ahead_ms).collect();
             nodes.clock().compare(&ahead, count);

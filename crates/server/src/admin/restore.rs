@@ -1,7 +1,9 @@
 //! `longhaul restore`: creates a new cluster of one node from a backup.
 //!
 //! ```text
-//! verify the backup ─► DATA.restoring: new cluster, rows, task hubs ─► rename to DATA
+//! if_new        whether this node restores at all
+//! this file     verify the backup ─► fill the data directory: new cluster, rows, task hubs, keys
+//! first_start   whether the node serves its data, or joins another one that has restored the same backup
 //! ```
 //!
 //! The new cluster has its own id and secrets, so that it refuses completion tokens and other nodes of the original
@@ -10,15 +12,16 @@
 //! the numbers of messages are those of the backup. The new cluster does not know what the original cluster did after
 //! the backup, so the two must not serve the same workers and clients at the same time.
 
-mod first_start;
+pub(crate) mod first_start;
+mod if_new;
+mod peers;
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
@@ -32,7 +35,7 @@ use longhaul_replication::{Applied, Network, NodeId, RemoteConfig, initial_state
 use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
 use longhaul_storage::rows::{RowBatch, Rows};
 use longhaul_storage::{RocksStore, Store, keys};
-use longhaul_types::{HubId, HubName, PartitionId, Timestamp};
+use longhaul_types::{HubId, HubName, PartitionId};
 use longhaul_wal::{RealFiles, Wal};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
@@ -40,7 +43,7 @@ use tokio_util::sync::CancellationToken;
 use super::backup::{EARLIER_ROWS_FORMAT, ROWS_FORMAT};
 use crate::args::RestoreArgs;
 use crate::config::{Config, Release};
-use crate::data_dir::{DataDir, Fresh};
+use crate::data_dir::{DataDir, Restoring};
 use crate::fault::FaultHandler;
 use crate::membership::{self, MetaParts, Place};
 use crate::memory::Plan;
@@ -67,142 +70,121 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
-    if args.if_new {
-        if let Some(reason) = runtime.block_on(first_start::reason_against(&loaded.config))? {
-            std::io::stdout().write_all(format!("nothing is restored: {reason}\n").as_bytes())?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        remove_draft(&loaded.config.node.data_dir)?;
+    if args.if_new
+        && let Some(reason) = runtime.block_on(if_new::reason_against(&loaded.config))?
+    {
+        writeln!(std::io::stdout(), "nothing is restored: {reason}")?;
+        return Ok(ExitCode::SUCCESS);
     }
-    let backup = backup::chosen(&args.backup);
-    let manifest = runtime.block_on(restore(&backup, &loaded.config, &environment))?;
-    let said = format!(
-        "restored {} partitions of cluster {} as of {} into {}\nstart the node with `longhaul server` and the same \
-         settings; nodes that join it get replicas automatically\n",
-        manifest.partitions.len(),
-        manifest.cluster.id,
-        manifest.taken_at,
-        loaded.config.node.data_dir.display()
-    );
-    std::io::stdout().write_all(said.as_bytes())?;
+    let backup = Backup::verified(&backup::chosen(&args.backup))?;
+    runtime.block_on(restore(&backup, &loaded.config, &environment))?;
+    std::io::stdout().write_all(summary(&backup, &loaded.config).as_bytes())?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Restores `backup` into the configured data directory, which must be empty or missing.
-///
-/// # Errors
-/// Those of [`run`]. The data directory is then unchanged.
-pub(crate) async fn restore(
-    backup: &Path,
+/// A backup that is complete and undamaged.
+struct Backup {
+    dir: PathBuf,
+    manifest: Manifest,
+    /// The commands that restore keys, lock-outs and settings of task hubs; `None` in backups of releases before 0.3.
+    keys_and_settings: Option<Vec<Command>>,
+}
+
+impl Backup {
+    fn verified(dir: &Path) -> anyhow::Result<Self> {
+        let read = || {
+            let manifest = Manifest::read(dir)?;
+            check(dir, &manifest)?;
+            let encoded = backup::keys_and_settings::read(dir)?;
+            let commands = encoded.as_deref().map(longhaul_cluster::decode_commands);
+            anyhow::Ok(Self {
+                dir: dir.to_owned(),
+                manifest,
+                keys_and_settings: commands.transpose()?,
+            })
+        };
+        read().with_context(|| dir.display().to_string())
+    }
+}
+
+/// Returns what was restored, and what to do next.
+fn summary(backup: &Backup, config: &Config) -> String {
+    let manifest = &backup.manifest;
+    let keys = match &backup.keys_and_settings {
+        None => "this backup has no keys: create those of your programs again with `longhaul key create`".to_owned(),
+        Some(commands) => {
+            let count = |is_counted: fn(&&Command) -> bool| commands.iter().filter(is_counted).count();
+            format!(
+                "keys: {}, lock-outs: {}, as of the backup; revoke again what was revoked since",
+                count(|it| matches!(it, Command::PutKey(_))),
+                count(|it| matches!(it, Command::Revoke(_))),
+            )
+        }
+    };
+    format!(
+        "restored {} partitions of cluster {} as of {} into {}\n{keys}\n\
+         start this node with `longhaul server` and the same settings, and the others with empty data directories; they join it \
+         and get replicas\n",
+        manifest.partitions.len(),
+        manifest.cluster.id,
+        manifest.taken_at,
+        config.node.data_dir.display()
+    )
+}
+
+/// Restores `backup` into the configured data directory, which must have no data. After an error, it still has none.
+async fn restore(
+    backup: &Backup,
     config: &Config,
     environment: &Environment,
-) -> anyhow::Result<Manifest> {
-    let place = || backup.display().to_string();
-    let manifest = Manifest::read(backup).with_context(place)?;
-    check(backup, &manifest).await.with_context(place)?;
+) -> anyhow::Result<()> {
+    let manifest = &backup.manifest;
     ensure!(
         manifest.rows_format == EARLIER_ROWS_FORMAT
             || config.node.compatible_with == Release::Current,
         "the backup was taken after the upgrade to release {}, so earlier releases cannot use it; remove node.compatible_with, or restore an older backup",
         manifest.version
     );
-    let target = &config.node.data_dir;
-    let draft = draft_of(target)?;
-
+    let restoring = Restoring::begin(&config.node.data_dir)?;
     let mut alone = config.clone();
-    alone.node.data_dir.clone_from(&draft);
+    alone.node.data_dir = restoring.draft();
     alone.cluster.peers.clear();
     alone.cluster.partitions = manifest.cluster.partitions;
     alone.cluster.replicas = manifest.cluster.replicas;
-    fill(backup, &manifest, &alone, environment).await?;
-
-    // This replaces the target if it is an empty directory.
-    fs::rename(&draft, target)
-        .with_context(|| format!("cannot rename {} to {}", draft.display(), target.display()))?;
-    File::open(parent(target))?.sync_all()?;
-    Ok(manifest)
+    match fill(backup, &alone, environment).await {
+        Ok(()) => Ok(restoring.finish()?),
+        Err(error) => {
+            // If this fails too, the next restore removes the rest.
+            drop(restoring.abandon());
+            Err(error)
+        }
+    }
 }
 
-async fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
+fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
     let format = manifest.rows_format;
     ensure!(
         (EARLIER_ROWS_FORMAT..=ROWS_FORMAT).contains(&format),
         "the backup has rows of format {format}, but this binary reads formats up to {ROWS_FORMAT}; restore it with release {}",
         manifest.version
     );
-    let (dir, manifest) = (dir.to_owned(), manifest.clone());
-    let problems = spawn_blocking(move || backup::problems(&dir, &manifest)).await?;
-    match problems.first() {
+    match backup::problems(dir, manifest).first() {
         None => Ok(()),
         Some(first) => bail!("the backup is incomplete or damaged: {first}"),
     }
 }
 
-/// Returns the temporary directory, next to the target, that is filled and then renamed to the target.
-fn draft_of(target: &Path) -> anyhow::Result<PathBuf> {
-    if target.exists() {
-        let mut content =
-            fs::read_dir(target).with_context(|| format!("cannot read {}", target.display()))?;
-        ensure!(
-            content.next().is_none(),
-            "{} is not empty; choose a new or empty directory with --data",
-            target.display()
-        );
-    }
-    let draft = path_of_draft(target)?;
-    ensure!(
-        !draft.exists(),
-        "{} is left over from an interrupted restore; remove it",
-        draft.display()
-    );
-    Ok(draft)
-}
-
-fn path_of_draft(target: &Path) -> anyhow::Result<PathBuf> {
-    let name = target.file_name().context("node.data_dir has no name")?;
-    let mut name = name.to_owned();
-    name.push(".restoring");
-    Ok(parent(target).join(name))
-}
-
-/// Removes what an interrupted restore has left.
-fn remove_draft(target: &Path) -> anyhow::Result<()> {
-    let draft = path_of_draft(target)?;
-    match fs::remove_dir_all(&draft) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).with_context(|| draft.display().to_string())
-        }
-        _ => Ok(()),
-    }
-}
-
-fn parent(path: &Path) -> &Path {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    }
-}
-
-/// Creates a cluster in an empty directory, with the rows and task hubs of the backup.
-async fn fill(
-    backup: &Path,
-    manifest: &Manifest,
-    config: &Config,
-    environment: &Environment,
-) -> anyhow::Result<()> {
-    let mut directory = [0; 16];
-    environment.randomness.fill(&mut directory);
-    let fresh = Fresh {
-        directory,
-        now: UNIX_EPOCH + environment.clock.now().since(Timestamp::EPOCH),
-        rejoin: false,
-    };
-    let mut data = DataDir::open(&config.node.data_dir, fresh)?;
+/// Creates a cluster in an empty directory, with the content of the backup.
+async fn fill(backup: &Backup, config: &Config, environment: &Environment) -> anyhow::Result<()> {
+    let manifest = &backup.manifest;
+    let mut data = DataDir::open(&config.node.data_dir, environment.fresh_directory())?;
     let place = Place {
         peers: None,
         clients: config.listen.grpc.clone(),
     };
-    let mut member = membership::become_member(config, &mut data, place, environment).await?;
+    let mut spec = membership::cluster_spec(config, &*environment.randomness)?;
+    first_start::name_backup(&mut spec.cluster_id, manifest.fingerprint());
+    let mut member = membership::become_member(config, &mut data, place, spec, environment).await?;
     let identity = member.identity;
 
     let wal = wiring::wal_config(config, &data, environment);
@@ -216,7 +198,7 @@ async fn fill(
         &wiring::storage_config(config, &environment.memory),
     )?;
     wiring::check_owner(&store, &identity, false)?;
-    let (from, partitions) = (backup.to_owned(), manifest.partitions.clone());
+    let (from, partitions) = (backup.dir.clone(), manifest.partitions.clone());
     let imported = spawn_blocking(move || import_all(&store, &from, &partitions, identity.node));
     imported.await??;
     data.note_log()?;
@@ -233,7 +215,7 @@ async fn fill(
     };
     let meta = member.join_meta(config, &data, parts, environment).await?;
     let catalog = membership::first_catalog(&meta).await?;
-    let made = make_hubs(&meta, &manifest.hubs).await;
+    let made = fill_catalog(&meta, backup).await;
     meta.stop().await;
     drop((catalog, meta, member));
     made?;
@@ -287,6 +269,14 @@ fn import(rows: &dyn Rows, path: &Path, id: PartitionId, first: &Applied) -> any
     }
     ensure!(found, "the row with the partition's metadata is missing");
     Ok(rows.write(batch)?)
+}
+
+async fn fill_catalog(meta: &Meta, backup: &Backup) -> anyhow::Result<()> {
+    make_hubs(meta, &backup.manifest.hubs).await?;
+    for command in backup.keys_and_settings.iter().flatten() {
+        decide(meta, command.clone()).await?;
+    }
+    Ok(())
 }
 
 /// Creates the task hubs with their original ids. The catalog assigns ids in order, so hubs for the missing ids are

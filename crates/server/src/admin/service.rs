@@ -18,11 +18,11 @@ use wire::{set_node_state_request as state_request, transfer_leader_request as t
 use super::backup::{Coordinator, PartStream};
 use super::cluster_source::{Cluster, Leaders};
 use super::cluster_work::ClusterWork;
-use super::health;
 use super::nodes::Nodes;
 use super::preconditions::{self, NodeRef, Refused};
 use super::view::Seen;
 use super::work_findings::{self, FAILING_WINDOW};
+use super::{health, missing_nodes};
 use crate::recent_stats;
 
 /// How long read-only requests wait for a majority before they use this node's copy of the catalog.
@@ -42,6 +42,7 @@ pub(super) struct Service {
     pub(super) cluster: Arc<dyn Cluster>,
     pub(super) leaders: Leaders,
     pub(super) nodes: Nodes,
+    pub(super) first_nodes: Arc<[String]>,
     pub(super) work: ClusterWork,
     pub(super) backups: Coordinator,
     pub(super) _rounds: AbortOnDropHandle<()>,
@@ -161,6 +162,8 @@ impl Admin for Service {
         let up: Vec<NodeId> = up.map(|node| NodeId(node.id)).collect();
         let reports = self.nodes.reports(up.clone()).await;
         let mut findings = health::findings(&cluster, &reports);
+        let catalog = self.cluster.copy();
+        findings.extend(catalog.and_then(|it| missing_nodes::finding(&self.first_nodes, &it)));
         findings.extend(self.work_findings(&up).await);
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let conditions = reports.iter().map(|(node, report)| wire::NodeCondition {

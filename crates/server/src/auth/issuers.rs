@@ -18,6 +18,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use crate::config;
+use crate::text_file;
 
 /// How often the keys are fetched without a reason.
 const INTERVAL: Duration = Duration::from_secs(300);
@@ -238,10 +239,7 @@ impl Issuer {
 
     async fn fetch_now(&self) -> anyhow::Result<IssuerKeys> {
         let json = match &self.settings.keys {
-            Some(place) if !place.contains("://") => {
-                let read = tokio::fs::read(place).await;
-                read.with_context(|| format!("cannot read {place}"))?.into()
-            }
+            Some(place) if !place.contains("://") => text_file::read_trimmed(place).await?.into(),
             Some(url) => self.get(url).await?,
             None => self.get(&self.discover().await?.jwks_uri).await?,
         };
@@ -282,8 +280,7 @@ impl Issuer {
     async fn get(&self, url: &str) -> anyhow::Result<Bytes> {
         let mut request = Request::get(url).header(header::ACCEPT, "application/json");
         if let Some(file) = &self.settings.token_file {
-            let token = tokio::fs::read_to_string(file).await;
-            let token = token.with_context(|| format!("cannot read {}", file.display()))?;
+            let token = text_file::read_trimmed(file).await?;
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
         }
         body_of(url, self.send(request.body(Bytes::new())?).await?)
@@ -315,10 +312,8 @@ impl Issuer {
         // Requests are rare. A new client for each takes changed authorities into use.
         let (url, file) = (request.uri().to_string(), self.settings.authorities.clone());
         let client = tokio::task::spawn_blocking(move || {
-            let read = |path: PathBuf| {
-                std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))
-            };
-            let trust = Trust::for_url(&url, file.map(read).transpose()?.as_deref())?;
+            let authorities = file.as_deref().map(text_file::trimmed).transpose()?;
+            let trust = Trust::for_url(&url, authorities.as_deref().map(str::as_bytes))?;
             anyhow::Ok(HttpClient::new(trust, route)?.with_response_bytes_max(RESPONSE_BYTES_MAX))
         });
         let client = client.await??;

@@ -345,8 +345,7 @@ async fn exchange(
     let response = match &settings.client_secret_file {
         None => send(&[client_id], None).await?,
         Some(file) => {
-            let secret = tokio::fs::read_to_string(file).await;
-            let secret = secret.with_context(|| format!("cannot read {}", file.display()))?;
+            let secret = crate::text_file::read_trimmed(file).await?;
             let methods = &discovery.token_endpoint_auth_methods_supported;
             let allows = |method: &str| methods.is_empty() || methods.iter().any(|it| it == method);
             // Source: RFC 6749, section 2.3.1.

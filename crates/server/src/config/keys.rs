@@ -271,7 +271,7 @@ pub(super) static SECTIONS: [Section; 14] = [
             ),
             key!(
                 hubs.manage_over_rpc,
-                "Whether clients may create task hubs with CreateTaskHub, and delete them with their content with DeleteTaskHub. If not, these calls get PERMISSION_DENIED."
+                "Whether clients may create task hubs with CreateTaskHub, and delete them with their content with DeleteTaskHub. If not, these calls get PERMISSION_DENIED, and so does `longhaul hub` for callers who have not signed in."
             ),
         ],
     },
@@ -301,7 +301,7 @@ pub(super) static SECTIONS: [Section; 14] = [
             ),
             key!(
                 retention.hubs,
-                "Values for single task hubs, such as `{ orders = \"7days\", audit = { default_after = \"never\", failed_after = \"90days\" } }`. Where a task hub has no value of its own, the keys above apply. In the environment: `orders=7days,audit=never,audit:failed_after=90days`."
+                "Values for single task hubs, such as `{ orders = \"7days\", audit = { default_after = \"never\", failed_after = \"90days\" } }`. Where a task hub has no value of its own, the keys above apply. A value from `longhaul hub set` takes precedence. In the environment: `orders=7days,audit=never,audit:failed_after=90days`."
             ),
         ],
     },
@@ -311,7 +311,7 @@ pub(super) static SECTIONS: [Section; 14] = [
         keys: &[
             key!(
                 limits.payload,
-                "Maximum size of one input, output, event, reason or custom status."
+                "Maximum size of one input, output, event, reason or custom status. `longhaul hub set` gives a task hub a limit of its own."
             ),
             key!(
                 limits.message,

@@ -40,10 +40,12 @@ pub(crate) use document::changes;
 pub use document::{default_file, reference_page, schema};
 pub use problem::{ConfigError, Problem};
 pub use release::Release;
+pub(crate) use retention::AGE_MAX;
 pub use retention::{Age, HubAges, OwnAge, Retention};
 pub use sources::{Loaded, Origin};
 pub use tables::OptionalTable;
 pub use validate::{MEMORY_LIMIT_MIN, SHUTDOWN_GRACE_MAX};
+pub(crate) use value::Value;
 pub use value::{ByteCount, LogFormat, LogLevel, MemorySize, OtlpEndpoint, OtlpProtocol};
 
 /// The configuration of a node. `keys.rs` describes each field in the words of the reference page.

@@ -10,7 +10,7 @@ use toml::de::{DeTable, DeValue};
 use super::value::{Value, quoted};
 
 /// Maximum age. A longer one is most likely a mistake; `never` keeps instances without limit.
-pub(super) const AGE_MAX: Duration = Duration::from_secs(100 * 366 * 86_400);
+pub(crate) const AGE_MAX: Duration = Duration::from_secs(100 * 366 * 86_400);
 
 /// The section `[retention]`.
 #[derive(Debug, Clone, PartialEq, Eq)]

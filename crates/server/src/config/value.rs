@@ -12,7 +12,7 @@ use tracing_subscriber::filter::LevelFilter;
 use crate::listen::{ListenAddress, OptionalAddress};
 
 /// A type of values.
-pub(super) trait Value: Sized {
+pub(crate) trait Value: Sized {
     /// Describes accepted values, as the end of "is not …".
     const EXPECTED: &'static str;
 

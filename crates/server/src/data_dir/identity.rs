@@ -14,7 +14,7 @@ pub const FORMAT: u32 = 3;
 /// The format of releases 0.1 and 0.2. A directory keeps it until all nodes of its cluster run this release.
 const EARLIER_FORMAT: u32 = 2;
 
-const FILE_NAME: &str = "identity.json";
+pub(super) const FILE_NAME: &str = "identity.json";
 
 /// The identity of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,6 +11,8 @@ use rustix::io::Errno;
 use crate::listen::program;
 use longhaul_cluster::durable_file::{FileError, failed};
 
+pub(super) const FILE_NAME: &str = "LOCK";
+
 /// The lock on a directory. Dropping it releases the lock.
 #[derive(Debug)]
 pub(super) struct DirLock {
@@ -38,7 +40,7 @@ impl DirLock {
     /// Locks the file `LOCK` in `dir` and writes the id of this process into it, for the error message of other
     /// processes.
     pub(super) fn take(dir: &Path) -> Result<Self, LockError> {
-        let path = dir.join("LOCK");
+        let path = dir.join(FILE_NAME);
         // Not truncated: until the lock is acquired, the file has the process id of the holder.
         let mut file = OpenOptions::new()
             .read(true)

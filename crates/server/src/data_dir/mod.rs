@@ -11,6 +11,8 @@
 //!   reserve/        disk space reserved for a start on a full disk; may be missing
 //!   last-backup     time of the last backup of the cluster, for metrics; may be missing
 //!   newest-protocol the newest protocol version that was used
+//!   .restoring/     the data while `longhaul restore` writes it
+//!   restored        marks such data until its first start
 //!   removed         marks the data of a node that was removed from its cluster
 //!   gone-*/         such data, after the node has joined as a new one; deleted after a day
 //! ```
@@ -22,6 +24,7 @@ mod lock;
 mod newest_protocol;
 mod removed;
 mod reserve;
+mod restoring;
 
 #[cfg(test)]
 mod tests;
@@ -38,6 +41,7 @@ pub use identity::{FORMAT, Identity, IdentityError, Membership, hex};
 pub use lock::LockError;
 pub use longhaul_cluster::durable_file::{FileError, Sync};
 pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve};
+pub(crate) use restoring::{Restoring, has_data};
 
 use lock::DirLock;
 use longhaul_cluster::durable_file::{failed, sync_directory_of};
@@ -76,6 +80,22 @@ pub enum OpenError {
         /// The data that was found in it.
         found: &'static str,
     },
+    /// A restore into it has not ended.
+    #[error(
+        "the restore into {dir} was interrupted; run `longhaul restore` again, or empty the directory to start without the backup"
+    )]
+    HalfRestored {
+        /// The directory.
+        dir: PathBuf,
+    },
+    /// A backup cannot be restored into it, because it has data.
+    #[error(
+        "{dir} is not empty: it has the data of a node; move its content away, or choose another directory with --data"
+    )]
+    NotEmpty {
+        /// The directory.
+        dir: PathBuf,
+    },
     /// Its node was removed from the cluster.
     #[error(
         "{dir} belongs to a node that was removed from its cluster; to join as a new node, set node.rejoin = true, or choose another data directory with --data"
@@ -102,6 +122,12 @@ pub enum OpenError {
 /// the configuration says something else. It is not part of the identity, because older releases refuse unknown fields there.
 const ASKS_FOR_SIGN_IN: &str = "asks-for-sign-in";
 
+/// The entries that hold the data of a node.
+const DATA: [&str; 4] = ["wal", "wal.watermark", "state", "catalog"];
+
+/// The record of how the node joined or formed its cluster.
+const FOUNDING: &str = "founding.json";
+
 /// Values for the identity of a new directory.
 #[derive(Debug, Clone, Copy)]
 pub struct Fresh {
@@ -119,14 +145,7 @@ impl DataDir {
     /// # Errors
     /// It is in use, has another format, or is damaged: see [`OpenError`].
     pub fn open(path: &Path, fresh: Fresh) -> Result<Self, OpenError> {
-        if !path.exists() {
-            fs::DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(path)
-                .map_err(failed("create", path))?;
-            sync_directory_of(path, Sync::Always)?;
-        }
+        create(path)?;
         // An absolute path, because messages may be read in another working directory.
         let path = path.canonicalize().map_err(failed("find", path))?;
         Self::open_in(path, fresh, Sync::Always, None)
@@ -227,6 +246,28 @@ impl DataDir {
         Ok(())
     }
 
+    /// Returns whether the data was restored from a backup, and has not been served yet.
+    pub(crate) fn is_newly_restored(&self) -> bool {
+        restoring::is_marked(&self.path)
+    }
+
+    /// Records that the restored data is served from now on.
+    pub(crate) fn keep_restored(&self) -> Result<(), FileError> {
+        restoring::unmark(&self.path, self.sync)
+    }
+
+    /// Deletes the restored data, so that the directory is that of a new node. After a crash, it is still newly restored.
+    pub(crate) fn discard_restored(&mut self, fresh: Fresh) -> Result<(), FileError> {
+        restoring::remove_data(&self.path)?;
+        self.change(|identity| {
+            *identity = Identity {
+                incarnation: 1,
+                ..Identity::create(fresh.directory, fresh.now)
+            };
+        })?;
+        restoring::unmark(&self.path, self.sync)
+    }
+
     /// Returns a function that records that this node was removed from its cluster. The next start does not use the data.
     pub(crate) fn on_removal(&self) -> impl FnOnce() -> Result<(), FileError> + Send + 'static {
         let (path, sync) = (self.path.clone(), self.sync);
@@ -259,7 +300,7 @@ impl DataDir {
     /// Returns the path of the record of how this node joined or formed its cluster.
     #[must_use]
     pub fn founding_file(&self) -> PathBuf {
-        self.path.join("founding.json")
+        self.path.join(FOUNDING)
     }
 
     /// Returns the path of this node's copy of the catalog.
@@ -298,11 +339,28 @@ impl FormatRaiser {
     }
 }
 
+/// Creates a directory that only its owner can read, unless it exists.
+fn create(path: &Path) -> Result<(), FileError> {
+    if path.exists() {
+        return Ok(());
+    }
+    let created = fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path);
+    created.map_err(failed("create", path))?;
+    sync_directory_of(path, Sync::Always)
+}
+
 /// Checks that a directory without an identity has no data of a node. Other files are allowed, because volumes have
 /// directories of their own, such as `lost+found`.
 fn check_empty(dir: &Path) -> Result<(), OpenError> {
-    let ours = ["wal", "wal.watermark", "state", "catalog"];
-    match ours.into_iter().find(|name| dir.join(name).exists()) {
+    if restoring::was_interrupted(dir) {
+        return Err(OpenError::HalfRestored {
+            dir: dir.to_owned(),
+        });
+    }
+    match DATA.into_iter().find(|name| dir.join(name).exists()) {
         Some(found) => Err(OpenError::Orphaned {
             dir: dir.to_owned(),
             found,

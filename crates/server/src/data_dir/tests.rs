@@ -188,3 +188,45 @@ fn the_data_of_a_removed_node_is_not_used_again() {
         assert_eq!(old.exists(), is_kept, "{age:?}");
     }
 }
+
+/// Begins a restore, and fills its draft.
+fn drafted(dir: &TempDir) -> Restoring {
+    let restoring = Restoring::begin(dir.path()).expect("no data");
+    let mut draft = DataDir::open(&restoring.draft(), OTHER).expect("new");
+    draft.become_member(MEMBERSHIP).expect("new");
+    fs::create_dir_all(draft.state_dir().join("rows")).expect("created");
+    restoring
+}
+
+#[test]
+fn an_interrupted_restore_is_refused_by_a_server_and_repeated_by_a_restore() {
+    for has_moved_a_part in [false, true] {
+        let dir = new_dir();
+        let restoring = drafted(&dir);
+        if has_moved_a_part {
+            fs::rename(restoring.draft().join("state"), dir.path().join("state")).expect("moved");
+        }
+        check_refused(&dir, &["in use"]);
+        drop(restoring);
+        check_refused(&dir, &["interrupted", "longhaul restore"]);
+
+        drafted(&dir).finish().expect("moved");
+        assert!(matches!(
+            Restoring::begin(dir.path()),
+            Err(OpenError::NotEmpty { .. })
+        ));
+        let data = open(&dir).expect("restored");
+        assert_eq!(data.identity().membership, Some(MEMBERSHIP));
+        assert!(data.is_newly_restored() && data.state_dir().join("rows").exists());
+    }
+}
+
+#[test]
+fn a_restore_does_not_replace_data_that_has_lost_its_identity() {
+    let dir = new_dir();
+    fs::create_dir(dir.path().join("wal")).expect("created");
+    assert!(matches!(
+        Restoring::begin(dir.path()),
+        Err(OpenError::NotEmpty { .. })
+    ));
+}

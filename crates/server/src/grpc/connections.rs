@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use longhaul_peer::CoalescingWriter;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
@@ -31,6 +32,13 @@ use crate::wrong_port::Reminder;
 /// Pause after a failed accept. The usual reason is too many open files, and other connections may close some
 /// meanwhile.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long a new connection may take for its first call before it is asked to go away. Proxies open a connection for a call that
+/// they have already, and do not repeat that call if the connection is closed.
+const FIRST_CALL_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Maximum number of waiting connections that are still accepted when the port closes.
+const LAST_CONNECTIONS_MAX: usize = 1024;
 
 /// Number of streams that the server resets because of a client's errors before it closes the connection. Source:
 /// RUSTSEC-2024-0003.
@@ -313,6 +321,9 @@ where
             }
         };
         closing.run_until_cancelled(accepting).await;
+        for (stream, client) in close(socket) {
+            self.jobs.spawn(self.serve(stream, client));
+        }
     }
 
     /// Serves one connection to its end.
@@ -352,15 +363,24 @@ where
             (self.acknowledging.clone(), self.on_responsiveness.clone());
         let lost = stream.lost(number, &self.limits, acknowledging, on_responsiveness);
         let plain = self.plain.clone();
+        let first_call_by = Instant::now() + FIRST_CALL_TIMEOUT;
         async move {
-            let Some(Some(first)) = closing.run_until_cancelled(stream.first_byte()).await else {
-                return;
+            let too_late = async {
+                closing.cancelled().await;
+                tokio::time::sleep_until(first_call_by).await;
             };
+            let first = tokio::select! {
+                biased;
+                first = stream.first_byte() => first,
+                () = too_late => None,
+            };
+            let Some(first) = first else { return };
             let mut serving = Connection {
                 certificate: None,
                 connections,
                 closing,
                 away,
+                first_call_by,
                 lost,
             };
             let served = async {
@@ -395,11 +415,28 @@ where
     }
 }
 
+/// Closes a port. Returns the connections that were waiting to be accepted, which closing would reset.
+fn close(socket: TcpListener) -> Vec<(TcpStream, SocketAddr)> {
+    // The system is asked directly, because the runtime may not have noticed the newest connections yet.
+    let Ok(socket) = socket.into_std() else {
+        return Vec::new();
+    };
+    let waiting = std::iter::from_fn(|| socket.accept().ok());
+    let waiting: Vec<_> = waiting.take(LAST_CONNECTIONS_MAX).collect();
+    drop(socket);
+    let registered = waiting.into_iter().filter_map(|(stream, client)| {
+        stream.set_nonblocking(true).ok()?;
+        Some((TcpStream::from_std(stream).ok()?, client))
+    });
+    registered.collect()
+}
+
 /// A connection whose transport is known.
 struct Connection<L> {
     connections: auto::Builder<TokioExecutor>,
     closing: CancellationToken,
     away: watch::Receiver<()>,
+    first_call_by: Instant,
     certificate: Option<Arc<ClientCertificate>>,
     /// Resolves when the client is lost.
     lost: L,
@@ -418,6 +455,14 @@ impl<L: Future<Output = Lost>> Connection<L> {
         S::Future: Send + 'static,
     {
         let io = TokioIo::new(CoalescingWriter::new(io));
+        let was_called = Arc::new(AtomicBool::new(false));
+        let service = service_fn({
+            let was_called = was_called.clone();
+            move |request| {
+                was_called.store(true, Ordering::Relaxed);
+                service.call(request)
+            }
+        });
         let connection = self.connections.serve_connection(io, service);
         tokio::pin!(connection);
         let goes_away = async {
@@ -425,6 +470,9 @@ impl<L: Future<Output = Lost>> Connection<L> {
                 () = self.closing.cancelled() => {}
                 _ = self.away.changed() => {}
                 Some(()) = futures::future::OptionFuture::from(self.certificate.as_ref().map(|it| it.expiry())) => {}
+            }
+            if !was_called.load(Ordering::Relaxed) {
+                tokio::time::sleep_until(self.first_call_by).await;
             }
         };
         tokio::select! {

@@ -236,3 +236,20 @@ async fn stop_cuts_calls_that_do_not_end() {
     fixture.server.stop(Duration::ZERO).await;
     call.await.expect("no panic").expect_err("cut");
 }
+
+/// A proxy opens a connection for a call that it has already, and does not repeat the call.
+#[tokio::test]
+async fn connections_that_have_arrived_when_the_port_closes_get_their_first_call() {
+    use std::io::{Read, Write};
+    let fixture = start().await;
+    // On this runtime, the server does not run until the test waits.
+    let address = ("127.0.0.1", fixture.address.port);
+    let mut waiting = std::net::TcpStream::connect(address).expect("listening");
+    waiting
+        .write_all(b"GET /healthz HTTP/1.0\r\n\r\n")
+        .expect("sent");
+    fixture.server.stop(Duration::from_secs(60)).await;
+    let mut answer = String::new();
+    waiting.read_to_string(&mut answer).expect("not reset");
+    assert!(answer.starts_with("HTTP/1.0 200"), "{answer}");
+}

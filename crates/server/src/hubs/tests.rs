@@ -191,3 +191,34 @@ async fn retention_follows_changes_of_the_hubs() {
     assert_eq!(policy.age(second, Status::Completed), None);
     assert_eq!(policy.age(first, Status::Completed), month);
 }
+
+#[tokio::test(start_paused = true)]
+async fn settings_of_a_hub_wait_for_the_upgrade_and_stay_until_the_hub_is_deleted() {
+    use longhaul_cluster::catalog::Keep;
+    let decided = Decided::new();
+    let (hubs, orders) = (follow(&decided, Creation::Explicit), name("orders"));
+    hubs.create(&orders).await.expect("created");
+    let age = |hub| {
+        hubs.retention()
+            .borrow()
+            .by_hub
+            .get(&hub)
+            .map(|ages| ages.age(Status::Failed))
+    };
+    let hour = HubSetting::Retention(Some(Keep::Seconds(3_600)));
+    assert_eq!(hubs.set(&orders, hour).await, Err(HubError::Upgrading));
+    decided
+        .decide(Command::RaiseProtocol(6))
+        .await
+        .expect("decided");
+    assert_eq!(hubs.set(&orders, hour).await, Ok(()));
+
+    let emptied = hubs.recreate(&orders).await.expect("created anew");
+    assert_eq!(age(emptied), Some(Some(Duration::from_secs(3_600))));
+    hubs.set(&orders, HubSetting::Retention(Some(Keep::Forever)))
+        .await
+        .expect("set");
+    assert_eq!(age(emptied), Some(None));
+    hubs.delete(&orders).await.expect("deleted");
+    assert_eq!(age(hubs.create(&orders).await.expect("created")), None);
+}

@@ -164,6 +164,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Replicas on this node that are not started, because their state has diverged from the majority's."),
     ]),
     ("Cluster", &[
+        gauge("longhaul_cluster_nodes_down", &[],
+            "Members that did not answer this node's last poll, and nodes of `cluster.peers` that have never joined."),
         gauge("longhaul_nodes_safe_to_remove", &[],
             "Nodes that can be decommissioned one after the other while the remaining ones hold all replicas."),
         gauge("longhaul_clock_skew_seconds", &[],
@@ -186,6 +188,10 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Certificates and issuers", &[
         gauge("longhaul_issuer_up", &["issuer"],
             "Whether this node could fetch the keys of an issuer the last time, 0 or 1."),
+        gauge("longhaul_certificate_expiry_timestamp_seconds", &["certificate"],
+            "When a certificate in use expires, in seconds since 1970: that for `clients` or `nodes` with its chain, or the next of the `client_authorities` or `node_authorities`."),
+        gauge("longhaul_certificate_warning_timestamp_seconds", &["certificate"],
+            "From when on health warns of that expiry: 21 days before, or in the last quarter of a shorter lifetime."),
         gauge("longhaul_tls_certificate_expiry_seconds", &[],
             "When the certificate for clients expires, in seconds since 1970."),
         counter("longhaul_tls_certificate_reloads_total", &["outcome"],

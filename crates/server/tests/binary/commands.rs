@@ -210,3 +210,37 @@ fn the_version_names_the_commit() {
         assert!(ancestor.status.success(), "{version}: {ancestor:?}");
     }
 }
+
+#[test]
+fn a_setting_that_is_ignored_once_the_cluster_is_formed_says_so() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (replicas, is_ignored) in [("1", false), ("3", true)] {
+        let mut command = longhaul(&[
+            "dev",
+            "--port=0",
+            "--dashboard-port=0",
+            "--data",
+            path_text(dir.path()),
+        ]);
+        let dev = Dev::ready(
+            command
+                .env("LONGHAUL_CLUSTER__REPLICAS", replicas)
+                .stderr(Stdio::piped()),
+        );
+        let endpoint = format!("--endpoint=http://127.0.0.1:{}", dev.port());
+        let health = longhaul(&["cluster", "health", &endpoint])
+            .output()
+            .expect("runs");
+        dev.signal(Signal::TERM);
+        for text in [
+            dev.wait().1,
+            String::from_utf8(health.stdout).expect("text"),
+        ] {
+            assert_eq!(
+                text.contains("is 3, which is ignored: the cluster was formed with 1"),
+                is_ignored,
+                "{text}"
+            );
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! Tests that the instances of a deleted task hub are removed.
+//! Tests that the instances and metrics of a deleted task hub are removed.
 
 use std::time::{Duration, Instant};
 
@@ -28,14 +28,21 @@ async fn instances_of_a_deleted_hub_are_removed_and_no_others() {
     start_instance(&mut kept, 0).await;
     let resident = || dev.metric("longhaul_partition_resident_instances{");
     assert!(resident() > f64::from(ORDERS), "{}", resident());
+    let created = |hub| dev.metric(&format!("longhaul_instances_created_total{{hub=\"{hub}\""));
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while created("orders") < f64::from(ORDERS) || created("kept") < 1.0 {
+        assert!(Instant::now() < deadline, "not counted");
+        tokio::task::yield_now().await;
+    }
 
     let deleted = orders.delete_task_hub(DeleteTaskHubRequest {}).await;
     deleted.expect("allowed in development");
     let deadline = Instant::now() + Duration::from_secs(30);
-    while resident() > 1.5 {
+    while resident() > 1.5 || created("orders") > 0.0 {
         assert!(Instant::now() < deadline, "still {}", resident());
         tokio::task::yield_now().await;
     }
+    assert!(created("kept") > 0.0);
     let request = GetInstanceRequest {
         instance_id: "0".to_owned(),
         get_inputs_and_outputs: false,

@@ -3,9 +3,11 @@
 mod collector;
 mod commands;
 mod dev;
+mod files;
 mod full_disk;
 mod hubs;
 mod kubernetes;
+mod logs;
 mod memory;
 mod moved;
 mod rust_sdk;

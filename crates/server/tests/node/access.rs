@@ -9,6 +9,7 @@ mod lifetimes;
 mod scaling;
 mod sign_in;
 mod streams;
+mod task_hubs;
 mod tls;
 
 use bytes::Bytes;
@@ -36,7 +37,10 @@ struct Guarded {
 
 impl Guarded {
     async fn start(change: impl FnOnce(&mut Config)) -> Self {
-        let dir = new_dir();
+        Self::start_in(new_dir(), change).await
+    }
+
+    async fn start_in(dir: TempDir, change: impl FnOnce(&mut Config)) -> Self {
         let admin = NewKey::from_random([9; 40]).text;
         let file = dir.path().join("admin.key");
         std::fs::write(&file, format!("{admin}\n")).expect("written");

@@ -2,11 +2,13 @@
 
 mod access;
 mod api;
+mod certificates;
 mod hubs;
 mod monitoring;
 mod operating;
 mod purging;
 mod restarting;
+mod restoring;
 mod scaling;
 mod serving;
 mod stopping;

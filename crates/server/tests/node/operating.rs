@@ -26,7 +26,7 @@ const PARENTS: usize = 24;
 const CHILDREN: usize = 12;
 
 /// Runs a command as typed on the command line, and returns its exit code.
-async fn typed(words: Vec<String>) -> u8 {
+pub(crate) async fn typed(words: Vec<String>) -> u8 {
     let run = move || {
         let words = std::iter::once("longhaul".to_owned()).chain(words);
         match Cli::try_parse_from(words).expect("valid").command {
@@ -66,7 +66,7 @@ async fn check_healthy(node: &Node) {
     assert_eq!(code, if findings.is_empty() { 0 } else { 10 });
 }
 
-async fn on(node: &Node, words: &[&str]) -> u8 {
+pub(crate) async fn on(node: &Node, words: &[&str]) -> u8 {
     let port = node.ports().grpc.port;
     let endpoint = format!("--endpoint=http://127.0.0.1:{port}");
     let words = words.iter().map(|&word| word.to_owned());
@@ -117,7 +117,7 @@ fn work(client: Client) -> Worker {
         .into()
 }
 
-async fn start_orchestration(client: &Client, name: &str, id: &str) {
+pub(crate) async fn start_orchestration(client: &Client, name: &str, id: &str) {
     let request = CreateInstanceRequest {
         instance_id: id.to_owned(),
         name: name.to_owned(),
@@ -149,7 +149,7 @@ async fn wait_for_children(worker: &Worker, count: u64) {
         .expect("the worker works");
 }
 
-fn text(path: &Path) -> String {
+pub(crate) fn text(path: &Path) -> String {
     path.to_str().expect("text").to_owned()
 }
 

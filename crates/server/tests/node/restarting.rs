@@ -76,8 +76,11 @@ async fn a_lost_catalog_is_recovered_or_detected() {
         .await
         .expect("made");
     let hubs = node.hubs();
+    // On a slow disk, a node stops before its last checkpoint.
+    let catalog = dir.path().join("data/catalog");
+    crate::support::until(async || catalog.exists().then_some(())).await;
     node.stop().await;
-    fs::remove_file(dir.path().join("data/catalog")).expect("there");
+    fs::remove_file(catalog).expect("there");
     match start(&dir, |config| config.hubs.dynamic = false).await {
         Ok(node) => {
             assert_eq!(node.hubs(), hubs);

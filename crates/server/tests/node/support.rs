@@ -7,6 +7,8 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use longhaul_client::worker::actions;
 use longhaul_client::{Client, Endpoint, WorkItemStream};
+use longhaul_proto::admin::v1::HealthRequest;
+use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_proto::sidecar::{OrchestratorResponse, work_item};
 use longhaul_server::config::{Config, Loaded};
 use longhaul_server::fault::FaultHandler;
@@ -57,6 +59,17 @@ pub(crate) async fn channel(node: &Node) -> Channel {
         .connect()
         .await
         .expect("listening")
+}
+
+/// Returns the texts of the node's health findings of one kind.
+pub(crate) async fn findings(node: &Node, kind: &str) -> Vec<String> {
+    let mut admin = AdminClient::new(channel(node).await);
+    let report = admin.health(HealthRequest {}).await.expect("answered");
+    let findings = report.into_inner().findings.into_iter();
+    findings
+        .filter(|it| it.kind == kind)
+        .map(|it| it.what)
+        .collect()
 }
 
 pub(crate) fn dashboard_port(node: &Node) -> u16 {

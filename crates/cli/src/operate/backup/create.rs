@@ -12,8 +12,9 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::super::connection::refused;
 use super::super::{Failure, Outcome, Session, Target, cluster::open};
-use super::consistency;
+use super::directory::{claim, create_file};
 use super::manifest::{self, Manifest, checksum_text};
+use super::{consistency, keys_and_settings};
 
 pub(super) async fn execute(
     dir: &Path,
@@ -56,20 +57,6 @@ pub(super) async fn execute(
     let result = || json!({ "dir": dir, "partitions": count, "rows": rows, "bytes": bytes, "taken_at": written.taken_at });
     session.print(target.output, said, result)?;
     Ok(Outcome::Done)
-}
-
-/// Creates the directory. Fails if it exists and is not empty.
-fn claim(dir: &Path) -> Result<(), Failure> {
-    let failed = |error| Failure::failed(format!("{}: {error}", dir.display()));
-    std::fs::create_dir_all(dir).map_err(failed)?;
-    let mut there = std::fs::read_dir(dir).map_err(failed)?;
-    match there.next() {
-        None => Ok(()),
-        Some(_) => Err(Failure::failed(format!(
-            "{} is not empty; a backup needs a directory of its own",
-            dir.display()
-        ))),
-    }
 }
 
 /// Writes the files of a backup.
@@ -154,6 +141,9 @@ impl Writer {
         if let Some(found) = consistency::inconsistency(&copies) {
             return Err(Mismatch(found).into());
         }
+        if let Some(content) = &begin.keys_and_settings {
+            keys_and_settings::write(&self.dir, content)?;
+        }
         self.copies = copies.into_iter();
         self.manifest = Some(content(begin));
         self.next_file()
@@ -165,7 +155,7 @@ impl Writer {
             Some(copy) => {
                 let name = format!("partition-{:05}.rows", copy.id);
                 Some(OpenFile {
-                    file: File::create(self.dir.join(&name))?,
+                    file: create_file(&self.dir.join(&name))?,
                     copy,
                     name,
                     bytes: 0,

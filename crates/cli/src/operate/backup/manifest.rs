@@ -188,7 +188,7 @@ impl Manifest {
         let mut text = serde_json::to_vec_pretty(&record).expect("plain fields have a JSON form");
         text.push(b'\n');
         let written = dir.join(format!("{FILE_NAME}.new"));
-        let mut file = File::create(&written)?;
+        let mut file = super::directory::create_file(&written)?;
         file.write_all(&text)?;
         file.sync_all()?;
         std::fs::rename(written, dir.join(FILE_NAME))?;
@@ -202,9 +202,14 @@ impl Manifest {
         partitions.map(|partition| partition.copy.clone()).collect()
     }
 
+    /// Returns a hash that tells this backup from others.
+    #[must_use]
+    pub fn fingerprint(&self) -> u64 {
+        xxh3_64(&serde_json::to_vec(self).expect("plain fields have a JSON form"))
+    }
+
     fn checksum(&self) -> String {
-        let text = serde_json::to_vec(self).expect("plain fields have a JSON form");
-        checksum_text(xxh3_64(&text))
+        checksum_text(self.fingerprint())
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! DIR/partition-00000.rows …   the rows of each partition, in order of keys, as `rows` reads and writes them
+//! DIR/keys-and-settings        the hashes of keys, the lock-outs, and the settings of task hubs
 //! DIR/manifest.json            lists the files with their checksums; written last, so a backup without it is incomplete
 //! ```
 //!
@@ -11,6 +12,8 @@
 
 pub mod consistency;
 mod create;
+mod directory;
+pub mod keys_and_settings;
 pub mod manifest;
 pub mod rows;
 mod series;
@@ -23,6 +26,7 @@ use clap::{Args, Subcommand};
 
 use super::{Failure, Outcome, Session, Target};
 
+pub use directory::parse_directory;
 pub use series::chosen;
 pub use verify::{Problem, problems};
 
@@ -31,8 +35,8 @@ pub use verify::{Problem, problems};
 pub enum BackupCommand {
     /// Copy all data of a running cluster into a directory
     Create {
-        /// Directory to write, which must be new or empty
-        #[arg(value_name = "DIR")]
+        /// Directory to write, which must be new or empty; only you can read the backup
+        #[arg(value_name = "DIR", value_parser = parse_directory)]
         dir: PathBuf,
 
         /// Write into a new directory in DIR, named after the time, verify the backup, and then remove all but the newest N;
@@ -52,7 +56,7 @@ pub enum BackupCommand {
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
     /// Directory that `backup create` has written; with several backups of `--keep`, the newest is verified
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "DIR", value_parser = parse_directory)]
     dir: PathBuf,
 
     /// Output format

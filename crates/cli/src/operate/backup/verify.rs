@@ -8,10 +8,10 @@ use serde_json::json;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::super::{Failure, Outcome, Output, Session};
-use super::consistency;
 use super::manifest::{Manifest, ManifestError, RowsFile, checksum_text};
 use super::rows::RowReader;
 use super::series;
+use super::{consistency, keys_and_settings};
 
 const BUFFER_BYTES: usize = 1 << 20;
 
@@ -54,7 +54,13 @@ pub(super) fn execute(
     output: Output,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    let manifest = ensure_whole(&series::chosen(dir), session)?;
+    let dir = series::chosen(dir);
+    let manifest = ensure_whole(&dir, session)?;
+    if keys_and_settings::read(&dir) == Ok(None) {
+        session.tell(
+            "this backup has no keys and lock-outs; after a restore, they have to be created again",
+        );
+    }
     let rows: u64 = manifest.partitions.iter().map(|it| it.file.rows).sum();
     let bytes: u64 = manifest.partitions.iter().map(|it| it.file.bytes).sum();
     let (count, cluster) = (manifest.partitions.len(), &manifest.cluster.id);
@@ -124,6 +130,7 @@ fn find_problems(
         begins(file);
         problem_of(dir, file)
     }));
+    problems.extend(keys_and_settings::read(dir).err());
     problems.extend(consistency::inconsistency(&manifest.copies()).map(Problem::Inconsistent));
     problems
 }

@@ -32,6 +32,7 @@ fn begin() -> wire::BackupBegin {
         }],
     };
     wire::BackupBegin {
+        keys_and_settings: None,
         cluster_id: "0f".repeat(16),
         partition_count: 2,
         replicas: 3,

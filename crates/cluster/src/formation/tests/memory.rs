@@ -482,3 +482,26 @@ async fn a_wiped_directory_joins_as_another_node_when_the_old_one_is_silent() {
     let asked = cluster.at(4).propose(Command::Join(join("c", 9))).await;
     assert_eq!(asked, Ok(Reply::Joined(NodeId(4))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_of_another_cluster_at_a_listed_address_is_not_joined() {
+    let net = Net::default();
+    let mut production = Node::new("production", 9);
+    production.peers.clear();
+    production.start(&net);
+    eventually("a cluster", || production.settled()).await;
+    {
+        let mut wires = net.0.lock();
+        let reused = wires.desks["production:8083"].clone();
+        wires.desks.insert("c:8083".into(), reused);
+    }
+    let mut staging = Node::new("a", 1);
+    staging.start(&net);
+    rounds().await;
+    let (formation, _) = staging.running.as_ref().expect("it runs");
+    let said = formation.status().borrow().to_string();
+    assert!(
+        said.contains("c is expected at c:8083, but there is production"),
+        "{said}"
+    );
+}

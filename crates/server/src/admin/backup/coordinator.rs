@@ -132,6 +132,9 @@ impl Coordinator {
             },
             partitions: kept.copies.iter().map(|(_, copy)| copy.clone()).collect(),
             hubs: Some(hubs::between(&before.hubs, &after.hubs)),
+            keys_and_settings: Some(longhaul_cluster::encode_commands(
+                &after.keys_and_settings(),
+            )),
         }
     }
 

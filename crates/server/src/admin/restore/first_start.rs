@@ -1,88 +1,137 @@
-//! Decides for `longhaul restore --if-new` whether this node is the one that fills a new cluster from the backup.
+//! Decides at the first start after a restore whether the node serves its data.
 //!
-//! All nodes of a cluster run the same command before each start. Exactly one of them may restore, and only once: a node
-//! that has lost its disk has to join the running cluster, and not to found another one with old data.
+//! Each restore founds a cluster of its own. If an operator restores on every node, as other databases require, only one of these
+//! clusters may run, because each would run the same orchestrations. The node with the first name serves. The others delete their
+//! copy, and join it.
+//!
+//! A node answers no calls of other nodes until it has decided. So a node that answers "no cluster" has restored nothing.
 
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
-use std::{fs, io};
+use anyhow::bail;
+use longhaul_peer::ClusterId;
 
-use anyhow::Context;
-use longhaul_cluster::formation::{FormationTransport, GrpcFormationTransport};
-use longhaul_peer::{GrpcConfig, Port, PortSetup, Tcp};
-use tokio::net::TcpListener;
-
+use super::peers::{Answer, INTERVAL, OtherPeers};
 use crate::config::Config;
-use crate::membership;
+use crate::data_dir::DataDir;
+use crate::wiring::Environment;
 
-/// Time between two calls to a node that does not answer.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// Bytes at the beginning of a restored cluster's id that are random. The others name the backup.
+const RANDOM_BYTES: usize = 8;
 
-/// The time that a node has for its answer.
-const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Returns why this node must not restore a backup, or `None` if it must. Waits until all other first nodes have answered.
-///
-/// # Errors
-/// The data directory cannot be read, or the certificates cannot be used.
-pub(super) async fn reason_against(config: &Config) -> anyhow::Result<Option<String>> {
-    let data = &config.node.data_dir;
-    if !is_empty(data).with_context(|| data.display().to_string())? {
-        return Ok(Some(format!("{} has data already", data.display())));
-    }
-    let me = config.node_name();
-    let peers = membership::peers(config);
-    let first = peers.iter().map(|peer| &*peer.name).min();
-    match first {
-        Some(first) if first != me => return Ok(Some(format!("{first} restores the backup"))),
-        _ => {}
-    }
-    let mut others = peers.iter().filter(|peer| *peer.name != *me).peekable();
-    if others.peek().is_none() {
-        return Ok(None);
-    }
-    // The port is only needed for its calls. No node calls this address.
-    let port = Port::open(PortSetup {
-        config: GrpcConfig::default(),
-        security: membership::security(config),
-        dial: Arc::new(Tcp),
-        listen: Box::new(TcpListener::bind("127.0.0.1:0").await?),
-    })?;
-    let calls = GrpcFormationTransport(port.calls());
-    for peer in others {
-        if belongs_to_a_cluster(&calls, &peer.name, &peer.address).await {
-            return Ok(Some(format!(
-                "{} belongs to a cluster, which this node joins",
-                peer.name
-            )));
-        }
-    }
-    Ok(None)
+/// Puts the fingerprint of the backup into the id of a new cluster, by which all of its nodes show where their data comes from.
+pub(super) fn name_backup(cluster_id: &mut [u8; 16], fingerprint: u64) {
+    cluster_id[RANDOM_BYTES..].copy_from_slice(&fingerprint.to_be_bytes());
 }
 
-/// Calls a node until it answers.
-async fn belongs_to_a_cluster(calls: &impl FormationTransport, name: &str, address: &str) -> bool {
-    let mut told = String::new();
+/// Waits until it is known whether newly restored data is served, and deletes it if not. Does nothing with other data.
+///
+/// # Errors
+/// One of the peers belongs to a cluster with other data, or the directory cannot be written.
+pub(crate) async fn settle(
+    config: &Config,
+    data: &mut DataDir,
+    environment: &Environment,
+) -> anyhow::Result<()> {
+    if !data.is_newly_restored() {
+        return Ok(());
+    }
+    let (Some(ours), Some(others)) = (data.identity().membership, OtherPeers::of(config).await?)
+    else {
+        return Ok(data.keep_restored()?);
+    };
+    let (me, mut logged) = (config.node_name(), String::new());
+    let is_listed = config.listed().is_some();
+    let precedes_me = |name: &str| !is_listed || name < me.as_str();
     loop {
-        let described = tokio::time::timeout(DESCRIBE_TIMEOUT, calls.describe(address)).await;
-        let reason = match described {
-            Ok(Ok(description)) => return description.belongs.is_some(),
-            Ok(Err(failure)) => failure.to_string(),
-            Err(_) => "no answer in time".to_owned(),
-        };
-        if reason != told {
-            eprintln!("waiting for {name}, which may belong to a cluster: {reason}");
-            told = reason;
+        match decide(ours.cluster_id, precedes_me, &others.ask().await) {
+            Verdict::Serve => return Ok(data.keep_restored()?),
+            Verdict::Join(node) => {
+                tracing::info!(
+                    node,
+                    "another node has restored the same backup; deleting this node's copy, and joining it"
+                );
+                return Ok(data.discard_restored(environment.fresh_directory())?);
+            }
+            Verdict::Refuse(node, cluster) => bail!(
+                "this node has restored a backup, but {node} belongs to cluster {}, and both would run the same orchestrations; \
+                 stop all nodes of that cluster and empty their data directories, or empty this node's to join that cluster",
+                ClusterId(cluster)
+            ),
+            Verdict::Wait(node, reason) if node != logged => {
+                tracing::warn!(
+                    node,
+                    reason,
+                    "waiting for a node that may have restored the backup, too; start it, or remove it from cluster.peers"
+                );
+                logged = node.to_owned();
+            }
+            Verdict::Wait(..) => {}
         }
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
-fn is_empty(dir: &Path) -> io::Result<bool> {
-    match fs::read_dir(dir) {
-        Ok(mut content) => Ok(content.next().is_none()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(error),
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict<'a> {
+    Serve,
+    /// This node serves the same backup already.
+    Join(&'a str),
+    /// This node belongs to a cluster with other data.
+    Refuse(&'a str, [u8; 16]),
+    /// This node comes first, and has not answered for this reason.
+    Wait(&'a str, &'a str),
+}
+
+fn decide(ours: [u8; 16], precedes_me: impl Fn(&str) -> bool, answers: &[Answer]) -> Verdict<'_> {
+    let mut members = answers
+        .iter()
+        .filter_map(|it| Some((&*it.name, *it.cluster.as_ref().ok()?.as_ref()?)));
+    let has_other_data =
+        |(_, cluster): &(&str, [u8; 16])| cluster[RANDOM_BYTES..] != ours[RANDOM_BYTES..];
+    if let Some((node, cluster)) = members.clone().find(has_other_data) {
+        return Verdict::Refuse(node, cluster);
+    }
+    if let Some((node, _)) = members.next() {
+        return Verdict::Join(node);
+    }
+    let mut earlier = answers.iter().filter(|it| precedes_me(&it.name));
+    let silent = earlier.find_map(|it| Some(Verdict::Wait(&it.name, it.cluster.as_ref().err()?)));
+    silent.unwrap_or(Verdict::Serve)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn restored(random: u8, backup: u64) -> [u8; 16] {
+        let mut id = [random; 16];
+        name_backup(&mut id, backup);
+        id
+    }
+
+    #[test]
+    fn a_node_serves_only_if_no_other_can_serve_the_same_data() {
+        let (empty, silent) = (Ok(None), Err("down".to_owned()));
+        let (same, other) = (restored(2, 7), restored(2, 8));
+        for (n1, n3, expected) in [
+            (empty.clone(), silent.clone(), Verdict::Serve),
+            (silent.clone(), empty.clone(), Verdict::Wait("n1", "down")),
+            (Ok(Some(same)), silent.clone(), Verdict::Join("n1")),
+            (silent, Ok(Some(same)), Verdict::Join("n3")),
+            (empty, Ok(Some(other)), Verdict::Refuse("n3", other)),
+            (
+                Ok(Some(same)),
+                Ok(Some(other)),
+                Verdict::Refuse("n3", other),
+            ),
+        ] {
+            let answers = [("n1", n1), ("n3", n3)].map(|(name, cluster)| Answer {
+                name: name.into(),
+                cluster,
+            });
+            assert_eq!(
+                decide(restored(1, 7), |name| name < "n2", &answers),
+                expected
+            );
+        }
     }
 }

@@ -3,6 +3,7 @@
 mod deployments;
 mod entities;
 mod instances;
+mod operating;
 mod steps;
 
 use std::time::Duration;

@@ -1,0 +1,143 @@
+//! Fills a data directory from a backup. The directory may be a mount point, and its parent need not be writable.
+//!
+//! ```text
+//! DATA/.restoring/…  ─ move ─►  DATA/…, identity.json last  ─►  first start removes the mark `restored`
+//! ```
+//!
+//! Until `identity.json` has moved, the directory belongs to no node: a server refuses it, and another restore begins anew.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+
+use longhaul_cluster::durable_file::{FileError, Sync, failed, sync_directory_of};
+
+use super::identity::FILE_NAME as IDENTITY;
+use super::lock::{DirLock, FILE_NAME as LOCK};
+use super::{DATA, OpenError, create};
+
+/// The directory that is filled.
+const DRAFT: &str = ".restoring";
+
+/// Marks data that was restored, and has not been served yet.
+const MARK: &str = "restored";
+
+/// A locked data directory that is being restored.
+pub(crate) struct Restoring {
+    target: PathBuf,
+    _lock: DirLock,
+}
+
+impl Restoring {
+    /// Locks the directory, and removes what an interrupted restore has left.
+    ///
+    /// # Errors
+    /// The directory has the data of a node, is in use, or cannot be written.
+    pub(crate) fn begin(target: &Path) -> Result<Self, OpenError> {
+        create(target)?;
+        let lock = DirLock::take(target)?;
+        if has_data(target) {
+            return Err(OpenError::NotEmpty {
+                dir: target.to_owned(),
+            });
+        }
+        remove_data(target)?;
+        remove(&target.join(DRAFT))?;
+        Ok(Self {
+            target: target.to_owned(),
+            _lock: lock,
+        })
+    }
+
+    /// Returns the directory to fill, as a data directory.
+    pub(crate) fn draft(&self) -> PathBuf {
+        self.target.join(DRAFT)
+    }
+
+    /// Removes the draft, because it could not be filled.
+    pub(crate) fn abandon(self) -> Result<(), FileError> {
+        remove(&self.draft())
+    }
+
+    /// Moves the content of the draft into the data directory. If root restores, the owner of the directory gets the files.
+    pub(crate) fn finish(self) -> Result<(), FileError> {
+        let (draft, target) = (self.draft(), &self.target);
+        fs::write(draft.join(MARK), "").map_err(failed("write in", &draft))?;
+        if rustix::process::geteuid().is_root() {
+            let owner = fs::metadata(target).map_err(failed("read", target))?;
+            for path in [&draft, &target.join(LOCK)] {
+                give(path, &owner).map_err(failed("change the owner of", path))?;
+            }
+        }
+        let move_up = |name: &Path| {
+            let (from, to) = (draft.join(name), target.join(name));
+            remove(&to)?;
+            fs::rename(&from, &to).map_err(failed("move", &from))?;
+            sync_directory_of(&to, Sync::Always)
+        };
+        let entries = fs::read_dir(&draft).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        for entry in entries.map_err(failed("read", &draft))? {
+            let name = entry.file_name();
+            if name != IDENTITY && name != LOCK {
+                move_up(name.as_ref())?;
+            }
+        }
+        move_up(IDENTITY.as_ref())?;
+        remove(&draft)
+    }
+}
+
+/// Returns whether the directory has the data of a node. What an interrupted restore has left does not count.
+pub(crate) fn has_data(dir: &Path) -> bool {
+    let has = |name: &str| dir.join(name).exists();
+    has(IDENTITY) || (!has(DRAFT) && DATA.into_iter().any(has))
+}
+
+/// Returns whether a restore was begun in a directory that has no identity.
+pub(super) fn was_interrupted(dir: &Path) -> bool {
+    dir.join(DRAFT).exists()
+}
+
+/// Returns whether the data was restored, and has not been served yet.
+pub(super) fn is_marked(dir: &Path) -> bool {
+    dir.join(MARK).exists()
+}
+
+/// Removes the mark durably.
+pub(super) fn unmark(dir: &Path, sync: Sync) -> Result<(), FileError> {
+    let mark = dir.join(MARK);
+    remove(&mark)?;
+    sync_directory_of(&mark, sync)
+}
+
+/// Removes the data of a node, but not its identity.
+pub(super) fn remove_data(dir: &Path) -> Result<(), FileError> {
+    let mut names = DATA.into_iter().chain([super::FOUNDING]);
+    names.try_for_each(|name| remove(&dir.join(name)))
+}
+
+/// Removes a file or a directory, if it exists.
+fn remove(path: &Path) -> Result<(), FileError> {
+    let removed = match fs::symlink_metadata(path) {
+        Ok(found) if found.is_dir() => fs::remove_dir_all(path),
+        Ok(_) => fs::remove_file(path),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    };
+    removed.map_err(failed("remove", path))
+}
+
+/// Gives a file, or a directory with all its content, the owner and group of another file.
+fn give(path: &Path, owner: &fs::Metadata) -> io::Result<()> {
+    let found = fs::symlink_metadata(path)?;
+    if found.is_dir() {
+        for entry in fs::read_dir(path)? {
+            give(&entry?.path(), owner)?;
+        }
+    }
+    if found.uid() == owner.uid() {
+        return Ok(());
+    }
+    lchown(path, Some(owner.uid()), Some(owner.gid()))
+}

@@ -1,0 +1,153 @@
+//! The settings that a task hub has of its own: parses changes, and gives the limits to the services of the SDKs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use longhaul_api::HubChange;
+use longhaul_cluster::catalog::{Catalog, HubSetting, Keep};
+use longhaul_dashboard::HubRefusal;
+use longhaul_frontend::PayloadLimits;
+use longhaul_types::HubId;
+use tokio::sync::watch;
+
+use crate::config::{AGE_MAX, Age, ByteCount, Value};
+
+/// The value by which a setting follows the configuration of the nodes again.
+const DEFAULT: &str = "default";
+
+/// Returns the settings in a request. `message_max` is the value of `limits.message`.
+///
+/// # Errors
+/// A value is invalid, or there is none.
+pub(crate) fn parse(
+    change: &HubChange,
+    message_max: ByteCount,
+) -> Result<Vec<HubSetting>, HubRefusal> {
+    let mut settings = Vec::new();
+    if let Some(text) = &change.payload_limit {
+        let bytes = unless_default(text, |text| payload_bytes(text, message_max));
+        let bytes = bytes.map_err(|reason| HubRefusal::Invalid {
+            field: "payloadLimit",
+            reason,
+        })?;
+        settings.push(HubSetting::PayloadBytes(bytes));
+    }
+    if let Some(text) = &change.retention {
+        let keep = unless_default(text, retention);
+        let keep = keep.map_err(|reason| HubRefusal::Invalid {
+            field: "retention",
+            reason,
+        })?;
+        settings.push(HubSetting::Retention(keep));
+    }
+    if settings.is_empty() {
+        return Err(HubRefusal::Invalid {
+            field: "payloadLimit",
+            reason: "the request changes nothing; send payloadLimit or retention".to_owned(),
+        });
+    }
+    Ok(settings)
+}
+
+fn unless_default<T>(
+    text: &str,
+    parse: impl Fn(&str) -> Result<T, String>,
+) -> Result<Option<T>, String> {
+    (!text.eq_ignore_ascii_case(DEFAULT))
+        .then(|| parse(text))
+        .transpose()
+}
+
+fn payload_bytes(text: &str, message_max: ByteCount) -> Result<u64, String> {
+    match ByteCount::from_text(text) {
+        None | Some(ByteCount(0)) => Err(format!(
+            "`{text}` is not a limit for payloads; write it as 16MiB, 512KiB or {DEFAULT}"
+        )),
+        Some(size) if size >= message_max => Err(format!(
+            "the limit for payloads must be below limits.message, which is {message_max}; raise that on all nodes first"
+        )),
+        Some(size) => Ok(size.0),
+    }
+}
+
+fn retention(text: &str) -> Result<Keep, String> {
+    match Age::from_text(text) {
+        Some(Age::Never) => Ok(Keep::Forever),
+        Some(Age::After(age)) if age <= AGE_MAX && age.subsec_nanos() == 0 => {
+            Ok(Keep::Seconds(age.as_secs()))
+        }
+        _ => Err(format!(
+            "`{text}` is not a retention time; write whole seconds up to 100 years, as 30days or 12h, or never or {DEFAULT}"
+        )),
+    }
+}
+
+/// Returns the limits of task hubs for payloads, which follow the catalog until the node stops.
+pub(crate) fn payload_limits(catalog: &watch::Receiver<Arc<Catalog>>) -> PayloadLimits {
+    let mut catalog = catalog.clone();
+    let (sender, limits) = watch::channel(limits_in(&catalog.borrow_and_update()));
+    tokio::spawn(async move {
+        while catalog.changed().await.is_ok() {
+            sender.send_replace(limits_in(&catalog.borrow_and_update()));
+        }
+    });
+    PayloadLimits(limits)
+}
+
+fn limits_in(catalog: &Catalog) -> BTreeMap<HubId, usize> {
+    let hubs = catalog.hubs.list();
+    hubs.filter_map(|hub| Some((hub.id, ByteCount(hub.settings.payload_bytes?).as_usize())))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(
+        payload_limit: Option<&str>,
+        retention: Option<&str>,
+    ) -> Result<Vec<HubSetting>, HubRefusal> {
+        let change = HubChange {
+            payload_limit: payload_limit.map(str::to_owned),
+            retention: retention.map(str::to_owned),
+        };
+        parse(&change, ByteCount::mib(64))
+    }
+
+    #[test]
+    fn values_are_written_as_in_the_configuration() {
+        use HubSetting::{PayloadBytes, Retention};
+        assert_eq!(
+            parsed(Some("16MiB"), Some("2h")),
+            Ok(vec![
+                PayloadBytes(Some(16 << 20)),
+                Retention(Some(Keep::Seconds(7_200)))
+            ])
+        );
+        assert_eq!(
+            parsed(None, Some("never")),
+            Ok(vec![Retention(Some(Keep::Forever))])
+        );
+        assert_eq!(
+            parsed(Some("default"), Some("Default")),
+            Ok(vec![PayloadBytes(None), Retention(None)])
+        );
+    }
+
+    #[test]
+    fn one_wrong_value_refuses_the_whole_change() {
+        for (payload_limit, retention, advice) in [
+            (Some("16 apples"), Some("2h"), "write it as 16MiB"),
+            (Some("0B"), None, "write it as 16MiB"),
+            (Some("64MiB"), None, "below limits.message, which is 64MiB"),
+            (Some("1MiB"), Some("7"), "as 30days"),
+            (None, Some("500ms"), "whole seconds"),
+            (None, Some("200years"), "up to 100 years"),
+            (None, None, "changes nothing"),
+        ] {
+            let refused = parsed(payload_limit, retention).expect_err("wrong");
+            assert!(refused.to_string().contains(advice), "{refused}");
+        }
+    }
+}

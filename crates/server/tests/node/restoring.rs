@@ -1,0 +1,167 @@
+//! Tests of restores into clusters of three nodes.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use futures::future::join_all;
+use longhaul_client::Detail;
+use longhaul_proto::admin::v1::GetClusterRequest;
+use longhaul_proto::admin::v1::admin_client::AdminClient;
+use longhaul_server::config::{Label, Peer};
+use longhaul_server::node::Node;
+use tempfile::TempDir;
+
+use crate::operating::{on, start_orchestration, text, typed};
+use crate::support::{channel, connect_to, findings, new_dir, start, until};
+
+/// The directories and addresses of three nodes.
+struct Machines {
+    dirs: [TempDir; 3],
+    peers: Vec<Peer>,
+}
+
+impl Machines {
+    /// Each test has a network of its own on the loopback device, so that no other test takes its ports.
+    fn new(network: u8) -> Self {
+        let free = std::net::TcpListener::bind((std::net::Ipv4Addr::new(127, 37, network, 1), 0));
+        let port = free
+            .and_then(|it| it.local_addr())
+            .expect("a free port")
+            .port();
+        let peers = (1..=3).map(|number| Peer {
+            name: format!("n{number}"),
+            address: format!("127.37.{network}.{number}:{port}")
+                .parse()
+                .expect("an address"),
+        });
+        Self {
+            dirs: std::array::from_fn(|_| new_dir()),
+            peers: peers.collect(),
+        }
+    }
+
+    async fn restore(&self, node: usize, backup: &Path) {
+        let data = self.dirs[node].path().join("data");
+        // A new volume.
+        std::fs::create_dir_all(data.join("lost+found")).expect("created");
+        let words = vec![
+            "restore".into(),
+            text(backup),
+            format!("--data={}", text(&data)),
+        ];
+        assert_eq!(typed(words).await, 0);
+    }
+
+    async fn try_start(&self, node: usize) -> anyhow::Result<Node> {
+        start(&self.dirs[node], |config| {
+            config.cluster.name = Label(Some(self.peers[node].name.clone()));
+            config.cluster.peers.clone_from(&self.peers);
+        })
+        .await
+    }
+
+    async fn start(&self, nodes: &[usize]) -> Vec<Node> {
+        let started = join_all(nodes.iter().map(|node| self.try_start(*node))).await;
+        started
+            .into_iter()
+            .map(|node| node.expect("starts"))
+            .collect()
+    }
+}
+
+/// Returns the backup of a node with one instance.
+async fn backup(dir: &TempDir) -> PathBuf {
+    let node = start(dir, |config| config.cluster.partitions = 1)
+        .await
+        .expect("starts");
+    start_orchestration(&connect_to(&node, "default").await, "Pay", "payment").await;
+    let backup = dir.path().join("backup");
+    std::fs::create_dir_all(backup.join("lost+found")).expect("created");
+    assert_eq!(on(&node, &["backup", "create", &text(&backup)]).await, 0);
+    node.stop().await;
+    backup
+}
+
+/// Checks that the nodes become one cluster that has the instance three times, and stops them.
+async fn check_one_cluster(nodes: Vec<Node>) {
+    let cluster_of = |node: &Node| node.about().formed.get().expect("formed").cluster.clone();
+    assert!(
+        nodes
+            .iter()
+            .all(|node| cluster_of(node) == cluster_of(&nodes[0]))
+    );
+    assert_eq!(
+        on(&nodes[0], &["cluster", "wait", "--timeout=120s"]).await,
+        0
+    );
+    let mut admin = AdminClient::new(channel(&nodes[0]).await);
+    let cluster = admin
+        .get_cluster(GetClusterRequest {})
+        .await
+        .expect("answered");
+    assert_eq!(cluster.get_ref().partitions[0].voters.len(), 3);
+    for node in &nodes {
+        let client = connect_to(node, "default").await;
+        let found = until(async || client.get("payment", Detail::Payloads).await.ok()).await;
+        assert!(found.is_some());
+    }
+    drop(admin);
+    join_all(nodes.into_iter().map(Node::stop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_on_every_node_makes_one_cluster() {
+    let (dir, machines) = (new_dir(), Machines::new(1));
+    let backup = backup(&dir).await;
+    for node in 0..3 {
+        machines.restore(node, &backup).await;
+    }
+    check_one_cluster(machines.start(&[2, 1, 0]).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_node_warns_until_the_others_have_its_data() {
+    let (dir, machines) = (new_dir(), Machines::new(2));
+    machines.restore(0, &backup(&dir).await).await;
+    let mut nodes = machines.start(&[0]).await;
+    let missing =
+        "n2 and n3 of cluster.peers have never joined the cluster; partitions have 1 of 3 replicas";
+    assert_eq!(findings(&nodes[0], "node-missing").await, [missing]);
+    assert_eq!(
+        on(&nodes[0], &["cluster", "wait", "--timeout=200ms"]).await,
+        6
+    );
+    nodes.extend(machines.start(&[1, 2]).await);
+    check_one_cluster(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_node_does_not_start_beside_a_cluster_with_other_data() {
+    let (dirs, machines) = ([new_dir(), new_dir()], Machines::new(3));
+    for (node, dir) in dirs.iter().enumerate() {
+        machines.restore(node, &backup(dir).await).await;
+    }
+    let first = machines.try_start(0).await.expect("starts");
+    for _ in 0..2 {
+        let refused = machines.try_start(1).await.err().expect("refused");
+        assert!(
+            format!("{refused:#}").contains("n1 belongs to cluster"),
+            "{refused:#}"
+        );
+    }
+    first.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_its_owner_can_read_a_backup() {
+    let dir = new_dir();
+    let node = start(&dir, |_| {}).await.expect("starts");
+    let backup = dir.path().join("backup");
+    assert_eq!(on(&node, &["backup", "create", &text(&backup)]).await, 0);
+    node.stop().await;
+    let mode = |path: &Path| path.metadata().expect("there").permissions().mode() & 0o777;
+    assert_eq!(mode(&backup), 0o700);
+    for file in std::fs::read_dir(&backup).expect("listed") {
+        assert_eq!(mode(&file.expect("listed").path()), 0o600);
+    }
+}
