@@ -187,7 +187,7 @@ pub(crate) async fn guard(
     next: Next,
 ) -> Response {
     let reach = request.extensions().get::<Exposure>().copied();
-    let let_in = dashboard.doors().let_in(
+    let let_in = dashboard.allowed_hosts().let_in(
         reach.unwrap_or(Exposure::Machine),
         request.method(),
         request.uri(),
@@ -218,7 +218,7 @@ mod tests {
 
     const OUR_CLUSTER: (&str, &str) = (CLUSTER, "c1");
 
-    fn doors(hosts: &[&str], read_only: bool) -> AllowedHosts {
+    fn allowed_hosts(hosts: &[&str], read_only: bool) -> AllowedHosts {
         AllowedHosts {
             hosts: hosts.iter().map(|&host| host.to_owned()).collect(),
             read_only,
@@ -227,25 +227,25 @@ mod tests {
     }
 
     fn ask(
-        doors: &AllowedHosts,
+        allowed_hosts: &AllowedHosts,
         method: Method,
         headers: &[(&'static str, &str)],
     ) -> Option<ErrorCode> {
-        ask_at(doors, Exposure::Network, method, headers)
+        ask_at(allowed_hosts, Exposure::Network, method, headers)
     }
 
     fn ask_at(
-        doors: &AllowedHosts,
+        allowed_hosts: &AllowedHosts,
         reach: Exposure,
         method: Method,
         headers: &[(&'static str, &str)],
     ) -> Option<ErrorCode> {
-        let refusal = refusal(doors, reach, method, headers);
+        let refusal = refusal(allowed_hosts, reach, method, headers);
         refusal.map(|refusal| refusal.code())
     }
 
     fn refusal(
-        doors: &AllowedHosts,
+        allowed_hosts: &AllowedHosts,
         reach: Exposure,
         method: Method,
         headers: &[(&'static str, &str)],
@@ -258,18 +258,18 @@ mod tests {
             })
             .collect();
         let uri = Uri::from_static("/api/v1/hubs");
-        doors.let_in(reach, &method, &uri, &headers).err()
+        allowed_hosts.let_in(reach, &method, &uri, &headers).err()
     }
 
     const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
 
     #[test]
     fn a_local_port_accepts_only_local_and_configured_names() {
-        let get = |doors: &AllowedHosts, reach, host| {
-            ask_at(doors, reach, Method::GET, &[("host", host)])
+        let get = |allowed_hosts: &AllowedHosts, reach, host| {
+            ask_at(allowed_hosts, reach, Method::GET, &[("host", host)])
         };
-        let named = doors(&["dash.example"], false);
-        let unnamed = doors(&[], false);
+        let named = allowed_hosts(&["dash.example"], false);
+        let unnamed = allowed_hosts(&[], false);
         for host in [
             "localhost:8082",
             "127.0.0.1:8082",
@@ -290,9 +290,9 @@ mod tests {
 
     #[test]
     fn changes_need_json_and_a_page_of_this_server() {
-        let doors = doors(&[], false);
+        let allowed_hosts = allowed_hosts(&[], false);
         let host = ("host", "dash:8082");
-        let post = |headers: &[(&'static str, &str)]| ask(&doors, Method::POST, headers);
+        let post = |headers: &[(&'static str, &str)]| ask(&allowed_hosts, Method::POST, headers);
         assert_eq!(post(&[host, JSON]), None, "a program");
         let same = ("origin", "http://dash:8082");
         assert_eq!(post(&[host, JSON, same]), None);
@@ -325,7 +325,7 @@ mod tests {
         let post = |hosts: &[&str], origin, proof: &[(&'static str, &str)]| {
             let headers = [&[ASKED, JSON, ("origin", origin)], proof].concat();
             let refused = refusal(
-                &doors(hosts, false),
+                &allowed_hosts(hosts, false),
                 Exposure::Machine,
                 Method::POST,
                 &headers,
@@ -358,29 +358,29 @@ mod tests {
 
     #[test]
     fn another_port_of_a_listed_host_is_another_site() {
-        let doors = doors(&["dash.example"], false);
+        let allowed_hosts = allowed_hosts(&["dash.example"], false);
         let headers = [
             ("host", "dash.example:8082"),
             JSON,
             ("origin", "http://dash.example:3000"),
         ];
-        let refused = ask(&doors, Method::POST, &headers);
+        let refused = ask(&allowed_hosts, Method::POST, &headers);
         assert_eq!(refused, Some(ErrorCode::ForbiddenOrigin));
         let proxied = [&headers[..], &[OUR_CLUSTER]].concat();
-        assert_eq!(ask(&doors, Method::POST, &proxied), None);
+        assert_eq!(ask(&allowed_hosts, Method::POST, &proxied), None);
     }
 
     #[test]
     fn a_read_only_server_refuses_changes() {
-        let doors = doors(&[], true);
-        assert_eq!(ask(&doors, Method::GET, &[]), None);
+        let allowed_hosts = allowed_hosts(&[], true);
+        assert_eq!(ask(&allowed_hosts, Method::GET, &[]), None);
         assert_eq!(
-            ask(&doors, Method::DELETE, &[JSON]),
+            ask(&allowed_hosts, Method::DELETE, &[JSON]),
             Some(ErrorCode::ReadOnly)
         );
         let headers = HeaderMap::new();
         let sign_out = Uri::from_static(SESSION);
-        let allowed = doors.let_in(Exposure::Network, &Method::DELETE, &sign_out, &headers);
+        let allowed = allowed_hosts.let_in(Exposure::Network, &Method::DELETE, &sign_out, &headers);
         assert!(allowed.is_ok());
     }
 }

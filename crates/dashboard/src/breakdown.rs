@@ -17,7 +17,7 @@ const NAMES_MAX: usize = 10;
 
 /// The counts so far.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct CauseCounts {
     pub(crate) total: u64,
     pub(crate) by_status: BTreeMap<Status, u64>,
     causes: HashMap<String, Group>,
@@ -34,7 +34,7 @@ struct Group {
     instance: String,
 }
 
-impl Tally {
+impl CauseCounts {
     pub(crate) fn add(&mut self, view: &InstanceView) {
         self.total += 1;
         *self
@@ -134,25 +134,25 @@ mod tests {
 
     #[test]
     fn failures_are_grouped_by_what_their_errors_have_in_common() {
-        let mut tally = Tally::default();
+        let mut counts = CauseCounts::default();
         for view in [
             ended("a", 1, Some("no stock for item 4")),
             ended("b", 3, Some("no stock for item 5")),
             ended("c", 2, Some("card declined")),
             ended("d", 4, None),
         ] {
-            tally.add(&view);
+            counts.add(&view);
         }
-        assert_eq!(tally.total, 4);
+        assert_eq!(counts.total, 4);
         let expected = [(Status::Completed, 1), (Status::Failed, 3)];
-        assert_eq!(tally.by_status, BTreeMap::from(expected));
-        let causes = tally.causes(None);
-        let told: Vec<_> = causes
+        assert_eq!(counts.by_status, BTreeMap::from(expected));
+        let causes = counts.causes(None);
+        let described: Vec<_> = causes
             .iter()
             .map(|it| (it.cause.as_str(), it.count, it.instance_id.as_str()))
             .collect();
         assert_eq!(
-            told,
+            described,
             [
                 ("E: no stock for item …", 2, "b"),
                 ("E: card declined", 1, "c")

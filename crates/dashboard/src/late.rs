@@ -60,10 +60,10 @@ async fn forward(
     let extensions = request.extensions_mut();
     let mut earlier = std::mem::take(extensions);
     extensions.insert(reach);
-    keep::<SignIn>(&mut earlier, extensions);
-    keep::<OverTls>(&mut earlier, extensions);
-    keep::<AuditNotes>(&mut earlier, extensions);
-    keep::<IpAddr>(&mut earlier, extensions);
+    move_extension::<SignIn>(&mut earlier, extensions);
+    move_extension::<OverTls>(&mut earlier, extensions);
+    move_extension::<AuditNotes>(&mut earlier, extensions);
+    move_extension::<IpAddr>(&mut earlier, extensions);
     let routes = late.0.read().clone();
     match routes {
         Some(routes) => routes.oneshot(request).await.into_response(),
@@ -73,7 +73,7 @@ async fn forward(
     }
 }
 
-fn keep<T: Clone + Send + Sync + 'static>(from: &mut Extensions, to: &mut Extensions) {
+fn move_extension<T: Clone + Send + Sync + 'static>(from: &mut Extensions, to: &mut Extensions) {
     if let Some(value) = from.remove::<T>() {
         to.insert(value);
     }

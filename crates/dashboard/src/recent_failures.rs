@@ -8,7 +8,7 @@ use longhaul_engine::Status;
 use longhaul_engine::query::{Span, StatusSet};
 use longhaul_engine::search::{InstanceSearch, Order, Parent};
 
-use crate::breakdown::Tally;
+use crate::breakdown::CauseCounts;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search;
@@ -53,10 +53,10 @@ async fn find(dashboard: &Dashboard, hub: &Hub, minutes: u32) -> Result<Vec<Caus
         parent: Parent::None,
         ..InstanceSearch::all_of(hub.id)
     };
-    let mut tally = Tally::default();
+    let mut counts = CauseCounts::default();
     let visited = search::visit(dashboard.router(), &wanted, VISITED_MAX, |view| {
-        tally.add(view)
+        counts.add(view)
     });
     visited.await?;
-    Ok(tally.causes(Some(&hub.name)))
+    Ok(counts.causes(Some(&hub.name)))
 }

@@ -110,16 +110,16 @@ pub(crate) async fn only(
 }
 
 /// Merges the pages of all partitions from one round.
-fn merge(browsed: Vec<SearchPage>, order: Order, direction: Direction, limit: usize) -> Found {
+fn merge(pages: Vec<SearchPage>, order: Order, direction: Direction, limit: usize) -> Found {
     let position = |view: &InstanceView| position(view, order);
     let is_before = |a: &TimePosition, b: &TimePosition| match direction {
         Direction::Forwards => a < b,
         Direction::Backwards => a > b,
     };
     // Drop matches beyond the position of the slowest partition, because it may have more matches before them.
-    let reached = browsed.iter().filter_map(|it| it.reached.clone());
+    let reached = pages.iter().filter_map(|it| it.reached.clone());
     let end = reached.reduce(|a, b| if is_before(&b, &a) { b } else { a });
-    let mut views: Vec<InstanceView> = browsed.into_iter().flat_map(|it| it.found).collect();
+    let mut views: Vec<InstanceView> = pages.into_iter().flat_map(|it| it.found).collect();
     views.retain(|view| {
         end.as_ref()
             .is_none_or(|end| !is_before(end, &position(view)))
@@ -222,10 +222,10 @@ mod tests {
             ),
             (vec![], 9, &[], None),
         ];
-        for (browsed, limit, told, next) in cases {
-            let found = merge(browsed, Order::Created, Direction::Backwards, limit);
+        for (pages, limit, expected, next) in cases {
+            let found = merge(pages, Order::Created, Direction::Backwards, limit);
             let seconds: Vec<i64> = found.views.iter().map(|it| it.created_at.seconds).collect();
-            assert_eq!(seconds, told);
+            assert_eq!(seconds, expected);
             assert_eq!(found.next, next.map(at));
         }
         let forwards = merge(

@@ -163,7 +163,7 @@ pub(crate) struct Dashboard(Arc<Inner>);
 struct Inner {
     setup: Setup,
     budget: Budget,
-    doors: AllowedHosts,
+    allowed_hosts: AllowedHosts,
     work: Cache<Option<HubId>, Arc<admin::Work>>,
     counts: Cache<HubId, StatusCounts>,
     lists: Cache<(HubId, Option<String>), Orchestrations>,
@@ -188,7 +188,7 @@ impl Dashboard {
     pub(crate) fn new(setup: Setup) -> Self {
         Self(Arc::new(Inner {
             budget: Budget::new(setup.settings.searches_per_second),
-            doors: AllowedHosts::new(&setup.settings, &setup.about),
+            allowed_hosts: AllowedHosts::new(&setup.settings, &setup.about),
             work: Cache::default(),
             counts: Cache::default(),
             lists: Cache::default(),
@@ -218,8 +218,8 @@ impl Dashboard {
         &self.0.budget
     }
 
-    pub(crate) fn doors(&self) -> &AllowedHosts {
-        &self.0.doors
+    pub(crate) fn allowed_hosts(&self) -> &AllowedHosts {
+        &self.0.allowed_hosts
     }
 
     /// Returns the task hub for batch jobs, if it exists.

@@ -400,7 +400,7 @@ impl NodeArgs {
             format!("{host}:0")
         };
         let host = bracketed
-            .parse::<crate::listen::ListenAddress>()
+            .parse::<crate::config::ListenAddress>()
             .context("--host")?
             .host;
         loaded.set("listen.grpc", "--host", |config| {

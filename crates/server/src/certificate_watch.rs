@@ -17,8 +17,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::judgement::{CertificateFile, Purpose, Validity};
-use crate::admin::finding;
 use crate::config::Config;
+use crate::findings::finding;
 use crate::membership;
 use crate::tls::ClientTls;
 

@@ -27,7 +27,7 @@ use crate::certificates::{Authority, NODES_NAME, new_authority, of_node, write_k
 use crate::config::{
     Anonymous, Config, Label, Loaded, OptionalFile, OptionalTls, Peer, Tls, changes,
 };
-use crate::listen::{ListenAddress, OptionalAddress};
+use crate::config::{ListenAddress, OptionalAddress};
 
 /// The directory for the files of a node on its machine.
 const PLACE: &str = "/etc/longhaul";

@@ -4,8 +4,8 @@ use std::io::Write;
 
 use longhaul_types::HubName;
 
+use crate::config::ListenAddress;
 use crate::config::{Config, Loaded};
-use crate::listen::ListenAddress;
 
 /// Adds the task hub of the demo to those that the nodes create.
 pub(crate) fn add_hub(loaded: &mut Loaded) {

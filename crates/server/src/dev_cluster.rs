@@ -23,10 +23,10 @@ use tokio::process::{Child, Command};
 
 use crate::args::DevArgs;
 use crate::config::{ByteCount, Config, Label, Loaded, MEMORY_LIMIT_MIN, MemorySize, Peer};
+use crate::config::{ListenAddress, OptionalAddress};
 use crate::demo;
-use crate::listen::{ListenAddress, OptionalAddress};
 use crate::memory::Plan;
-use crate::node::STOP_MARGIN;
+use crate::server::STOP_MARGIN;
 use crate::shutdown::StopSignals;
 
 /// Difference between the ports of one node and those of the next.
@@ -60,7 +60,7 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
         let mut ends: FuturesUnordered<_> = running.iter_mut().map(Node::ended).collect();
         let ready = futures::future::join_all(configs.iter().map(serves));
         tokio::select! {
-            _ = ready => say(&banner(&dir, &configs)),
+            _ = ready => print(&banner(&dir, &configs)),
             signal = signals.next() => {
                 tracing::debug!(signal, "stopped while starting");
                 drop(ends);
@@ -78,7 +78,7 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
         loop {
             tokio::select! {
                 _ = signals.next() => break,
-                Some((name, status)) = ends.next() => say(&format!(
+                Some((name, status)) = ends.next() => print(&format!(
                     "{name} has ended: {status}; the other nodes keep running. To start it again, run\n  longhaul server --config {}\n",
                     file_of(&dir, &name).display()
                 )),
@@ -128,11 +128,11 @@ impl Node {
     async fn ended(&mut self) -> (String, String) {
         let status = self.child.wait().await;
         self.ended = true;
-        (self.name.clone(), told(status))
+        (self.name.clone(), describe_exit(status))
     }
 }
 
-fn told(status: std::io::Result<ExitStatus>) -> String {
+fn describe_exit(status: std::io::Result<ExitStatus>) -> String {
     status.map_or_else(|error| error.to_string(), |status| status.to_string())
 }
 
@@ -288,7 +288,7 @@ fn banner(dir: &Path, configs: &[Config]) -> String {
     text
 }
 
-fn say(text: &str) {
+fn print(text: &str) {
     // Errors are ignored, because standard output may be closed.
     let mut stdout = std::io::stdout();
     let _ = stdout

@@ -39,7 +39,7 @@ impl FaultHandler {
                     cause,
                     "the database has to be reopened; restarting this process, which recovers everything acknowledged"
                 );
-                let Err(error) = begin_anew(&[]);
+                let Err(error) = restart_process(&[]);
                 eprintln!("longhaul: cannot restart this process: {error}");
                 std::process::abort();
             }),
@@ -67,7 +67,7 @@ impl FaultHandler {
 
 /// Restarts this program with the same arguments and additional environment variables. It uses `exec`, so the process
 /// id stays the same and service managers do not notice. Returns only if that fails.
-pub(crate) fn begin_anew(variables: &[(&str, &str)]) -> io::Result<Infallible> {
+pub(crate) fn restart_process(variables: &[(&str, &str)]) -> io::Result<Infallible> {
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
     let mut program = Command::new(std::env::current_exe()?);

@@ -73,7 +73,7 @@ fn is_full(error: &(dyn Error + 'static)) -> bool {
 /// Manages the reserve of a running node. Until every partition on this node has a leader, the reserve is released if
 /// the log lacks space, because partitions without a leader cannot be read. After that, the reserve is filled again
 /// when there is enough free space.
-pub(crate) fn keep_reserve(
+pub(crate) fn maintain_reserve(
     reserve: Reserve,
     partitions: Partitions,
     lacks_room: impl Fn() -> bool + Send + 'static,

@@ -5,11 +5,11 @@
 //! ```
 
 pub(crate) mod deletion;
+pub(crate) mod payload_limits;
 pub(crate) mod retention;
 mod rpc;
-pub(crate) mod settings;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 

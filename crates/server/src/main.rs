@@ -5,11 +5,10 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser};
 use longhaul_cli::{kubernetes, manage, operate, probe};
-use longhaul_server::admin::restore;
 use longhaul_server::args::{
     Cli, ClusterCommand, Command, ConfigCommand, KubernetesCommand, VERSION,
 };
-use longhaul_server::{cluster_init, kubernetes_credentials, run};
+use longhaul_server::{cluster_init, kubernetes_credentials, restore_command, run};
 
 /// Buffers are often allocated on one thread and freed on another. With glibc's malloc, this causes contention and
 /// memory that is never returned to the system.
@@ -51,7 +50,7 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
         Command::Node(command) => return operate::run(operate::Command::Node(command)),
         Command::Partition(command) => return operate::run(operate::Command::Partition(command)),
         Command::Backup(command) => return operate::run(operate::Command::Backup(command)),
-        Command::Restore(args) => return restore::run(&args),
+        Command::Restore(args) => return restore_command::run(&args),
         Command::Kubernetes(KubernetesCommand::Credentials(args)) => {
             return kubernetes_credentials::run(&args);
         }
@@ -64,31 +63,31 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
             ConfigCommand::Check(config) => {
                 let problems = config.check()?;
                 if problems.is_empty() {
-                    say("the configuration is valid\n")?;
+                    print("the configuration is valid\n")?;
                 } else {
                     let problems = problems.join("\n  ");
-                    say(&format!(
+                    print(&format!(
                         "a node starts with this configuration, but\n  {problems}\n"
                     ))?;
                 }
             }
             ConfigCommand::Show { origin, config } => {
-                say(&config.load()?.without_secrets().show(origin))?;
+                print(&config.load()?.without_secrets().show(origin))?;
             }
-            ConfigCommand::Schema => say(&longhaul_server::config::schema())?,
+            ConfigCommand::Schema => print(&longhaul_server::config::schema())?,
         },
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "longhaul", &mut script);
-            say(&String::from_utf8_lossy(&script))?;
+            print(&String::from_utf8_lossy(&script))?;
         }
         Command::Man { dir } => clap_mangen::generate_to(Cli::command(), dir)?,
-        Command::Version => say(&format!("longhaul {VERSION}\n"))?,
+        Command::Version => print(&format!("longhaul {VERSION}\n"))?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prints to standard output. Returns an error instead of panicking if it is closed.
-fn say(text: &str) -> std::io::Result<()> {
+fn print(text: &str) -> std::io::Result<()> {
     std::io::stdout().write_all(text.as_bytes())
 }

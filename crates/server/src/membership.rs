@@ -27,11 +27,12 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::component_configs::group_config;
 use crate::config::Config;
+use crate::config::ListenAddress;
 use crate::data_dir::{DataDir, Membership, Sync};
 use crate::hubs::Decisions;
-use crate::listen::{ListenAddress, Listeners};
-use crate::wiring::{Environment, group_config};
+use crate::machine::Machine;
 
 /// How often the certificate files are checked for changes.
 const CERTIFICATES_CHECK: Duration = Duration::from_secs(60);
@@ -40,9 +41,9 @@ const CERTIFICATES_CHECK: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The addresses of this node for other nodes and for clients.
-pub(crate) struct Place {
-    /// The sockets for other nodes; `None` for a single node.
-    pub(crate) peers: Option<Listeners>,
+pub struct Place {
+    /// The socket for other nodes, and its address; `None` for a single node.
+    pub(crate) peers: Option<(TcpListener, ListenAddress)>,
     /// The address for SDKs.
     pub(crate) clients: ListenAddress,
 }
@@ -68,19 +69,19 @@ pub(crate) async fn become_member(
     data: &mut DataDir,
     place: Place,
     spec: ClusterSpec,
-    environment: &Environment,
+    machine: &Machine,
 ) -> anyhow::Result<Member> {
     let described = describe(config, data, &place);
     let port = match place.peers {
-        Some(listeners) => Some(Port::open(PortSetup {
+        Some((socket, _)) => Some(Port::open(PortSetup {
             config: GrpcConfig::default(),
             security: security(config),
             dial: Arc::new(Tcp),
-            listen: Box::new(first_socket(listeners)?),
+            listen: Box::new(socket),
         })?),
         None => None,
     };
-    let way: Arc<dyn FormationTransport> = match &port {
+    let transport: Arc<dyn FormationTransport> = match &port {
         Some(port) => Arc::new(GrpcFormationTransport(port.calls())),
         None => Arc::new(NoTransport),
     };
@@ -92,9 +93,9 @@ pub(crate) async fn become_member(
             .map(|Membership { cluster_id, node }| ClusterMembership { cluster_id, node }),
         begin: Begin::WithPeers,
         founding: spec,
-        record: data.founding_file(),
+        record: data.formation_record(),
         sync: data.sync() == Sync::Always,
-        way,
+        way: transport,
     })?;
     let logging = AbortOnDropHandle::new(tokio::spawn(log_status(formation.clone())));
     let (settled, port) = match port {
@@ -117,7 +118,7 @@ pub(crate) async fn become_member(
         node: settled.node_id,
     })?;
     let mut process = [0; 8];
-    environment.randomness.fill(&mut process);
+    machine.randomness.fill(&mut process);
     Ok(Member {
         identity: Identity {
             cluster: ClusterId(settled.cluster_id),
@@ -172,9 +173,9 @@ impl Member {
         config: &Config,
         data: &DataDir,
         parts: MetaParts,
-        environment: &Environment,
+        machine: &Machine,
     ) -> anyhow::Result<Meta> {
-        let on_fault = environment.on_fault.clone();
+        let on_fault = machine.on_fault.clone();
         let meta = Meta::start(MetaSetup {
             me: Me {
                 node: self.identity.node,
@@ -201,7 +202,7 @@ impl Member {
              the node join as a new one",
         )?;
         self.formation.admit_by(meta.clone());
-        let (is_removed, removed) = (meta.removed(), environment.removed.clone());
+        let (is_removed, removed) = (meta.removed(), machine.removed.clone());
         let record = data.on_removal();
         tokio::spawn(async move {
             if !is_removed.await {
@@ -213,7 +214,7 @@ impl Member {
             }
             removed.cancel();
         });
-        tokio::spawn(addresses::keep(
+        tokio::spawn(addresses::follow(
             self.addresses.clone(),
             self.formation.clone(),
             meta.catalog(),
@@ -223,7 +224,7 @@ impl Member {
 }
 
 fn describe(config: &Config, data: &DataDir, place: &Place) -> Join {
-    let listens = place.peers.as_ref().map(|it| it.address.clone());
+    let listens = place.peers.as_ref().map(|(_, address)| address.clone());
     let listed = || config.listed().map(|peer| peer.address.clone());
     let advertised = config.cluster.advertise.0.clone();
     // Port 0 in the configuration means any free port. Other nodes need the one that was bound.
@@ -254,11 +255,11 @@ pub(crate) fn peers(config: &Config) -> Vec<Peer> {
 
 /// Logs every few seconds what the node waits for.
 async fn log_status(formation: Formation) {
-    let standing = formation.status();
+    let status = formation.status();
     loop {
         tokio::time::sleep(TIMEOUT).await;
-        let standing = standing.borrow().to_string();
-        tracing::info!(standing, "not yet a member of a cluster");
+        let status = status.borrow().to_string();
+        tracing::info!(status, "not yet a member of a cluster");
     }
 }
 
@@ -295,15 +296,15 @@ pub(crate) fn cluster_spec(
     let partitions = u16::try_from(config.cluster.partitions)
         .ok()
         .and_then(PartitionCount::new);
-    let mut founding = ClusterSpec {
+    let mut spec = ClusterSpec {
         cluster_id: [0; 16],
         partitions: partitions.context("cluster.partitions is not a power of two")?,
         replicas: u8::try_from(config.cluster.replicas).context("cluster.replicas")?,
         token_key: [0; 32],
     };
-    randomness.fill(&mut founding.cluster_id);
-    randomness.fill(&mut founding.token_key);
-    Ok(founding)
+    randomness.fill(&mut spec.cluster_id);
+    randomness.fill(&mut spec.token_key);
+    Ok(spec)
 }
 
 /// Returns the certificate files for TLS between nodes, if it is configured.
@@ -324,12 +325,6 @@ pub(crate) fn security(config: &Config) -> Security {
         None if config.cluster.plaintext => Security::PlainText,
         None => Security::PlainTextOnLoopback,
     }
-}
-
-/// Returns the first socket, because a node has only one address for other nodes.
-fn first_socket(listeners: Listeners) -> anyhow::Result<TcpListener> {
-    let mut sockets = listeners.sockets.into_iter();
-    sockets.next().context("listen.peers has no address")
 }
 
 /// The parts of a node that its replica of the meta group uses.

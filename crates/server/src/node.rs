@@ -1,547 +1,331 @@
-//! One node: its start in order, and its end in the reverse order.
-//!
-//! ```text
-//! start   ports bound ─► data directory locked ─► probes answer ─► log and state recovered ─► gRPC served ─► ready
-//! stop    not ready, GOAWAY ─► no new work items, leaders move ─► workers finish (grace) ─► streams end, no new connections
-//!         ─► last checkpoint ─► log closed
-//! ```
+//! A member of a cluster: its catalog, its replicas of partitions, and its links with the other nodes.
 
-mod sockets;
-
-use std::path::PathBuf;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::Context;
-use longhaul_dashboard::{Calls, Connecting, LateApi};
-use longhaul_frontend::MessageMemory;
-use longhaul_partition::{Clock, Randomness, SystemRandomness, WorkerStreams};
-use longhaul_proto::admin::v1::{Finding, Severity};
-use longhaul_types::HubName;
-use tokio_util::sync::CancellationToken;
+use anyhow::ensure;
+use futures::future::join_all;
+use longhaul_cluster::catalog::{Catalog, ClusterSpec};
+use longhaul_cluster::meta::Meta;
+use longhaul_frontend::{CompletionContext, MessageMemory, PayloadLimits, RemoteEncoder};
+use longhaul_partition::{Partition, Partitions};
+use longhaul_peer::Links;
+use longhaul_replication::{Group, Network, NodeId, RolledBack, is_rolled_back};
+use longhaul_routing::{ClusterSetup, Router, RouterSetup};
+use longhaul_storage::RocksStore;
+use longhaul_wal::Wal;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use self::sockets::Ports;
-use self::sockets::{Bound, HttpServers, Served};
-use crate::admin;
-use crate::auth::{self, Gate, Guard};
 use crate::background::Background;
-use crate::certificate_watch::CertificateWatch;
-use crate::clock::NodeClock;
-use crate::config::{Config, Loaded, Origin};
-use crate::dashboard::{self, Parts, ServedApi};
-use crate::data_dir::{DataDir, Fresh, Reserve, hex};
-use crate::external_scaler::{self, ScalerSetup};
-use crate::fault::FaultHandler;
-use crate::full_disk;
-use crate::grpc::{GrpcServer, OnResponsiveness, Responsiveness, Services, Serving, side_routes};
-use crate::http::{self, About, Formed, Metrics, Pages};
-use crate::hubs::HubRegistry;
-use crate::membership::Place;
-use crate::memory::Plan;
-use crate::readiness::{NotReady, Readiness, ReadinessProbe};
-use crate::telemetry::gauges::NodeGauges;
-use crate::telemetry::memory::MemoryGauges;
-use crate::telemetry::metrics::MetricsPage;
-use crate::telemetry::work::{HubNames, WorkGauges};
-use crate::tls::ClientTls;
-use crate::wiring::{self, Environment, NodeRuntime, ShutdownSignals};
+use crate::component_configs::{
+    bytes, content_limits, group_config, partition_config, remote_config,
+};
+use crate::config::Config;
+use crate::data_dir::DataDir;
+use crate::files::{self, lacks_room};
+use crate::gauges::{HubNames, MemoryGauges, NodeGauges, WorkGauges};
+use crate::hubs::{Creation, HubRegistry, payload_limits};
+use crate::machine::Machine;
+use crate::membership::{self, CatalogDecisions, Member, MetaParts, Place};
+use crate::readiness::Readiness;
+use crate::replicas::{LeaderOps, Replicas};
+use crate::restore::first_start;
+use crate::upgrade;
 
-/// [`NodeSetup::linger`] of a node that runs as a process of its own.
-pub(crate) const LINGER: Duration = Duration::from_secs(3);
-/// How long clients may take to go away after GOAWAY.
-const GOAWAY_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the transfer of leadership to other nodes may take.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the last checkpoint may take; without it, the next start only reads more of the log.
-const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long stopping takes after `node.shutdown_grace`, at most.
-pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(2);
-const _: () = assert!(
-    GOAWAY_TIMEOUT.as_millis() + CHECKPOINT_TIMEOUT.as_millis() < STOP_MARGIN.as_millis(),
-    "a node ends in time"
-);
-
-/// How long a start waits for leaders of its partitions.
-const LEADERS_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How often a stopping node checks whether workers have finished.
-const GRACE_POLL: Duration = Duration::from_millis(10);
-
-/// The parameters of [`Node::start`].
-pub struct NodeSetup {
-    /// The configuration, with valid values.
-    pub config: Config,
-    /// Where the data is kept.
-    pub data: DataPlace,
-    /// The source of `cluster.partitions`, if it is configured explicitly. The start then fails if the cluster has
-    /// another number of partitions.
-    pub partitions_insisted_by: Option<String>,
-    /// The source of `cluster.replicas`, if it is configured explicitly. Health then notes if the cluster has another number.
-    pub replicas_asked_by: Option<String>,
-    /// Whether the node also listens on the port that clients without a connection string use.
-    pub plain_grpc: PlainGrpc,
-    /// The node's clock.
-    pub clock: Arc<dyn Clock>,
-    /// Randomness for ids and tokens.
-    pub randomness: Arc<dyn Randomness>,
-    /// Handles faults of the storage.
-    pub on_fault: FaultHandler,
-    /// Renders the metrics.
-    pub metrics: MetricsPage,
-    /// Cancelled when the node is no longer a member of its cluster, also while it starts. It has to stop then.
-    pub removed: CancellationToken,
-    /// How long a stopping node still accepts connections if the cluster has other nodes, because load balancers keep
-    /// sending some until they have noticed that it is not ready. Limited by `node.shutdown_grace`.
-    pub linger: Duration,
-}
-
-/// Where a node keeps its data.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DataPlace {
-    /// In the configured directory.
-    Configured,
-    /// In a temporary directory, never synced and deleted at the end.
-    Ephemeral,
-}
-
-/// Whether gRPC is served on the SDKs' default port too.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PlainGrpc {
-    /// On that port, if it is free.
-    IfFree,
-    /// gRPC is not served on that port.
-    Off,
-}
-
-impl NodeSetup {
-    /// Returns the parameters of a node on this machine with the loaded configuration. It aborts the process after a
-    /// storage fault.
-    ///
-    /// # Errors
-    /// The process already has another recorder for metrics.
-    pub fn of_machine(
-        loaded: &Loaded,
-        data: DataPlace,
-        plain_grpc: PlainGrpc,
-    ) -> anyhow::Result<Self> {
-        let source_of = |key| match loaded.origin(key) {
-            Origin::Default => None,
-            origin => Some(format!("{key} ({origin})")),
-        };
-        Ok(Self {
-            config: loaded.config.clone(),
-            data,
-            partitions_insisted_by: source_of("cluster.partitions"),
-            replicas_asked_by: source_of("cluster.replicas"),
-            plain_grpc,
-            clock: Arc::new(NodeClock::new()),
-            randomness: Arc::new(SystemRandomness::default()),
-            on_fault: FaultHandler::abort(),
-            metrics: MetricsPage::of_process()?,
-            removed: CancellationToken::new(),
-            linger: Duration::ZERO,
-        })
-    }
-}
-
-/// A running node.
+/// A running node. It serves other nodes, but no clients.
 pub struct Node {
-    ports: Ports,
-    about: About,
-    hubs: Arc<HubRegistry>,
-    readiness: Readiness,
-    /// Keeps the readiness up to date.
-    watching: AbortOnDropHandle<()>,
-    stopping: ShutdownSignals,
-    grpc: GrpcServer,
-    runtime: NodeRuntime,
+    id: NodeId,
+    /// Its replicas.
+    pub partitions: Partitions,
+    /// Reaches the leader of each partition.
+    pub router: Router,
+    /// Its replica of the meta group.
+    pub meta: Meta,
+    /// Its copy of the catalog.
+    pub catalog: watch::Receiver<Arc<Catalog>>,
+    /// The task hubs.
+    pub hubs: Arc<HubRegistry>,
+    /// The task hubs with a limit for payloads of their own.
+    pub payload_limits: PayloadLimits,
+    /// Memory for the messages of all calls.
+    pub messages: Arc<MessageMemory>,
+    /// The machine that it runs on.
+    pub machine: Machine,
+    pub(crate) wal: Arc<Wal>,
+    pub(crate) store: Arc<RocksStore>,
     background: Background,
-    api: ServedApi,
-    http: HttpServers,
-    shutdown_grace: Duration,
-    linger: Duration,
-    /// Use changed keys and certificates.
-    _keeping_fresh: (AbortOnDropHandle<()>, Option<AbortOnDropHandle<()>>),
-    _watching_certificates: AbortOnDropHandle<()>,
-    /// Dropped last, because it locks the directory.
-    data: DataDir,
+    /// Allows the features of this release when all nodes run it.
+    _upgrading: AbortOnDropHandle<()>,
+    /// Starts and removes replicas when the catalog changes.
+    following: AbortOnDropHandle<()>,
+    /// Its links with the other nodes. Dropped last, because their requests are handled until then.
+    pub links: Arc<dyn Links>,
 }
 
 impl Node {
-    /// Starts a node. It serves clients when this returns.
-    ///
-    /// # Errors
-    /// A port is taken, the data directory is refused, or its content cannot be recovered. Nothing runs then.
-    pub async fn start(setup: NodeSetup) -> anyhow::Result<Self> {
-        let began = Instant::now();
-        let config = &setup.config;
-        let bound = Bound::bind(config, setup.plain_grpc).await?;
-        let ports = bound.ports();
-        let tls = ClientTls::load(config).context("listen.tls")?;
-        let environment = Environment {
-            clock: setup.clock.clone(),
-            randomness: setup.randomness.clone(),
-            on_fault: setup.on_fault.clone(),
-            memory: Plan::of_process(config),
-            removed: setup.removed.clone(),
-        };
-        let certificates = CertificateWatch::load(config)?;
-        let watching_certificates = certificates.clone().start(setup.clock.clone());
-        let mut data = open_data(&setup, &environment).await?;
-        let gate = {
-            let mut settings = config.auth.clone();
-            settings.anonymous = auth::decide(config, &ports, &data)?;
-            Gate::new(settings, setup.clock.clone()).context("auth")?
-        };
-        let (reporter, health) = tonic_health::server::health_reporter();
-        let connecting = Connecting {
-            tls: tls.as_ref().map(ClientTls::described),
-            needs_sign_in: !gate.lets_everyone_work(),
-        };
-        let about = about(&ports, &data, config, setup.data, connecting);
-        let readiness = Readiness::new(reporter).await;
-        let metrics = Metrics {
-            page: setup.metrics.clone(),
-            gauges: Arc::default(),
-        };
-        let late = LateApi::default();
-        let pages = Pages {
-            readiness: readiness.clone(),
-            metrics: metrics.clone(),
-            about: about.clone(),
-            api: late.clone(),
-            gate: gate.clone(),
-            sign_in: auth::routes(&gate, setup.randomness.clone(), tls.clone()),
-        };
-        let sign_in = pages.sign_in.clone();
-        let Served {
-            grpc: reserved,
-            peers,
-            http,
-        } = bound.serve_http(pages, tls.clone());
+    /// Makes this node a member of its cluster, opens or creates the log and the state in `data`, and starts the
+    /// replicas.
+    pub(crate) async fn start(
+        config: &Config,
+        data: &mut DataDir,
+        place: Place,
+        machine: &Machine,
+        readiness: &Readiness,
+    ) -> anyhow::Result<Self> {
+        first_start::settle(config, data, machine).await?;
+        let spec = membership::cluster_spec(config, &*machine.randomness)?;
+        let member = membership::become_member(config, data, place, spec, machine).await?;
+        let identity = member.identity;
+        let (wal, store) = files::open(config, data, identity, machine, readiness).await?;
+        // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.
+        let lacks_room = lacks_room(&wal, &store);
+        tokio::select! {
+            runtime = Self::begin(config, data, member, (wal, store), machine) => runtime,
+            never = readiness.report_while_starting(lacks_room) => match never {},
+        }
+    }
 
-        let place = Place {
-            peers,
-            clients: ports.grpc.clone(),
-        };
-        let runtime =
-            NodeRuntime::start(config, &mut data, place, &environment, &readiness).await?;
-        check_partitions(&runtime, &setup)?;
-        let founding = runtime.founding();
-        let formed = about.formed.get_or_init(|| Formed {
-            cluster: hex(&founding.cluster_id),
-            partitions: founding.partitions.get(),
-        });
+    /// Starts the meta group's replica and those of the partitions.
+    async fn begin(
+        config: &Config,
+        data: &mut DataDir,
+        mut member: Member,
+        (wal, store): (Arc<Wal>, Arc<RocksStore>),
+        machine: &Machine,
+    ) -> anyhow::Result<Self> {
+        let identity = member.identity;
+        let recovery = wal.recovery();
+        tracing::debug!(?recovery, "write-ahead log opened");
+        // The disk was rolled back for all groups, even if only one of them has detected it: none of them may vote.
+        for group in wal.groups() {
+            ensure!(!is_rolled_back(&wal.group(group))?, RolledBack);
+        }
+        data.note_log()?;
 
-        let keeping_keys = gate.follow(runtime.catalog.clone(), data.path());
-        let hubs = Arc::new(wiring::hubs(config, &runtime).await?);
-        let hub_names: HubNames = {
-            let hubs = hubs.clone();
-            Arc::new(move || hubs.list())
-        };
-        let messages = MessageMemory::new(environment.memory.messages);
-        metrics.gauges.get_or_init(|| {
-            let memory = MemoryGauges::register(environment.memory.limit, messages.clone());
-            let (partitions, clock) = (runtime.partitions.clone(), environment.clock.clone());
-            let work = WorkGauges::register(partitions, clock, hub_names.clone());
-            NodeGauges::register(&runtime.partitions, &runtime.wal, data.path(), memory, work)
-        });
-        let background = Background::start(config, &runtime, &hubs, hub_names, &data, &environment);
-        let stopping = ShutdownSignals::default();
-        let service = wiring::service(
-            config,
-            &runtime,
-            hubs.clone(),
-            &environment,
-            messages,
-            stopping.clone(),
-        )?;
-        let findings = {
-            let (gate, clock) = (gate.clone(), setup.clock.clone());
-            let ignored = ignored_replicas(&runtime, &setup);
-            Arc::new(move || {
-                let mut findings = gate.findings();
-                findings.extend(certificates.findings(&*clock));
-                findings.extend(ignored.clone());
-                findings
-            })
-        };
-        let (admin, work) = runtime.admin(
-            config,
-            &data,
-            background.recent_stats.clone(),
-            findings,
-            &environment,
-        );
-        let api = ServedApi::begin(
-            late,
-            &Parts {
+        let links = member.links(config)?;
+        let network = Network::remote(identity.node, links.clone(), remote_config(config));
+        let led = LeaderOps::default();
+        let meta = member
+            .join_meta(
                 config,
-                ports: &ports,
-                data: (data.path(), setup.data),
-                metrics: &metrics,
-                runtime: &runtime,
-                hubs: hubs.clone(),
-                environment: &environment,
-                calls: Calls::new(service.clone()),
-                gate: &gate,
-                connecting,
-                admin: admin.clone(),
-            },
-        );
-        let scaler = external_scaler::routes(ScalerSetup {
-            work,
-            partitions: founding.partitions.get(),
-            clock: environment.clock.clone(),
-            hubs: Arc::new(wiring::hubs_over_rpc(config, hubs.clone())),
-            registry: hubs.clone(),
-            stopping: stopping.clone(),
+                data,
+                MetaParts {
+                    log: wal.group(longhaul_cluster::meta::GROUP),
+                    network: network.clone(),
+                    links: links.clone(),
+                    hosting: Arc::new(led.clone()),
+                },
+                machine,
+            )
+            .await?;
+        let mut catalog = membership::first_catalog(&meta).await?;
+        let spec = catalog.borrow().founding.clone();
+
+        let memory = &machine.memory;
+        tracing::debug!(?memory, "divided the memory among caches and buffers");
+        if member.among_others {
+            machine.clock.wait_for_others();
+        }
+        let on_fault = machine.on_fault.clone();
+        let partitions = Partitions::new(longhaul_partition::Setup {
+            count: spec.partitions,
+            node: identity.node,
+            config: partition_config(config, memory),
+            group_config: group_config(config),
+            network,
+            clock: machine.clock.clone(),
+            randomness: machine.randomness.clone(),
+            token_key: spec.token_key,
+            on_fault: Arc::new({
+                let store = store.clone();
+                move |partition, cause| {
+                    let cause = format_args!("partition {partition}: {cause}");
+                    match store.must_reopen() {
+                        true => on_fault.restart(&cause),
+                        false => on_fault.raise(&cause),
+                    }
+                }
+            }),
         });
-        let routes = http::probes(readiness.clone())
-            .merge(admin)
-            .merge(scaler)
-            .merge(api.routes(&ports.grpc))
-            .merge(sign_in);
-        let others = side_routes(health, routes)?;
-        // A single node leads its partitions after a moment. Clients that connect before would be refused, so it
-        // accepts none until then.
-        drop(tokio::time::timeout(wiring::RETRY_TIMEOUT, runtime.wait_for_leaders()).await);
-        let mut grpc_sockets = Vec::new();
-        for reserved in reserved {
-            grpc_sockets.extend(reserved.listen()?.sockets);
-        }
-        let isolated = stopping.isolated.clone();
-        let services = Services::new(service, &longhaul_frontend::SERVICES, others);
-        let guard = Guard::new(gate.clone(), &wiring::default_hub(config));
-        let keeping_certificate = tls
-            .as_ref()
-            .map(|tls| tls.keep_fresh(move || gate.refresh()));
-        let serving = Serving {
-            service: move |peer| guard.service(services.clone(), peer),
-            tls,
-            on_responsiveness: on_responsiveness(runtime.router.worker_streams().clone()),
+        let payload_limits = payload_limits::follow(&catalog);
+        let router = Router::new(RouterSetup {
+            node: identity.node,
+            partitions: partitions.clone(),
+            cluster: member.among_others.then(|| ClusterSetup {
+                links: links.clone(),
+                members: membership::members(&catalog),
+                replicas: membership::replicas(&catalog),
+                encoder: Arc::new(RemoteEncoder),
+            }),
+            completions: Arc::new(CompletionContext {
+                partitions: partitions.clone(),
+                clock: machine.clock.clone(),
+                limits: content_limits(config),
+                payload_limits: payload_limits.clone(),
+            }),
+            retry_timeout: RETRY_TIMEOUT,
+            randomness: machine.randomness.clone(),
+        });
+        let instance_memory = bytes(memory.instances);
+        let replicas = Replicas {
+            node: identity.node,
+            partitions: partitions.clone(),
+            store: store.clone(),
+            wal: wal.clone(),
+            outbox_transport: router.outbox_transport(),
+            resident_bytes_max: instance_memory / usize::from(spec.partitions.get()),
+            absent: Mutex::default(),
+            diverged: Mutex::default(),
         };
-        let grpc = GrpcServer::start(grpc_sockets, &serving, &config.grpc);
-        // Calls are accepted from now on, and retried while their partition has no leader. The start waits for the
-        // leaders.
-        drop(tokio::time::timeout(LEADERS_TIMEOUT, runtime.wait_for_leaders()).await);
-        let mut probe = ReadinessProbe::new(
-            readiness.clone(),
-            runtime.router.clone(),
-            runtime.lacks_room(),
-            {
-                // Clients that stay connected would wait until this node is back, although other nodes could serve
-                // them.
-                let clients = grpc.send_away();
-                move || {
-                    clients.send();
-                    isolated.send_replace(());
-                }
-            },
+        led.serve(partitions.clone());
+        let upgrading = upgrade::finish_when_possible(
+            catalog.clone(),
+            data.format_raiser(),
+            partitions.downgrade(),
         );
-        let not_ready = probe.settle().await;
-        let watching = AbortOnDropHandle::new(tokio::spawn(probe.keep()));
-        tracing::info!(
-            version = env!("CARGO_PKG_VERSION"),
-            grpc = %ports.grpc,
-            data = %data.path().display(),
-            cluster = formed.cluster,
-            partitions = formed.partitions,
-            after_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
-            "{}",
-            match not_ready {
-                None => "ready".to_owned(),
-                Some(why) => format!("started, but not ready: {why}"),
-            }
+        let newest = membership::placed(&mut catalog).await?;
+        replicas.reconcile(&newest).await?;
+        let following = tokio::spawn({
+            let catalog = catalog.clone();
+            async move { replicas.follow(catalog).await }
+        });
+        let following = AbortOnDropHandle::new(following);
+        let mut node = Self {
+            id: identity.node,
+            hubs: Arc::new(
+                hubs(config, CatalogDecisions::new(meta.clone(), catalog.clone())).await?,
+            ),
+            partitions,
+            router,
+            meta,
+            catalog,
+            payload_limits,
+            messages: MessageMemory::new(memory.messages),
+            machine: machine.clone(),
+            wal,
+            store,
+            background: Background::default(),
+            _upgrading: upgrading,
+            following,
+            links,
+        };
+        node.background = Background::start(config, &node, data);
+        Ok(node)
+    }
+
+    /// Registers the gauges of this node, whose data is in `data`.
+    #[must_use]
+    pub fn gauges(&self, data: &DataDir) -> NodeGauges {
+        let memory = MemoryGauges::register(self.machine.memory.limit, self.messages.clone());
+        let work = WorkGauges::register(
+            self.partitions.clone(),
+            self.machine.clock.clone(),
+            self.hub_names(),
         );
-        Ok(Self {
-            ports,
-            about,
-            hubs,
-            readiness,
-            watching,
-            stopping,
-            grpc,
-            runtime,
-            background,
-            api,
-            http,
-            shutdown_grace: config.node.shutdown_grace,
-            linger: setup.linger,
-            _keeping_fresh: (keeping_keys, keeping_certificate),
-            _watching_certificates: watching_certificates,
-            data,
-        })
+        NodeGauges::register(&self.partitions, &self.wal, data.path(), memory, work)
     }
 
-    /// Returns the addresses on which the node listens.
+    /// Returns a function that lists the task hubs.
     #[must_use]
-    pub fn ports(&self) -> &Ports {
-        &self.ports
+    pub fn hub_names(&self) -> HubNames {
+        let hubs = self.hubs.clone();
+        Arc::new(move || hubs.list())
     }
 
-    /// Returns the content of the status page.
+    /// Returns the nodes of the cluster, and every change of them.
     #[must_use]
-    pub fn about(&self) -> &About {
-        &self.about
+    pub fn members(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        membership::members(&self.catalog)
     }
 
-    /// Returns the names of the task hubs, without the internal one for batch jobs.
-    #[must_use]
-    pub fn hubs(&self) -> Vec<HubName> {
-        let names = self.hubs.list().into_iter().map(|(_, name)| name);
-        names.filter(dashboard::is_shown).collect()
+    /// Returns the settings that were fixed when the cluster was formed.
+    pub(crate) fn spec(&self) -> ClusterSpec {
+        self.catalog.borrow().founding.clone()
     }
 
-    /// Stops the node. Workers may finish their work items for up to `node.shutdown_grace`, and the rest takes 2 s
-    /// at most. Everything that was acknowledged is durable.
-    pub async fn stop(self) {
-        tracing::info!("stopping");
-        self.watching.abort();
-        // Wait, so that the probe cannot set the node ready again.
-        let _ = self.watching.await;
-        self.readiness.set(Some(NotReady::Stopping)).await;
-        self.stopping.draining.cancel();
-        // The API's own worker returns its work items for other nodes.
-        self.api.stop().await;
-        let sessions = self.runtime.partitions.worker_streams().clone();
-        sessions.drain();
-        let has_others = self.runtime.router.has_links();
-        let linger = match has_others {
-            true => {
-                // Some workers end their stream at GOAWAY although they are still running items.
-                self.runtime.router.announce_stop().await;
-                self.grpc.send_away().send();
-                self.linger
-            }
-            false => Duration::ZERO,
-        };
-        let finished = async {
-            tokio::time::sleep(linger).await;
-            while sessions.out() > 0 {
-                tokio::time::sleep(GRACE_POLL).await;
-            }
-            // Other nodes continue the orchestrations meanwhile. Not every SDK repeats a wait that fails.
-            if has_others {
-                self.grpc.close();
-                while !self.stopping.waits.is_empty() {
-                    tokio::time::sleep(GRACE_POLL).await;
-                }
-            }
-        };
-        // Partitions that other nodes lead by then stay available when this node ends.
-        let handed_over = tokio::time::timeout(HANDOVER_TIMEOUT, self.runtime.hand_over());
-        let finished = tokio::time::timeout(self.shutdown_grace, finished);
-        let (handed_over, finished) = tokio::join!(handed_over, finished);
-        if handed_over.is_err() {
-            tracing::info!(
-                "could not hand over all partitions in time; this node leads the rest until it ends"
-            );
+    /// Returns a function that tells whether writes wait for free disk space.
+    pub(crate) fn lacks_room(&self) -> impl Fn() -> bool + Send + use<> {
+        lacks_room(&self.wal, &self.store)
+    }
+
+    /// Returns the id of this node.
+    pub(crate) fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// Waits until every partition with a replica on this node has a leader. Earlier calls would have to wait for one.
+    pub(crate) async fn wait_for_leaders(&self) {
+        for partition in self.partitions.all_hosted() {
+            let mut leadership = partition.leadership();
+            // If this node is the leader, it accepts calls only after it has applied the entries of earlier terms.
+            let elsewhere = |leader: Option<NodeId>| leader.is_some_and(|it| it != self.id);
+            let led = leadership.wait_for(|it| it.is_leader || elsewhere(it.leader));
+            // An error means that the replica stops. The other partitions may still get a leader.
+            let _ = led.await;
         }
-        if finished.is_err() {
-            tracing::info!(
-                work_items = sessions.out(),
-                "workers and clients have not finished in time; work items are offered again, and waits end with UNAVAILABLE"
-            );
-        }
-        // Again: leaders have changed, and work items were leased and finished.
-        self.runtime.router.announce_stop().await;
-        self.stopping.grace_over.cancel();
-        // The controller may have moved leaderships back to this node meanwhile.
-        let given_back = tokio::time::timeout(GOAWAY_TIMEOUT, self.runtime.hand_over());
-        let ((), _) = tokio::join!(self.grpc.stop(GOAWAY_TIMEOUT), given_back);
+    }
+
+    /// Transfers the leadership of partitions to other nodes, as far as their replicas accept it.
+    pub(crate) async fn hand_over(&self) {
+        let partitions = self.partitions.all_hosted();
+        let groups = partitions.iter().map(Partition::group);
+        // The meta group transfers its leadership when it stops.
+        join_all(groups.map(hand_over)).await;
+    }
+
+    /// Finishes the commands in progress, writes a last checkpoint and closes the log.
+    pub(crate) async fn stop(self) {
         self.background.stop().await;
-        if tokio::time::timeout(CHECKPOINT_TIMEOUT, self.runtime.stop())
-            .await
-            .is_err()
-        {
-            tracing::info!(
-                "stopped before the last checkpoint was written; the next start replays the log"
-            );
+        self.following.abort();
+        // Wait, so that the job cannot start a replica after the others have stopped.
+        let _ = self.following.await;
+        drop(self.router);
+        self.partitions.stop().await;
+        self.meta.stop().await;
+        drop((self.meta, self.hubs));
+        drop(self.partitions);
+        self.store.end_compactions();
+        drop(self.store);
+        let Some(wal) = Arc::into_inner(self.wal) else {
+            return;
+        };
+        if let Ok(Err(fault)) = spawn_blocking(move || wal.close()).await {
+            // The fault was reported when it happened.
+            tracing::debug!(%fault, "the log had failed before it was closed");
         }
-        self.http.stop().await;
-        drop(self.data);
-        tracing::info!("stopped");
     }
 }
 
-async fn open_data(setup: &NodeSetup, environment: &Environment) -> anyhow::Result<DataDir> {
-    let fresh = Fresh {
-        rejoin: setup.config.node.rejoin,
-        ..environment.fresh_directory()
+/// Transfers the leadership of a group to the first other voter that accepts it. Does nothing if this node is not the
+/// leader.
+async fn hand_over(group: &Group) {
+    let this_node = group.node();
+    if group.leadership().borrow().leader != Some(this_node) {
+        return;
+    }
+    for voter in group.membership().voters {
+        if voter != this_node && group.transfer_leader(voter).await.is_ok() {
+            return;
+        }
+    }
+}
+
+/// How long a call is retried while its partition has no leader.
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Creates the registry of task hubs, and the hubs that are configured in `hubs.create`.
+async fn hubs(config: &Config, decisions: CatalogDecisions) -> anyhow::Result<HubRegistry> {
+    let creation = match config.hubs.dynamic {
+        true => Creation::OnFirstUse,
+        false => Creation::Explicit,
     };
-    let (dir, place) = (setup.config.node.data_dir.clone(), setup.data);
-    let open = move || {
-        Ok(match place {
-            DataPlace::Configured => DataDir::open(&dir, fresh)?,
-            DataPlace::Ephemeral => DataDir::ephemeral(fresh)?,
-        })
-    };
-    full_disk::repeat(&Reserve::of(&setup.config.node.data_dir), None, open).await
-}
-
-/// Returns an error if another number of partitions is configured than the cluster has, because the number never
-/// changes.
-fn check_partitions(runtime: &NodeRuntime, setup: &NodeSetup) -> anyhow::Result<()> {
-    let formed = runtime.founding().partitions.get();
-    let asked = setup.config.cluster.partitions;
-    match &setup.partitions_insisted_by {
-        Some(by) if u32::from(formed) != asked => anyhow::bail!(
-            "the cluster was formed with {formed} partitions, but {by} asks for {asked}; the number never changes, so \
-             drop the setting or choose another data directory with --data"
-        ),
-        _ => Ok(()),
+    let hubs = HubRegistry::follow(Arc::new(decisions), creation, config.retention.clone());
+    for name in &config.hubs.create {
+        hubs.create(name).await?;
     }
-}
-
-/// Returns a finding if another number of replicas is configured than the cluster has, and logs it.
-fn ignored_replicas(runtime: &NodeRuntime, setup: &NodeSetup) -> Option<Finding> {
-    let (formed, asked) = (runtime.founding().replicas, setup.config.cluster.replicas);
-    let by = setup
-        .replicas_asked_by
-        .as_ref()
-        .filter(|_| u32::from(formed) != asked)?;
-    let what = format!(
-        "{by} is {asked}, which is ignored: the cluster was formed with {formed}, and that never changes"
-    );
-    tracing::warn!("{what}");
-    let advice = format!("set it to {formed}, or remove it");
-    Some(admin::finding(
-        Severity::Note,
-        "setting-ignored",
-        what,
-        advice,
-    ))
-}
-
-fn about(
-    ports: &Ports,
-    data: &DataDir,
-    config: &Config,
-    place: DataPlace,
-    connecting: Connecting,
-) -> About {
-    let hub = config
-        .hubs
-        .create
-        .first()
-        .map_or("default", HubName::as_str);
-    let endpoint = connecting.endpoint(&ports.grpc.client_host(), ports.grpc.port);
-    About {
-        connection_string: connecting.connection_string(&endpoint, hub),
-        data_dir: match place {
-            DataPlace::Configured => Some(PathBuf::from(data.path())),
-            DataPlace::Ephemeral => None,
-        },
-        formed: Arc::default(),
-    }
-}
-
-/// Returns a callback by which workers that answer no pings get no new work items until they answer again.
-fn on_responsiveness(sessions: WorkerStreams) -> OnResponsiveness {
-    Arc::new(move |connection, responsiveness| {
-        let responsive = responsiveness == Responsiveness::Responsive;
-        sessions.set_responsive(connection, responsive);
-    })
+    Ok(hubs)
 }

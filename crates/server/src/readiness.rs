@@ -13,8 +13,6 @@ use tokio::time::Instant;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
-use crate::external_scaler;
-
 /// How long a problem has to last before a ready node becomes unready. Longer than calls wait for a new leader, and
 /// than elections take.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -60,7 +58,7 @@ impl fmt::Display for NotReady {
 
 /// The readiness that probes see; at first [`NotReady::Starting`]. Clones share it.
 #[derive(Debug, Clone)]
-pub(crate) struct Readiness {
+pub struct Readiness {
     not_ready: Arc<Mutex<Option<NotReady>>>,
     grpc: HealthReporter,
 }
@@ -89,7 +87,7 @@ impl Readiness {
     }
 
     /// Reports while the node starts whether it waits for free disk space, as told by `lacks_room`. Never returns.
-    pub(crate) async fn keep_starting(&self, lacks_room: impl Fn() -> bool) -> Infallible {
+    pub(crate) async fn report_while_starting(&self, lacks_room: impl Fn() -> bool) -> Infallible {
         loop {
             let not_ready = match lacks_room() {
                 true => NotReady::DiskFull,
@@ -111,7 +109,9 @@ impl Readiness {
             Some(_) => ServingStatus::NotServing,
         };
         // The empty name stands for the whole server.
-        let services = SERVICES.into_iter().chain([external_scaler::NAME]);
+        let services = SERVICES
+            .into_iter()
+            .chain([longhaul_proto::keda::external_scaler_server::SERVICE_NAME]);
         for service in [""].into_iter().chain(services) {
             self.grpc.set_service_status(service, status).await;
         }
@@ -125,7 +125,7 @@ pub(crate) struct ReadinessProbe<F> {
     on_isolation: Box<dyn Fn() + Send>,
     router: Router,
     lacks_room: F,
-    outlook: Hysteresis,
+    hysteresis: Hysteresis,
     /// Whether the replicas have caught up since the node started.
     caught_up: bool,
 }
@@ -143,7 +143,7 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
             on_isolation: Box::new(on_isolation),
             router,
             lacks_room,
-            outlook: Hysteresis::new(false),
+            hysteresis: Hysteresis::new(false),
             caught_up: false,
         }
     }
@@ -152,7 +152,7 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
     pub(crate) async fn settle(&mut self) -> Option<NotReady> {
         let began = Instant::now();
         loop {
-            let not_ready = self.look();
+            let not_ready = self.check();
             if not_ready.is_none() || began.elapsed() >= SETTLING {
                 self.readiness.set(not_ready).await;
                 return not_ready;
@@ -162,10 +162,10 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
     }
 
     /// Checks every [`INTERVAL`] from then on. Never returns.
-    pub(crate) async fn keep(mut self) {
+    pub(crate) async fn run(mut self) {
         loop {
             tokio::time::sleep(INTERVAL).await;
-            let not_ready = self.look();
+            let not_ready = self.check();
             if not_ready != self.readiness.not_ready() {
                 match not_ready {
                     None => tracing::info!("ready"),
@@ -179,20 +179,22 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
         }
     }
 
-    fn look(&mut self) -> Option<NotReady> {
-        let mut seen = Seen {
+    fn check(&mut self) -> Option<NotReady> {
+        let mut observation = Observation {
             lacks_room: (self.lacks_room)(),
-            ..Seen::default()
+            ..Observation::default()
         };
         for partition in self.router.partitions().all_hosted() {
             match self.router.reaches(partition.id()) {
-                true => seen.reached += 1,
-                false => seen.unreached += 1,
+                true => observation.reached += 1,
+                false => observation.unreached += 1,
             }
-            seen.leads |= partition.serves();
-            seen.behind |= !self.caught_up && is_behind(&partition);
+            observation.leads |= partition.serves();
+            observation.behind |= !self.caught_up && is_behind(&partition);
         }
-        let not_ready = self.outlook.after(seen.not_ready(), Instant::now());
+        let not_ready = self
+            .hysteresis
+            .after(observation.not_ready(), Instant::now());
         // Replicas that are added later do not matter: the cluster does not count them as voters until they have caught
         // up.
         self.caught_up |= not_ready.is_none();
@@ -213,7 +215,7 @@ fn is_behind(partition: &Partition) -> bool {
 
 /// The result of one check.
 #[derive(Clone, Copy, Default)]
-struct Seen {
+struct Observation {
     /// Number of partitions whose leader this node reaches.
     reached: usize,
     /// Number of partitions whose leader is unknown or not reachable.
@@ -226,7 +228,7 @@ struct Seen {
     lacks_room: bool,
 }
 
-impl Seen {
+impl Observation {
     /// Returns the reason why clients should use another node.
     ///
     /// A full disk is a reason only while this node leads a partition, because otherwise it forwards calls to the
@@ -278,58 +280,58 @@ mod tests {
 
     #[test]
     fn only_a_lasting_problem_makes_a_node_unready_and_it_is_ready_again_at_once() {
-        let mut outlook = Hysteresis::new(true);
+        let mut hysteresis = Hysteresis::new(true);
         let began = Instant::now();
-        assert_eq!(outlook.after(None, began), None);
-        assert_eq!(outlook.after(WRONG, began + TIMEOUT), None);
+        assert_eq!(hysteresis.after(None, began), None);
+        assert_eq!(hysteresis.after(WRONG, began + TIMEOUT), None);
         let almost = began + TIMEOUT * 2 - INTERVAL;
-        assert_eq!(outlook.after(WRONG, almost), None);
-        assert_eq!(outlook.after(WRONG, began + TIMEOUT * 2), WRONG);
-        assert_eq!(outlook.after(None, began + TIMEOUT * 3), None);
-        assert_eq!(outlook.after(WRONG, began + TIMEOUT * 4), None);
+        assert_eq!(hysteresis.after(WRONG, almost), None);
+        assert_eq!(hysteresis.after(WRONG, began + TIMEOUT * 2), WRONG);
+        assert_eq!(hysteresis.after(None, began + TIMEOUT * 3), None);
+        assert_eq!(hysteresis.after(WRONG, began + TIMEOUT * 4), None);
     }
 
     #[test]
     fn a_node_that_was_never_ready_is_unready_at_once() {
-        let mut outlook = Hysteresis::new(false);
+        let mut hysteresis = Hysteresis::new(false);
         let began = Instant::now();
-        assert_eq!(outlook.after(WRONG, began), WRONG);
-        assert_eq!(outlook.after(None, began + INTERVAL), None);
+        assert_eq!(hysteresis.after(WRONG, began), WRONG);
+        assert_eq!(hysteresis.after(None, began + INTERVAL), None);
     }
 
     #[test]
     fn a_node_is_unready_only_if_other_nodes_could_serve_its_clients() {
-        let seen = |reached, unreached| Seen {
+        let observation = |reached, unreached| Observation {
             reached,
             unreached,
-            ..Seen::default()
+            ..Observation::default()
         };
-        let leading = |lacks_room| Seen {
+        let leading = |lacks_room| Observation {
             leads: true,
             lacks_room,
-            ..seen(3, 0)
+            ..observation(3, 0)
         };
-        let full = Seen {
+        let full = Observation {
             leads: false,
             ..leading(true)
         };
-        let behind = |seen| Seen {
+        let behind = |observation| Observation {
             behind: true,
-            ..seen
+            ..observation
         };
         let table = [
-            (seen(0, 0), None),
-            (seen(3, 0), None),
-            (seen(1, 2), None),
-            (seen(0, 3), WRONG),
+            (observation(0, 0), None),
+            (observation(3, 0), None),
+            (observation(1, 2), None),
+            (observation(0, 3), WRONG),
             (full, None),
             (leading(false), None),
             (leading(true), Some(NotReady::DiskFull)),
-            (behind(seen(2, 1)), Some(NotReady::CatchingUp)),
-            (behind(seen(0, 3)), WRONG),
+            (behind(observation(2, 1)), Some(NotReady::CatchingUp)),
+            (behind(observation(0, 3)), WRONG),
         ];
-        for (nth, (seen, not_ready)) in table.into_iter().enumerate() {
-            assert_eq!(seen.not_ready(), not_ready, "row {nth}");
+        for (nth, (observation, not_ready)) in table.into_iter().enumerate() {
+            assert_eq!(observation.not_ready(), not_ready, "row {nth}");
         }
     }
 

@@ -80,7 +80,7 @@ impl Files {
     }
 
     /// Erases purged data twice in the time `within`, counted across restarts. Never returns.
-    pub(crate) async fn keep_erasing(self, within: Duration, clock: Arc<dyn Clock>) {
+    pub(crate) async fn erase_regularly(self, within: Duration, clock: Arc<dyn Clock>) {
         if within.is_zero() {
             return std::future::pending().await;
         }

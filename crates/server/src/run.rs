@@ -16,8 +16,10 @@ use crate::config::{Config, Loaded};
 use crate::demo;
 use crate::descriptors;
 use crate::dev_cluster;
+use crate::files::DataPlace;
 use crate::memory::arenas;
-use crate::node::{DataPlace, LINGER, Node, NodeSetup, PlainGrpc, STOP_MARGIN};
+use crate::ports::PlainGrpc;
+use crate::server::{LINGER, STOP_MARGIN, Server, ServerSetup};
 use crate::service_manager::ServiceManager;
 use crate::shutdown::StopSignals;
 use crate::telemetry::logs;
@@ -128,7 +130,7 @@ fn run(
     data: DataPlace,
     plain_grpc: PlainGrpc,
     linger: Duration,
-    announce: impl FnOnce(&Node),
+    announce: impl FnOnce(&Server),
 ) -> anyhow::Result<Ended> {
     arenas::limit();
     let telemetry = &loaded.config.telemetry;
@@ -140,23 +142,23 @@ fn run(
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
-    let setup = NodeSetup {
+    let setup = ServerSetup {
         linger,
-        ..NodeSetup::of_machine(loaded, data, plain_grpc)?
+        ..ServerSetup::of_process(loaded, data, plain_grpc)?
     };
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .context("cannot start the runtime")?;
-    let removed = setup.removed.clone();
+    let removed = setup.machine.removed.clone();
     let ended: anyhow::Result<Ended> = runtime.block_on(async {
         // Installed before the start, so that a signal also stops a long recovery.
         let mut signals = StopSignals::listen()?;
-        tokio::spawn(metrics.keep_folding());
+        tokio::spawn(metrics.fold_regularly());
         let traces = exporter.and_then(Exporter::start);
         let manager = ServiceManager::of_process();
         let node = tokio::select! {
-            node = Node::start(setup) => node?,
+            node = Server::start(setup) => node?,
             never = manager.started_at_last() => match never {},
             signal = signals.next() => {
                 tracing::info!(signal, "stopped while starting");
@@ -207,7 +209,7 @@ fn stop_max(grace: Duration) -> Duration {
 }
 
 /// Stops the node, and then sends the remaining traces in the time that is left.
-async fn stop(node: Node, traces: Option<Traces>, grace: Duration) {
+async fn stop(node: Server, traces: Option<Traces>, grace: Duration) {
     let began = Instant::now();
     node.stop().await;
     if let Some(traces) = traces {
@@ -216,7 +218,7 @@ async fn stop(node: Node, traces: Option<Traces>, grace: Duration) {
     }
 }
 
-fn banner(node: &Node, config: &Config, authority: Option<PathBuf>) -> Banner {
+fn banner(node: &Server, config: &Config, authority: Option<PathBuf>) -> Banner {
     let (ports, about) = (node.ports(), node.about());
     Banner {
         connection_string: about.connection_string.clone(),

@@ -148,7 +148,7 @@ impl ClientTls {
     }
 
     /// Uses changed files from now on, until the handle is dropped. Calls `on_change` after each change.
-    pub(crate) fn keep_fresh(
+    pub(crate) fn follow_files(
         &self,
         on_change: impl Fn() + Send + 'static,
     ) -> AbortOnDropHandle<()> {

@@ -183,7 +183,7 @@ impl Job {
     }
 
     /// Converts the job to the type of the API.
-    pub(crate) fn told(self, view: &InstanceView) -> Batch {
+    pub(crate) fn into_batch(self, view: &InstanceView) -> Batch {
         let (terms, instance_ids) = match &self.target {
             Target::Listed { count, .. } => (None, Some(*count)),
             Target::Found {

@@ -67,8 +67,8 @@ fn untimed(events: Vec<HistoryEvent>) -> impl Iterator<Item = (HistoryEvent, Opt
 fn differences(other: Vec<HistoryEvent>) -> (Vec<(String, Option<Difference>)>, Option<u64>) {
     let steps = compare(untimed(good()), untimed(other));
     let first = first_difference(&steps);
-    let told = steps.into_iter().map(|step| (step.name, step.difference));
-    (told.collect(), first)
+    let described = steps.into_iter().map(|step| (step.name, step.difference));
+    (described.collect(), first)
 }
 
 fn expected(steps: &[(&str, Option<Difference>)]) -> Vec<(String, Option<Difference>)> {
@@ -86,12 +86,12 @@ fn a_failed_run_differs_where_it_failed() {
         scheduled(12, 1, "Pay", "18"),
         failed(30, 1),
     ];
-    let told = expected(&[
+    let described = expected(&[
         ("Reserve", Some(Difference::Input)),
         ("Pay", Some(Difference::Outcome)),
         ("Ship", Some(Difference::OnlyLeft)),
     ]);
-    assert_eq!(differences(other), (told, Some(1)));
+    assert_eq!(differences(other), (described, Some(1)));
 }
 
 #[test]
@@ -104,12 +104,12 @@ fn a_slow_run_differs_in_the_step_that_took_longer() {
         scheduled(2_030, 2, "Ship", "17"),
         completed(2_050, 2),
     ];
-    let told = expected(&[
+    let described = expected(&[
         ("Reserve", None),
         ("Pay", Some(Difference::Duration)),
         ("Ship", None),
     ]);
-    assert_eq!(differences(other), (told, Some(1)));
+    assert_eq!(differences(other), (described, Some(1)));
 }
 
 #[test]
@@ -121,13 +121,13 @@ fn further_steps_do_not_move_the_others() {
         ..TimerFiredEvent::default()
     };
     other.splice(2..2, [created, at(9, -1, EventType::TimerFired(fired))]);
-    let told = expected(&[
+    let described = expected(&[
         ("Reserve", None),
         ("", Some(Difference::OnlyRight)),
         ("Pay", None),
         ("Ship", None),
     ]);
-    assert_eq!(differences(other), (told, Some(1)));
+    assert_eq!(differences(other), (described, Some(1)));
 }
 
 #[test]

@@ -39,7 +39,11 @@ impl Filter {
             }
             "status" => self.take_status(word),
             "name" => {
-                self.understood(Field::Name, &word.written, format!("name {}", said(word)));
+                self.understood(
+                    Field::Name,
+                    &word.written,
+                    format!("name {}", as_typed(word)),
+                );
                 let names = word.alternatives.iter();
                 self.names
                     .extend(names.map(|name| text(&name.value, name.goes_on)));
@@ -164,11 +168,11 @@ fn text(value: &str, goes_on: bool) -> Text {
     }
 }
 
-fn said(word: &Word) -> String {
+fn as_typed(word: &Word) -> String {
     let alternatives = word.alternatives.iter();
-    let said = alternatives.map(|it| {
+    let as_typed = alternatives.map(|it| {
         let star = if it.goes_on { "*" } else { "" };
         format!("{}{star}", it.value)
     });
-    said.collect::<Vec<_>>().join(" or ")
+    as_typed.collect::<Vec<_>>().join(" or ")
 }

@@ -17,7 +17,7 @@ pub(crate) struct Context<'a> {
 
 /// Converts an event. `index` is its position in the history, counted from 0.
 pub(crate) fn render(index: u64, event: Stored, context: Context<'_>) -> HistoryEvent {
-    let told = HistoryEvent {
+    let to_json = HistoryEvent {
         index,
         event_id: event.event_id,
         timestamp: event
@@ -26,7 +26,7 @@ pub(crate) fn render(index: u64, event: Stored, context: Context<'_>) -> History
         ..HistoryEvent::default()
     };
     let Some(kind) = event.event_type else {
-        return told;
+        return to_json;
     };
     let text = |text: Option<String>| text.map(|text| context.payload(index, &text));
     let time =
@@ -35,8 +35,8 @@ pub(crate) fn render(index: u64, event: Stored, context: Context<'_>) -> History
         Some(tags).filter(|tags| !tags.is_empty())
     };
     match kind {
-        EventType::OrchestratorStarted(_) => told.of(Type::OrchestratorStarted),
-        EventType::OrchestratorCompleted(_) => told.of(Type::OrchestratorCompleted),
+        EventType::OrchestratorStarted(_) => to_json.of(Type::OrchestratorStarted),
+        EventType::OrchestratorCompleted(_) => to_json.of(Type::OrchestratorCompleted),
         EventType::ExecutionStarted(it) => HistoryEvent {
             name: Some(it.name),
             version: it.version,
@@ -48,47 +48,47 @@ pub(crate) fn render(index: u64, event: Stored, context: Context<'_>) -> History
             scheduled_start: time(it.scheduled_start_timestamp),
             tags: tags(it.tags),
             trace_id: it.parent_trace_context.as_ref().and_then(trace_id),
-            ..told.of(Type::ExecutionStarted)
+            ..to_json.of(Type::ExecutionStarted)
         },
         EventType::ExecutionCompleted(it) => HistoryEvent {
             status: Some(status(it.orchestration_status())),
             result: text(it.result),
             failure: it.failure_details.map(failure),
-            ..told.of(Type::ExecutionCompleted)
+            ..to_json.of(Type::ExecutionCompleted)
         },
         EventType::ExecutionTerminated(it) => HistoryEvent {
             reason: text(it.input),
             recurse: Some(it.recurse),
-            ..told.of(Type::ExecutionTerminated)
+            ..to_json.of(Type::ExecutionTerminated)
         },
         EventType::ExecutionSuspended(it) => HistoryEvent {
             reason: text(it.input),
-            ..told.of(Type::ExecutionSuspended)
+            ..to_json.of(Type::ExecutionSuspended)
         },
         EventType::ExecutionResumed(it) => HistoryEvent {
             reason: text(it.input),
-            ..told.of(Type::ExecutionResumed)
+            ..to_json.of(Type::ExecutionResumed)
         },
         EventType::ExecutionRewound(it) => HistoryEvent {
             reason: text(it.reason),
-            ..told.of(Type::ExecutionRewound)
+            ..to_json.of(Type::ExecutionRewound)
         },
         EventType::TaskScheduled(it) => HistoryEvent {
             name: Some(it.name),
             version: it.version,
             input: text(it.input),
             tags: tags(it.tags),
-            ..told.of(Type::TaskScheduled)
+            ..to_json.of(Type::TaskScheduled)
         },
         EventType::TaskCompleted(it) => HistoryEvent {
             scheduled_id: Some(it.task_scheduled_id),
             result: text(it.result),
-            ..told.of(Type::TaskCompleted)
+            ..to_json.of(Type::TaskCompleted)
         },
         EventType::TaskFailed(it) => HistoryEvent {
             scheduled_id: Some(it.task_scheduled_id),
             failure: it.failure_details.map(failure),
-            ..told.of(Type::TaskFailed)
+            ..to_json.of(Type::TaskFailed)
         },
         EventType::SubOrchestrationInstanceCreated(it) => HistoryEvent {
             instance_id: Some(it.instance_id),
@@ -96,37 +96,37 @@ pub(crate) fn render(index: u64, event: Stored, context: Context<'_>) -> History
             version: it.version,
             input: text(it.input),
             tags: tags(it.tags),
-            ..told.of(Type::SubOrchestrationCreated)
+            ..to_json.of(Type::SubOrchestrationCreated)
         },
         EventType::SubOrchestrationInstanceCompleted(it) => HistoryEvent {
             scheduled_id: Some(it.task_scheduled_id),
             result: text(it.result),
-            ..told.of(Type::SubOrchestrationCompleted)
+            ..to_json.of(Type::SubOrchestrationCompleted)
         },
         EventType::SubOrchestrationInstanceFailed(it) => HistoryEvent {
             scheduled_id: Some(it.task_scheduled_id),
             failure: it.failure_details.map(failure),
-            ..told.of(Type::SubOrchestrationFailed)
+            ..to_json.of(Type::SubOrchestrationFailed)
         },
         EventType::TimerCreated(it) => HistoryEvent {
             fire_at: time(it.fire_at),
-            ..told.of(Type::TimerCreated)
+            ..to_json.of(Type::TimerCreated)
         },
         EventType::TimerFired(it) => HistoryEvent {
             timer_id: Some(it.timer_id),
             fire_at: time(it.fire_at),
-            ..told.of(Type::TimerFired)
+            ..to_json.of(Type::TimerFired)
         },
         EventType::EventSent(it) => HistoryEvent {
             instance_id: Some(it.instance_id),
             name: Some(it.name),
             input: text(it.input),
-            ..told.of(Type::EventSent)
+            ..to_json.of(Type::EventSent)
         },
         EventType::EventRaised(it) => HistoryEvent {
             name: Some(it.name),
             input: text(it.input),
-            ..told.of(Type::EventRaised)
+            ..to_json.of(Type::EventRaised)
         },
         EventType::EntityOperationSignaled(it) => HistoryEvent {
             request_id: Some(it.request_id),
@@ -134,7 +134,7 @@ pub(crate) fn render(index: u64, event: Stored, context: Context<'_>) -> History
             operation: Some(it.operation),
             input: text(it.input),
             scheduled_time: time(it.scheduled_time),
-            ..told.of(Type::EntitySignaled)
+            ..to_json.of(Type::EntitySignaled)
         },
         EventType::EntityOperationCalled(it) => HistoryEvent {
             request_id: Some(it.request_id),
@@ -142,38 +142,38 @@ pub(crate) fn render(index: u64, event: Stored, context: Context<'_>) -> History
             operation: Some(it.operation),
             input: text(it.input),
             scheduled_time: time(it.scheduled_time),
-            ..told.of(Type::EntityCalled)
+            ..to_json.of(Type::EntityCalled)
         },
         EventType::EntityOperationCompleted(it) => HistoryEvent {
             request_id: Some(it.request_id),
             result: text(it.output),
-            ..told.of(Type::EntityCompleted)
+            ..to_json.of(Type::EntityCompleted)
         },
         EventType::EntityOperationFailed(it) => HistoryEvent {
             request_id: Some(it.request_id),
             failure: it.failure_details.map(failure),
-            ..told.of(Type::EntityFailed)
+            ..to_json.of(Type::EntityFailed)
         },
         EventType::EntityLockRequested(it) => HistoryEvent {
             section_id: Some(it.critical_section_id),
             entities: Some(it.lock_set),
-            ..told.of(Type::EntityLockRequested)
+            ..to_json.of(Type::EntityLockRequested)
         },
         EventType::EntityLockGranted(it) => HistoryEvent {
             section_id: Some(it.critical_section_id),
-            ..told.of(Type::EntityLockGranted)
+            ..to_json.of(Type::EntityLockGranted)
         },
         EventType::EntityUnlockSent(it) => HistoryEvent {
             section_id: Some(it.critical_section_id),
             entity_id: it.target_instance_id,
-            ..told.of(Type::EntityUnlocked)
+            ..to_json.of(Type::EntityUnlocked)
         },
         EventType::ContinueAsNew(it) => HistoryEvent {
             input: text(it.input),
-            ..told.of(Type::ContinuedAsNew)
+            ..to_json.of(Type::ContinuedAsNew)
         },
-        EventType::GenericEvent(_) => told.other("GenericEvent"),
-        EventType::HistoryState(_) => told.other("HistoryState"),
+        EventType::GenericEvent(_) => to_json.other("GenericEvent"),
+        EventType::HistoryState(_) => to_json.other("HistoryState"),
     }
 }
 
@@ -275,7 +275,7 @@ mod tests {
         }
     }
 
-    fn told(event: Stored) -> serde_json::Value {
+    fn to_json(event: Stored) -> serde_json::Value {
         let context = Context {
             cut: Cut(4),
             path: "/h",
@@ -291,7 +291,7 @@ mod tests {
             ..TaskScheduledEvent::default()
         };
         assert_eq!(
-            told(event(3, EventType::TaskScheduled(scheduled))),
+            to_json(event(3, EventType::TaskScheduled(scheduled))),
             serde_json::json!({
                 "index": 7, "eventId": 3, "timestamp": "1970-01-01T00:00:01.000Z", "type": "TaskScheduled",
                 "name": "Charge",
@@ -303,7 +303,7 @@ mod tests {
             result: None,
         };
         assert_eq!(
-            told(event(-1, EventType::TaskCompleted(completed))),
+            to_json(event(-1, EventType::TaskCompleted(completed))),
             serde_json::json!({
                 "index": 7, "eventId": -1, "timestamp": "1970-01-01T00:00:01.000Z", "type": "TaskCompleted",
                 "scheduledId": 3,

@@ -55,7 +55,7 @@ pub(super) async fn create(
     }
     let target = target(&dashboard, &request)?;
     let plan = plan(&dashboard, &hub, &request, &target).await?;
-    let told = |status, value: serde_json::Result<serde_json::Value>| {
+    let respond = |status, value: serde_json::Result<serde_json::Value>| {
         (status, Json(value.expect("API types are serializable")))
     };
     let selection = match &target {
@@ -64,7 +64,7 @@ pub(super) async fn create(
     };
     if request.dry_run.unwrap_or(false) {
         audit::notes().object("plan a batch job", selection);
-        return Ok(told(StatusCode::OK, serde_json::to_value(plan)));
+        return Ok(respond(StatusCode::OK, serde_json::to_value(plan)));
     }
     if matches!(target, Target::Found { .. }) {
         confirm(&hub.name, request.confirm.as_deref())?;
@@ -91,7 +91,7 @@ pub(super) async fn create(
         .await?;
     let id = InstanceId::trusted(started.into_inner().instance_id);
     let batch = read(&dashboard, &hub, client, id).await?.1;
-    Ok(told(StatusCode::ACCEPTED, serde_json::to_value(batch)))
+    Ok(respond(StatusCode::ACCEPTED, serde_json::to_value(batch)))
 }
 
 /// Returns the selection of instances in a request.
@@ -239,7 +239,7 @@ async fn read(
         ))
         .about("id")
     })?;
-    Ok((job.clone(), job.told(view)))
+    Ok((job.clone(), job.into_batch(view)))
 }
 
 async fn named(

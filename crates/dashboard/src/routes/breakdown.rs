@@ -8,7 +8,7 @@ use utoipa::IntoParams;
 
 use super::orchestrations::filter;
 use super::{Answer, answer};
-use crate::breakdown::Tally;
+use crate::breakdown::CauseCounts;
 use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render;
@@ -52,15 +52,15 @@ async fn count(
     let zone = parameters.zone.as_deref();
     let filter = filter(dashboard, parameters.q.as_deref(), parameters.root, zone)?;
     let as_of = dashboard.now();
-    let mut tally = Tally::default();
-    let reached = search::each(dashboard, hub, &filter, |view| tally.add(view)).await?;
+    let mut counts = CauseCounts::default();
+    let reached = search::each(dashboard, hub, &filter, |view| counts.add(view)).await?;
     Ok(Breakdown {
         as_of,
-        total: tally.total,
+        total: counts.total,
         complete: reached.is_none(),
         searched_to: reached.map(|position| render::time(position.at)),
-        by_status: std::mem::take(&mut tally.by_status),
-        causes: tally.causes(None),
+        by_status: std::mem::take(&mut counts.by_status),
+        causes: counts.causes(None),
         terms: filter.terms,
     })
 }

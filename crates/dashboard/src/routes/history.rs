@@ -65,10 +65,10 @@ pub(super) async fn page(
             .map_or(Cut::SHORT, |cut| Cut(cut.min(Cut::LONG.0))),
         path: &path,
     };
-    let told = |index: usize| history::render(index as u64, &events[index], context);
+    let rendered = |index: usize| history::render(index as u64, &events[index], context);
     let items = match window.descending {
-        false => window.range.clone().filter_map(told).collect(),
-        true => window.range.clone().rev().filter_map(told).collect(),
+        false => window.range.clone().filter_map(rendered).collect(),
+        true => window.range.clone().rev().filter_map(rendered).collect(),
     };
     answer(History {
         execution_id,

@@ -203,12 +203,12 @@ pub(super) async fn pending(
     let (inspection, work) = tokio::join!(client.inspect(&key), dashboard.work(Some(hub.id)));
     let inspection = inspection?.ok_or_else(|| dashboard.no_instance(&hub, &key.id))?;
     let work = work?;
-    let turn = inspection.work.as_ref().map(|standing| PendingItem {
+    let turn = inspection.work.as_ref().map(|item_status| PendingItem {
         name: Some(inspection.record.name.to_string()),
         ..item(
             PendingKind::Turn,
-            Some(standing),
-            standing.since,
+            Some(item_status),
+            item_status.since,
             &work.streams,
         )
     });
@@ -219,14 +219,14 @@ pub(super) async fn pending(
             name,
             version,
             scheduled_at,
-            standing,
+            standing: item_status,
         } => Some(PendingItem {
             task_id: Some(*task_id),
             name: Some(name.to_string()),
             version: version.as_deref().map(str::to_owned),
             ..item(
                 PendingKind::Activity,
-                standing.as_ref(),
+                item_status.as_ref(),
                 *scheduled_at,
                 &work.streams,
             )
@@ -268,19 +268,19 @@ fn bare(kind: PendingKind, state: PendingState) -> PendingItem {
 /// Creates an item for a turn or activity. Without a status, the work item is about to be queued.
 fn item(
     kind: PendingKind,
-    standing: Option<&ItemStatus>,
+    item_status: Option<&ItemStatus>,
     since: Timestamp,
     streams: &[WorkerStream],
 ) -> PendingItem {
-    let Some(standing) = standing else {
+    let Some(item_status) = item_status else {
         return PendingItem {
             since: Some(render::time(since)),
             ..bare(kind, PendingState::Queued)
         };
     };
-    let (state, until, worker) = match &standing.place {
+    let (state, until, worker) = match &item_status.place {
         ItemLocation::Queued => (PendingState::Queued, None, None),
-        ItemLocation::Delayed(until) if standing.parked => {
+        ItemLocation::Delayed(until) if item_status.parked => {
             (PendingState::Parked, Some(*until), None)
         }
         ItemLocation::Delayed(until) => (PendingState::Delayed, Some(*until), None),
@@ -292,9 +292,9 @@ fn item(
         }
     };
     PendingItem {
-        since: Some(render::time(standing.since)),
+        since: Some(render::time(item_status.since)),
         until: until.map(render::time),
-        attempt: (standing.setbacks > 0).then_some(standing.setbacks + 1),
+        attempt: (item_status.setbacks > 0).then_some(item_status.setbacks + 1),
         worker,
         ..bare(kind, state)
     }

@@ -97,7 +97,7 @@ pub(super) async fn live(
         )
     })?;
     // One event is being sent, and one waits.
-    let (events, told) = mpsc::channel(2);
+    let (events, stream) = mpsc::channel(2);
     let teller = Teller {
         dashboard: dashboard.clone(),
         events,
@@ -114,9 +114,9 @@ pub(super) async fn live(
         }
     };
     tokio::spawn(stopping.run_until_cancelled_owned(telling));
-    let told = ReceiverStream::new(told);
-    let told = Sse::new(told).keep_alive(KeepAlive::new().interval(KEEP_ALIVE));
-    Ok((UNBUFFERED, told))
+    let stream = ReceiverStream::new(stream);
+    let stream = Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE));
+    Ok((UNBUFFERED, stream))
 }
 
 struct Teller {
@@ -135,7 +135,7 @@ impl Teller {
             as_of: self.dashboard.now(),
             version: self.dashboard.about().version.clone(),
         };
-        if self.say("hello", &hello).await.is_err() {
+        if self.send_event("hello", &hello).await.is_err() {
             return;
         }
         tokio::select! {
@@ -146,7 +146,7 @@ impl Teller {
         }
     }
 
-    async fn say(&self, name: &str, data: &impl Serialize) -> Result<(), Gone> {
+    async fn send_event(&self, name: &str, data: &impl Serialize) -> Result<(), Gone> {
         let event = Event::default().event(name).json_data(data);
         let event = event.expect("API types are serializable");
         self.events.send(Ok(event)).await.map_err(|_| Gone)
@@ -161,12 +161,12 @@ impl Teller {
             interval.tick().await;
             // After an error, the next interval tries again.
             if let Ok((now, health)) = self.dashboard.pulse().await {
-                let told = LiveOverview {
+                let stream = LiveOverview {
                     as_of: self.dashboard.now(),
                     now,
                     health,
                 };
-                self.say("overview", &told).await?;
+                self.send_event("overview", &stream).await?;
             }
         }
     }
@@ -187,11 +187,11 @@ impl Teller {
             let change = format!("{}.{}", work.partitions.len(), work.changes);
             // The first value is sent, too, because the page may have read its list before the stream started.
             if known.as_ref() != Some(&change) {
-                let told = ListChanged {
+                let stream = ListChanged {
                     as_of: self.dashboard.now(),
                     change: change.clone(),
                 };
-                self.say("list", &told).await?;
+                self.send_event("list", &stream).await?;
             }
             known = Some(change);
         }
@@ -221,7 +221,7 @@ impl Teller {
                 deleted: record.is_none().then_some(true),
             };
             if known.as_ref() != Some(&now) {
-                self.say("instance", &now).await?;
+                self.send_event("instance", &now).await?;
                 known = Some(now);
             }
         }

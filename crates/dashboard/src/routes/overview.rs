@@ -100,25 +100,25 @@ async fn find(
         None => all_hubs(dashboard).take(HUBS_MAX).collect(),
     };
     let ids: Option<Vec<HubId>> = hubs.map(|hubs| hubs.iter().map(|hub| hub.id).collect());
-    let courses = async {
+    let histories = async {
         let Some(ids) = &ids else {
-            return course(dashboard, None, step_seconds, steps).await;
+            return history(dashboard, None, step_seconds, steps).await;
         };
-        let courses = ids.iter();
-        let courses = courses.map(|id| course(dashboard, Some(*id), step_seconds, steps));
-        Ok(together(try_join_all(courses).await?))
+        let histories = ids.iter();
+        let histories = histories.map(|id| history(dashboard, Some(*id), step_seconds, steps));
+        Ok(together(try_join_all(histories).await?))
     };
     let only = match ids.as_deref() {
         Some([one]) => Some(*one),
         _ => None,
     };
-    let (course, work, health, causes) = tokio::join!(
-        courses,
+    let (history, work, health, causes) = tokio::join!(
+        histories,
         dashboard.work(only),
         read_health(dashboard),
         recent_failures::causes(dashboard, &shown, minutes),
     );
-    let (course, mut work) = (course?, work?);
+    let (history, mut work) = (history?, work?);
     if let Some(ids) = &ids {
         let is_shown = |hub: u32| ids.contains(&HubId(hub));
         let work = Arc::make_mut(&mut work);
@@ -129,16 +129,16 @@ async fn find(
     let last = now.parts().0.unsigned_abs() / u64::from(step_seconds);
     let names = names(dashboard);
     let begin = Time::new(now.parts().0 - i64::from(minutes) * 60, 0);
-    let known_since = render::from_milliseconds(course.known_since_ms);
+    let known_since = render::from_milliseconds(history.known_since_ms);
     Ok(Overview {
         as_of: now,
         health: health?,
-        now: course
+        now: history
             .steps
             .last()
             .map_or_else(OverviewPoint::default, |step| point(step, step_seconds)),
-        series: series(&course.steps, last, steps, step_seconds),
-        failing: failing(course.failing, &names),
+        series: series(&history.steps, last, steps, step_seconds),
+        failing: failing(history.failing, &names),
         causes,
         known_since: known_since.filter(|since| *since > begin),
         oldest: oldest(&work, &names),
@@ -185,12 +185,12 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
 /// Returns the newest figures of all task hubs.
 pub(super) async fn newest(dashboard: &Dashboard) -> Result<OverviewPoint, Refusal> {
     let (step_seconds, _) = SHORT;
-    let course = course(dashboard, None, step_seconds, 1).await?;
-    let last = course.steps.last();
+    let history = history(dashboard, None, step_seconds, 1).await?;
+    let last = history.steps.last();
     Ok(last.map_or_else(OverviewPoint::default, |step| point(step, step_seconds)))
 }
 
-async fn course(
+async fn history(
     dashboard: &Dashboard,
     hub: Option<HubId>,
     step_seconds: u32,
@@ -201,12 +201,12 @@ async fn course(
         step_seconds,
         steps,
     };
-    let course = dashboard.admin().get_course(request).await?;
-    Ok(course.into_inner())
+    let history = dashboard.admin().get_course(request).await?;
+    Ok(history.into_inner())
 }
 
 /// Adds up the figures of several task hubs.
-fn together(courses: Vec<admin::Course>) -> admin::Course {
+fn together(histories: Vec<admin::Course>) -> admin::Course {
     let add = |all: &mut Vec<u32>, more: Vec<u32>| {
         all.resize(all.len().max(more.len()), 0);
         all.iter_mut()
@@ -215,10 +215,10 @@ fn together(courses: Vec<admin::Course>) -> admin::Course {
     };
     let mut steps: BTreeMap<u64, admin::Step> = BTreeMap::new();
     let mut failing = Vec::new();
-    let known_since_ms = courses.iter().map(|course| course.known_since_ms).max();
-    for course in courses {
-        failing.extend(course.failing);
-        for step in course.steps {
+    let known_since_ms = histories.iter().map(|history| history.known_since_ms).max();
+    for history in histories {
+        failing.extend(history.failing);
+        for step in history.steps {
             let all = steps.entry(step.number).or_insert_with(|| admin::Step {
                 number: step.number,
                 ..admin::Step::default()
@@ -347,7 +347,7 @@ fn series(steps: &[admin::Step], end: u64, count: u32, step_seconds: u32) -> Ser
 }
 
 fn failing(failing: Vec<admin::FailingWork>, names: &BTreeMap<u32, String>) -> Vec<FailingName> {
-    let told = failing.into_iter().filter_map(|work| {
+    let listed = failing.into_iter().filter_map(|work| {
         let details = render::decoded(&work.last_details);
         let message = details.map(|it| render::shortened(&it.message, 200));
         Some(FailingName {
@@ -360,7 +360,7 @@ fn failing(failing: Vec<admin::FailingWork>, names: &BTreeMap<u32, String>) -> V
             last_message: message.filter(|message| !message.is_empty()),
         })
     });
-    told.take(FAILING_MAX).collect()
+    listed.take(FAILING_MAX).collect()
 }
 
 fn oldest(work: &admin::Work, names: &BTreeMap<u32, String>) -> Option<OldestWork> {
@@ -382,7 +382,7 @@ mod tests {
 
     #[test]
     fn figures_of_task_hubs_add_up() {
-        let course = |number, created, answered: &[u32]| admin::Course {
+        let history = |number, created, answered: &[u32]| admin::Course {
             steps: vec![admin::Step {
                 number,
                 created,
@@ -392,9 +392,9 @@ mod tests {
             ..admin::Course::default()
         };
         let all = together(vec![
-            course(7, 1, &[1]),
-            course(8, 4, &[]),
-            course(7, 2, &[1, 2]),
+            history(7, 1, &[1]),
+            history(8, 4, &[]),
+            history(7, 2, &[1, 2]),
         ]);
         let steps: Vec<_> = all.steps.iter().map(|it| (it.number, it.created)).collect();
         assert_eq!(steps, [(7, 3), (8, 4)]);

@@ -61,7 +61,7 @@ pub(super) async fn list(
     let homes = dashboard.router().all();
     let asked = homes
         .iter()
-        .map(|client| look(client, &query, after.clone(), limit + 1));
+        .map(|client| read_partition(client, &query, after.clone(), limit + 1));
     let mut found: Vec<_> = try_join_all(asked).await?.into_iter().flatten().collect();
     found.sort_by(|a, b| a.id.cmp(&b.id));
     let has_more = found.len() > limit;
@@ -75,7 +75,7 @@ pub(super) async fn list(
 
 /// Reads up to `limit` entities of one partition. It may need several pages, because pages are also limited by the size
 /// of the entity states.
-async fn look(
+async fn read_partition(
     client: &PartitionClient,
     query: &EntityQuery,
     mut after: Option<InstanceId>,

@@ -127,9 +127,9 @@ impl Facts<'_> {
             reasons.push(self.suspended());
         }
         let crew = WorkerPool::of(self);
-        if let Some(standing) = &self.inspection.work {
+        if let Some(item_status) = &self.inspection.work {
             let name = (&*record.name, record.version.as_deref());
-            reasons.push(crew.explain(WorkKind::Orchestration, name, standing));
+            reasons.push(crew.explain(WorkKind::Orchestration, name, item_status));
         }
         reasons.extend(crew.explain_all(&self.inspection.awaited));
         reasons.extend(self.awaited().flatten());
@@ -246,9 +246,9 @@ impl Facts<'_> {
     fn of_entity(&self) -> Vec<Reason> {
         let record = &self.inspection.record;
         let pending = format::count(record.pending, "operation waits", "operations wait");
-        if let Some(standing) = &self.inspection.work {
+        if let Some(item_status) = &self.inspection.work {
             let crew = WorkerPool::of(self);
-            return vec![crew.explain(WorkKind::Entity, (&record.name, None), standing)];
+            return vec![crew.explain(WorkKind::Entity, (&record.name, None), item_status)];
         }
         if let Some(owner) = record.locked_by.as_ref().filter(|_| record.pending > 0) {
             return vec![Reason {

@@ -92,13 +92,13 @@ fn waiting_for(awaited: Vec<Awaited>) -> Inspection {
     }
 }
 
-fn activity(task_id: i32, name: &str, standing: ItemStatus) -> Awaited {
+fn activity(task_id: i32, name: &str, item_status: ItemStatus) -> Awaited {
     Awaited::Activity {
         task_id,
         name: name.into(),
         version: None,
-        scheduled_at: standing.since,
-        standing: Some(standing),
+        scheduled_at: item_status.since,
+        standing: Some(item_status),
     }
 }
 

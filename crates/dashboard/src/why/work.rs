@@ -42,9 +42,9 @@ impl<'a> WorkerPool<'a> {
         &self,
         kind: WorkKind,
         class: Class<'_>,
-        standing: &ItemStatus,
+        item_status: &ItemStatus,
     ) -> Reason {
-        self.reason(&Group::of(kind, class, standing))
+        self.reason(&Group::of(kind, class, item_status))
     }
 
     /// Explains the states of all awaited activities. Queued ones of the same name and version share one reason.
@@ -56,7 +56,7 @@ impl<'a> WorkerPool<'a> {
                 name,
                 version,
                 scheduled_at,
-                standing,
+                standing: item_status,
             } = awaited
             else {
                 continue;
@@ -74,7 +74,7 @@ impl<'a> WorkerPool<'a> {
             let group = Group::of(
                 WorkKind::Activity,
                 class,
-                standing.as_ref().unwrap_or(&offered),
+                item_status.as_ref().unwrap_or(&offered),
             );
             // Leased and delayed ones have a reason of their own.
             let alone = !matches!(group.place, ItemLocation::Queued);
@@ -279,16 +279,16 @@ struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
-    fn of(kind: WorkKind, class: Class<'a>, standing: &ItemStatus) -> Self {
+    fn of(kind: WorkKind, class: Class<'a>, item_status: &ItemStatus) -> Self {
         Self {
             kind,
             class,
-            place: standing.place.clone(),
-            since: standing.since,
-            setbacks: standing.setbacks,
-            parked: standing.parked,
-            overlong_bytes: standing.overlong_bytes,
-            abandon_reason: standing.abandon_reason.clone(),
+            place: item_status.place.clone(),
+            since: item_status.since,
+            setbacks: item_status.setbacks,
+            parked: item_status.parked,
+            overlong_bytes: item_status.overlong_bytes,
+            abandon_reason: item_status.abandon_reason.clone(),
             count: 1,
         }
     }

@@ -54,14 +54,14 @@ impl ClusterWork {
     pub(super) async fn of_nodes(&self, nodes: &[NodeId], hub_id: u32) -> wire::Work {
         let question = Question::Work(wire::GetWorkRequest { hub_id });
         let answers = self.nodes.ask_all(nodes, &question).await;
-        let told = answers.into_iter().map(|(node, answer)| {
+        let work = answers.into_iter().map(|(node, answer)| {
             let work = answer.and_then(|answer| match answer {
                 Answer::Work(work) => Some(work),
                 _ => None,
             });
             (node, work)
         });
-        work::together(told)
+        work::together(work)
     }
 
     /// Waits until selected work of a task hub waits for a worker. The work may have been taken when this returns. While

@@ -7,6 +7,8 @@ use longhaul_api::shell_word;
 use longhaul_proto::admin::v1 as wire;
 use wire::{MovePhase, NodeState, Severity};
 
+use crate::findings::finding;
+
 /// Free disk space in percent below which there is a warning, and below which it is critical.
 const DISK_LOW_PERCENT: u64 = 15;
 const DISK_VERY_LOW_PERCENT: u64 = 5;
@@ -18,7 +20,7 @@ pub(super) const CLOCKS_APART: Duration = Duration::from_secs(1);
 /// The report of a node about itself.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Report {
-    pub(super) told: wire::NodeReport,
+    pub(super) message: wire::NodeReport,
     /// How far its clock is ahead of that of the requesting node, at least; negative if it is behind.
     pub(super) ahead_ms: i64,
 }
@@ -28,44 +30,28 @@ pub(super) fn findings(
     cluster: &wire::Cluster,
     reports: &BTreeMap<u64, Report>,
 ) -> Vec<wire::Finding> {
-    let look = Look { cluster, reports };
+    let observed = Observed { cluster, reports };
     let mut findings = Vec::new();
-    findings.extend(look.majority());
-    findings.extend(look.partitions());
-    findings.extend(look.down());
-    findings.extend(look.moves());
-    findings.extend(look.disks());
-    findings.extend(look.clocks());
-    findings.extend(look.releases());
-    findings.extend(look.few_nodes());
-    findings.extend(look.drained());
-    findings.extend(look.of_nodes());
+    findings.extend(observed.majority());
+    findings.extend(observed.partitions());
+    findings.extend(observed.down());
+    findings.extend(observed.moves());
+    findings.extend(observed.disks());
+    findings.extend(observed.clocks());
+    findings.extend(observed.releases());
+    findings.extend(observed.few_nodes());
+    findings.extend(observed.drained());
+    findings.extend(observed.of_nodes());
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     findings
 }
 
-struct Look<'a> {
+struct Observed<'a> {
     cluster: &'a wire::Cluster,
     reports: &'a BTreeMap<u64, Report>,
 }
 
-/// Creates a finding that is about no task hub.
-pub(crate) fn finding(
-    severity: Severity,
-    kind: &str,
-    what: String,
-    advice: impl Into<String>,
-) -> wire::Finding {
-    wire::Finding {
-        severity: severity.into(),
-        kind: kind.to_owned(),
-        what,
-        advice: advice.into(),
-        hub: String::new(),
-    }
-}
-
-impl Look<'_> {
+impl Observed<'_> {
     fn members(&self) -> impl Iterator<Item = &wire::Node> {
         self.cluster
             .nodes
@@ -88,7 +74,7 @@ impl Look<'_> {
     fn of_nodes(&self) -> Vec<wire::Finding> {
         let mut by_text: BTreeMap<&str, (&wire::Finding, Vec<&str>)> = BTreeMap::new();
         for (node, report) in self.reports {
-            for finding in &report.told.findings {
+            for finding in &report.message.findings {
                 let (_, nodes) = by_text
                     .entry(&finding.what)
                     .or_insert((finding, Vec::new()));
@@ -281,15 +267,15 @@ impl Look<'_> {
     fn disks(&self) -> impl Iterator<Item = wire::Finding> {
         self.reports
             .iter()
-            .filter_map(|(node, Report { told, .. })| {
-                let free = told.disk_free_bytes.saturating_mul(100) / told.disk_bytes.max(1);
+            .filter_map(|(node, Report { message, .. })| {
+                let free = message.disk_free_bytes.saturating_mul(100) / message.disk_bytes.max(1);
                 let severity = match free {
-                    _ if told.disk_bytes == 0 => return None,
+                    _ if message.disk_bytes == 0 => return None,
                     0..DISK_VERY_LOW_PERCENT => Severity::Critical,
                     DISK_VERY_LOW_PERCENT..DISK_LOW_PERCENT => Severity::Warning,
                     _ => return None,
                 };
-                let mebibytes = told.disk_free_bytes >> 20;
+                let mebibytes = message.disk_free_bytes >> 20;
                 Some(finding(
                     severity,
                     "disk-nearly-full",
@@ -327,7 +313,11 @@ impl Look<'_> {
     }
 
     fn releases(&self) -> Option<wire::Finding> {
-        let mut releases: Vec<&str> = self.reports.values().map(|it| &*it.told.version).collect();
+        let mut releases: Vec<&str> = self
+            .reports
+            .values()
+            .map(|it| &*it.message.version)
+            .collect();
         releases.sort_unstable();
         releases.dedup();
         (releases.len() > 1).then(|| {

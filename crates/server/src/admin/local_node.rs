@@ -24,7 +24,7 @@ pub(super) struct LocalNode {
     data: PathBuf,
     copies: Copies,
     partitions: Partitions,
-    course: RecentStats,
+    series: RecentStats,
     findings: super::LocalFindings,
     last_backup: Arc<LastBackup>,
 }
@@ -35,7 +35,7 @@ impl LocalNode {
         partitions: Partitions,
         clock: Arc<dyn Clock>,
         data: PathBuf,
-        course: RecentStats,
+        series: RecentStats,
         findings: super::LocalFindings,
         last_backup: Arc<LastBackup>,
     ) -> Self {
@@ -45,7 +45,7 @@ impl LocalNode {
             data,
             copies: Copies::new(partitions.clone()),
             partitions,
-            course,
+            series,
             findings,
             last_backup,
         }
@@ -83,7 +83,9 @@ impl LocalNode {
             Request::Work(request) => {
                 Answer::Work(work::here(self.node, &self.partitions, request.hub_id))
             }
-            Request::Course(request) => Answer::Course(self.course.told(request, self.clock.now())),
+            Request::Course(request) => {
+                Answer::Course(self.series.to_wire(request, self.clock.now()))
+            }
             Request::AwaitWork(request) => {
                 let (hub, selected) = work::awaited(request);
                 let streams = self.partitions.worker_streams();

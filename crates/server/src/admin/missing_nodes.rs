@@ -3,7 +3,7 @@
 use longhaul_cluster::catalog::Catalog;
 use longhaul_proto::admin::v1::{Finding, Severity};
 
-use super::health;
+use crate::findings;
 
 /// Returns the names of the missing nodes. None are missing once the cluster has as many members as the list has names, because
 /// other nodes have taken their places.
@@ -39,7 +39,7 @@ pub(super) fn finding(first_nodes: &[String], catalog: &Catalog) -> Option<Findi
         .map(|plan| plan.voters.len())
         .min()
         .unwrap_or(0);
-    Some(health::finding(
+    Some(findings::finding(
         Severity::Warning,
         "node-missing",
         format!(

@@ -9,7 +9,6 @@
 //!          └─ nodes ═ local_node     requests to the nodes, and their handler
 //! node_poller                        compares clocks and learns of backups, every 15 s
 //! cluster_source                     interface to the meta group
-//! restore                            creates a cluster from a backup, without a running node
 //! ```
 //!
 //! Allowed changes become commands of the meta group, and the controller carries them out.
@@ -23,7 +22,6 @@ mod missing_nodes;
 mod node_poller;
 mod nodes;
 mod preconditions;
-pub mod restore;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -45,11 +43,15 @@ use self::backup::{Coordinator, LastBackup};
 use self::local_node::LocalNode;
 use self::nodes::Nodes;
 use self::service::Service;
-use crate::recent_stats::RecentStats;
+use crate::config::Config;
+use crate::data_dir::DataDir;
+use crate::external_scaler::{self, ScalerSetup};
+use crate::node::Node;
+use crate::recent_stats::{self, RecentStats};
+use crate::sdk_service::{ShutdownSignals, hubs_over_rpc};
 
 pub(crate) use cluster_source::{Cluster, Leaders};
 pub(crate) use cluster_work::ClusterWork;
-pub(crate) use health::finding;
 pub(crate) use nodes::OthersSetup;
 
 /// Returns the problems that only this node sees.
@@ -73,23 +75,84 @@ pub(crate) struct AdminSetup {
     /// The data directory of this node.
     pub(crate) data: PathBuf,
     /// The statistics of the last hours on this node.
-    pub(crate) course: RecentStats,
+    pub(crate) series: RecentStats,
     pub(crate) findings: LocalFindings,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) randomness: Arc<dyn Randomness>,
 }
 
-/// Returns the routes of the Admin service and its access to the work of all nodes, and begins to handle requests of other
-/// nodes. Must be called within a tokio runtime.
-pub(crate) fn start(setup: AdminSetup) -> (Router, ClusterWork) {
-    let path = format!(
-        "/{}/{{*method}}",
-        <AdminServer<Service> as NamedService>::NAME
-    );
-    let service = service(setup);
-    let work = service.work.clone();
-    let routes = Router::new().route_service(&path, AdminServer::new(service));
-    (routes, work)
+/// The running services for operators and autoscalers.
+pub struct Admin {
+    routes: Router,
+    work: ClusterWork,
+    /// Records the recent statistics.
+    recording: AbortOnDropHandle<()>,
+}
+
+impl Admin {
+    /// Begins to handle requests of other nodes, and to record statistics. Must be called within a tokio runtime.
+    pub fn start(config: &Config, node: &Node, data: &DataDir, findings: LocalFindings) -> Self {
+        let (stats, router) = (RecentStats::new(), node.router.clone());
+        let service = service(AdminSetup {
+            node: node.id(),
+            cluster: Arc::new(node.meta.clone()),
+            leaders: Arc::new(move || router.leaders()),
+            partitions: node.partitions.clone(),
+            others: Some(OthersSetup {
+                links: node.links.clone(),
+                members: node.members(),
+            }),
+            first_nodes: config
+                .cluster
+                .peers
+                .iter()
+                .map(|peer| peer.name.clone())
+                .collect(),
+            data: data.path().to_owned(),
+            series: stats.clone(),
+            findings,
+            clock: node.machine.clock.clone(),
+            randomness: node.machine.randomness.clone(),
+        });
+        let recording = recent_stats::run(
+            stats,
+            node.partitions.clone(),
+            node.machine.clock.clone(),
+            node.hub_names(),
+        );
+        let path = format!(
+            "/{}/{{*method}}",
+            <AdminServer<Service> as NamedService>::NAME
+        );
+        Self {
+            work: service.work.clone(),
+            routes: Router::new().route_service(&path, AdminServer::new(service)),
+            recording: AbortOnDropHandle::new(tokio::spawn(recording)),
+        }
+    }
+
+    /// Returns the routes of the Admin service.
+    pub fn routes(&self) -> Router {
+        self.routes.clone()
+    }
+
+    /// Returns the routes of the service for KEDA.
+    pub fn scaler_routes(&self, config: &Config, node: &Node, stopping: ShutdownSignals) -> Router {
+        external_scaler::routes(ScalerSetup {
+            work: self.work.clone(),
+            partitions: node.spec().partitions.get(),
+            clock: node.machine.clock.clone(),
+            hubs: Arc::new(hubs_over_rpc(config, node.hubs.clone())),
+            registry: node.hubs.clone(),
+            stopping,
+        })
+    }
+
+    /// Stops, and returns when the statistics no longer use the partitions.
+    pub async fn stop(self) {
+        self.recording.abort();
+        let _ = self.recording.await;
+    }
 }
 
 fn service(setup: AdminSetup) -> Service {
@@ -101,7 +164,7 @@ fn service(setup: AdminSetup) -> Service {
         others,
         first_nodes,
         data,
-        course,
+        series,
         findings,
         clock,
         randomness,
@@ -112,7 +175,7 @@ fn service(setup: AdminSetup) -> Service {
         partitions,
         clock,
         data,
-        course,
+        series,
         findings,
         last_backup.clone(),
     );
@@ -125,7 +188,7 @@ fn service(setup: AdminSetup) -> Service {
         nodes: nodes.clone(),
         changes,
     };
-    let rounds = node_poller::keep_asking(
+    let poller = node_poller::run(
         nodes.clone(),
         cluster.clone(),
         first_nodes.clone(),
@@ -147,6 +210,6 @@ fn service(setup: AdminSetup) -> Service {
         first_nodes,
         work,
         backups,
-        _rounds: AbortOnDropHandle::new(tokio::spawn(rounds)),
+        _poller: AbortOnDropHandle::new(tokio::spawn(poller)),
     }
 }

@@ -24,7 +24,7 @@ const DOWN: &str = "longhaul_cluster_nodes_down";
 const REMOVABLE: &str = "longhaul_nodes_safe_to_remove";
 
 /// Registers the metrics, and returns a future that polls the nodes and never ends.
-pub(super) fn keep_asking(
+pub(super) fn run(
     nodes: Nodes,
     cluster: Arc<dyn Cluster>,
     first_nodes: Arc<[String]>,
@@ -77,7 +77,7 @@ pub(super) fn keep_asking(
                      until all clocks are synchronised (NTP)"
                 );
             }
-            let backups = reports.values().map(|it| it.told.last_backup_ms);
+            let backups = reports.values().map(|it| it.message.last_backup_ms);
             last_backup.note(backups.max().unwrap_or(0));
         }
     }

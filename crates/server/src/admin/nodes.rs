@@ -68,10 +68,10 @@ impl Nodes {
             let rpc = RpcEndpoint::start(RpcSetup {
                 links,
                 class: Class::Admin,
-                answers: Arc::new(FromHere(here.clone())),
-                events: Arc::new(Unheard),
+                answers: Arc::new(RequestHandler(here.clone())),
+                events: Arc::new(IgnoredEvents),
             });
-            let keeping = keep(rpc.clone(), me, members);
+            let keeping = follow_members(rpc.clone(), me, members);
             Arc::new(Others {
                 rpc,
                 _keeping: AbortOnDropHandle::new(tokio::spawn(keeping)),
@@ -156,13 +156,13 @@ impl Nodes {
         let answer = self
             .ask(node, Request::Report(wire::ReportRequest {}))
             .await;
-        let Ok(Answer::Report(told)) = answer else {
+        let Ok(Answer::Report(message)) = answer else {
             return None;
         };
         let after = before + super::view::milliseconds(began.elapsed());
         Some(Report {
-            ahead_ms: ahead(told.clock_ms, before, after),
-            told,
+            ahead_ms: ahead(message.clock_ms, before, after),
+            message,
         })
     }
 }
@@ -177,7 +177,11 @@ fn ahead(clock: u64, before: u64, after: u64) -> i64 {
     }
 }
 
-async fn keep(rpc: RpcEndpoint, me: NodeId, mut members: watch::Receiver<BTreeSet<NodeId>>) {
+async fn follow_members(
+    rpc: RpcEndpoint,
+    me: NodeId,
+    mut members: watch::Receiver<BTreeSet<NodeId>>,
+) {
     loop {
         let mut others = members.borrow_and_update().clone();
         others.remove(&me);
@@ -189,9 +193,9 @@ async fn keep(rpc: RpcEndpoint, me: NodeId, mut members: watch::Receiver<BTreeSe
 }
 
 /// Handles requests of other nodes.
-struct FromHere(Arc<LocalNode>);
+struct RequestHandler(Arc<LocalNode>);
 
-impl RpcHandler for FromHere {
+impl RpcHandler for RequestHandler {
     fn handle(&self, _: RpcCaller, request: Bytes) -> BoxFuture<'static, Bytes> {
         let here = self.0.clone();
         async move {
@@ -209,9 +213,9 @@ impl RpcHandler for FromHere {
 }
 
 /// Ignores connection events and notifications, because the Admin service uses none.
-struct Unheard;
+struct IgnoredEvents;
 
-impl ConnectionEvents for Unheard {
+impl ConnectionEvents for IgnoredEvents {
     fn opened(&self, _: NodeId) {}
     fn told(&self, _: NodeId, _: Bytes) {}
     fn lost(&self, _: NodeId) {}

@@ -20,13 +20,13 @@ use super::cluster_source::{Cluster, Leaders};
 use super::cluster_work::ClusterWork;
 use super::nodes::Nodes;
 use super::preconditions::{self, NodeRef, Refused};
-use super::view::Seen;
+use super::view::ClusterView;
 use super::work_findings::{self, FAILING_WINDOW};
 use super::{health, missing_nodes};
 use crate::recent_stats;
 
 /// How long read-only requests wait for a majority before they use this node's copy of the catalog.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Length of the steps in which recent failures are read, in seconds.
 const STEP_SECONDS: u32 = 5;
@@ -45,14 +45,14 @@ pub(super) struct Service {
     pub(super) first_nodes: Arc<[String]>,
     pub(super) work: ClusterWork,
     pub(super) backups: Coordinator,
-    pub(super) _rounds: AbortOnDropHandle<()>,
+    pub(super) _poller: AbortOnDropHandle<()>,
 }
 
 impl Service {
     /// Returns the state of the cluster; without a majority, as far as this node knows it.
-    async fn look(&self) -> Result<wire::Cluster, Status> {
-        let read = tokio::time::timeout(LOOK_TIMEOUT, self.cluster.read());
-        let status = tokio::time::timeout(LOOK_TIMEOUT, self.cluster.leader_status());
+    async fn cluster_state(&self) -> Result<wire::Cluster, Status> {
+        let read = tokio::time::timeout(READ_TIMEOUT, self.cluster.read());
+        let status = tokio::time::timeout(READ_TIMEOUT, self.cluster.leader_status());
         let (read, status) = tokio::join!(read, status);
         let (read, status) = (
             read.ok().and_then(Result::ok),
@@ -65,7 +65,7 @@ impl Service {
                 "this node has no copy of the cluster's catalog yet; ask another node",
             )
         })?;
-        Ok(Seen {
+        Ok(ClusterView {
             catalog: &catalog,
             status: &status.unwrap_or_else(|| self.cluster.status()),
             leaders: &(self.leaders)(),
@@ -87,25 +87,25 @@ impl Service {
             step_seconds: STEP_SECONDS,
             steps: u32::try_from(FAILING_WINDOW.as_secs()).unwrap_or(u32::MAX) / STEP_SECONDS,
         };
-        let (work, course) =
-            tokio::join!(self.work.of_nodes(nodes, 0), self.course(nodes, request));
+        let (work, series) =
+            tokio::join!(self.work.of_nodes(nodes, 0), self.series(nodes, request));
         let mut findings = work_findings::findings(&work, &names, self.nodes.clock_ms());
-        findings.extend(work_findings::failing(&course.failing, &names));
+        findings.extend(work_findings::failing(&series.failing, &names));
         findings
     }
 
     /// Returns the figures of these nodes together.
-    async fn course(&self, nodes: &[NodeId], request: wire::GetCourseRequest) -> wire::Course {
+    async fn series(&self, nodes: &[NodeId], request: wire::GetCourseRequest) -> wire::Course {
         let answers = self.nodes.ask_all(nodes, &Question::Course(request)).await;
-        let courses = answers.into_iter().filter_map(|(_, answer)| match answer? {
-            Answer::Course(course) => Some(course),
+        let all_series = answers.into_iter().filter_map(|(_, answer)| match answer? {
+            Answer::Course(series) => Some(series),
             _ => None,
         });
-        let courses: Vec<wire::Course> = courses.collect();
-        let known_since_ms = courses.iter().map(|course| course.known_since_ms).max();
-        let (steps, failing): (Vec<_>, Vec<_>) = courses
+        let all_series: Vec<wire::Course> = all_series.collect();
+        let known_since_ms = all_series.iter().map(|series| series.known_since_ms).max();
+        let (steps, failing): (Vec<_>, Vec<_>) = all_series
             .into_iter()
-            .map(|course| (course.steps, course.failing))
+            .map(|series| (series.steps, series.failing))
             .unzip();
         wire::Course {
             steps: recent_stats::merge(steps),
@@ -147,14 +147,14 @@ impl Admin for Service {
         &self,
         _: Request<wire::GetClusterRequest>,
     ) -> Result<Response<wire::Cluster>, Status> {
-        self.look().await.map(Response::new)
+        self.cluster_state().await.map(Response::new)
     }
 
     async fn health(
         &self,
         _: Request<wire::HealthRequest>,
     ) -> Result<Response<wire::HealthReport>, Status> {
-        let cluster = self.look().await?;
+        let cluster = self.cluster_state().await?;
         let up = cluster.nodes.iter().filter(|node| {
             // Nodes that are down would only cause a timeout.
             node.contact.is_none_or(|contact| contact.up)
@@ -168,9 +168,9 @@ impl Admin for Service {
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let conditions = reports.iter().map(|(node, report)| wire::NodeCondition {
             node: *node,
-            version: report.told.version.clone(),
-            disk_bytes: report.told.disk_bytes,
-            disk_free_bytes: report.told.disk_free_bytes,
+            version: report.message.version.clone(),
+            disk_bytes: report.message.disk_bytes,
+            disk_free_bytes: report.message.disk_free_bytes,
         });
         Ok(Response::new(wire::HealthReport {
             findings,
@@ -191,8 +191,8 @@ impl Admin for Service {
         request: Request<wire::GetCourseRequest>,
     ) -> Result<Response<wire::Course>, Status> {
         let nodes = self.work.members();
-        let course = self.course(&nodes, request.into_inner()).await;
-        Ok(Response::new(course))
+        let series = self.series(&nodes, request.into_inner()).await;
+        Ok(Response::new(series))
     }
 
     async fn set_node_state(
@@ -224,8 +224,8 @@ impl Admin for Service {
             }));
         }
         let node = cluster.find(&called).map_err(refused)?;
-        let wish = cluster.check_transition(node, wanted, request.only_if_down);
-        wish.map_err(refused)?;
+        let allowed = cluster.check_transition(node, wanted, request.only_if_down);
+        allowed.map_err(refused)?;
         let (node, _) = node;
         let command = Command::SetState {
             node,

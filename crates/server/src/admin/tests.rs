@@ -23,7 +23,7 @@ pub(super) struct MadeUp {
 /// Creates a cluster of nodes `n1`, `n2` … that are all up. It has two partitions with up to three replicas, led by
 /// `n1`.
 pub(super) fn of_nodes(count: u8) -> MadeUp {
-    let founding = ClusterSpec {
+    let spec = ClusterSpec {
         cluster_id: [7; 16],
         partitions: PartitionCount::new(2).expect("a power of two"),
         replicas: 3,
@@ -39,7 +39,7 @@ pub(super) fn of_nodes(count: u8) -> MadeUp {
         zone: (number == 1).then(|| "a".into()),
     });
     let mut made_up = MadeUp {
-        catalog: Catalog::found(founding, joins.collect()),
+        catalog: Catalog::found(spec, joins.collect()),
         status: MetaStatus::default(),
     };
     let nodes: Vec<NodeId> = (1..=count).map(|number| NodeId(number.into())).collect();

@@ -13,7 +13,7 @@ use longhaul_types::PartitionId;
 use crate::data_dir::hex;
 
 /// The sources of a view of the cluster.
-pub(super) struct Seen<'a> {
+pub(super) struct ClusterView<'a> {
     pub(super) catalog: &'a Catalog,
     pub(super) status: &'a MetaStatus,
     /// The leader of each partition, as far as this node knows it.
@@ -23,18 +23,18 @@ pub(super) struct Seen<'a> {
     pub(super) confirmed: bool,
 }
 
-impl Seen<'_> {
+impl ClusterView<'_> {
     pub(super) fn cluster(&self) -> wire::Cluster {
-        let founding = &self.catalog.founding;
+        let spec = &self.catalog.founding;
         let partitions: Vec<_> = self
             .plans()
             .map(|(id, plan)| self.partition(id, plan))
             .collect();
         let members = self.catalog.members.present();
         wire::Cluster {
-            cluster_id: hex(&founding.cluster_id),
-            partition_count: founding.partitions.get().into(),
-            replicas: founding.replicas.into(),
+            cluster_id: hex(&spec.cluster_id),
+            partition_count: spec.partitions.get().into(),
+            replicas: spec.replicas.into(),
             answered_by: self.answered_by.0,
             maybe_old: !self.confirmed,
             nodes: members
@@ -101,9 +101,9 @@ impl Seen<'_> {
     /// Returns the leader of a partition, unless that node is down: it may still consider itself the leader, but no
     /// other node can reach it.
     fn leader(&self, partition: PartitionId) -> Option<NodeId> {
-        let told = self.status.groups.get(&partition).map(|group| group.leader);
+        let reported = self.status.groups.get(&partition).map(|group| group.leader);
         let known = self.leaders.get(&partition).copied().flatten();
-        let candidates = [told, known].into_iter().flatten();
+        let candidates = [reported, known].into_iter().flatten();
         candidates.into_iter().find(|node| !self.is_down(*node))
     }
 

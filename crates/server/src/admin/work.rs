@@ -10,9 +10,9 @@ use longhaul_types::{HubId, Timestamp};
 /// Returns the worker streams that are connected to this node, and the backlog of the partitions that it leads.
 pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::Work {
     let hub = (hub_id != 0).then_some(HubId(hub_id));
-    let sessions = partitions.worker_streams();
-    let draining = sessions.is_draining();
-    let streams = sessions.streams(hub).into_iter();
+    let worker_streams = partitions.worker_streams();
+    let draining = worker_streams.is_draining();
+    let streams = worker_streams.streams(hub).into_iter();
     let mut work = wire::Work {
         streams: streams.map(|it| stream(node, draining, it)).collect(),
         ..wire::Work::default()
@@ -32,15 +32,15 @@ pub(super) fn together(
     nodes: impl IntoIterator<Item = (NodeId, Option<wire::Work>)>,
 ) -> wire::Work {
     let mut all = wire::Work::default();
-    for (node, told) in nodes {
-        let Some(told) = told else {
+    for (node, work) in nodes {
+        let Some(work) = work else {
             all.silent_nodes.push(node.0);
             continue;
         };
-        all.streams.extend(told.streams);
-        all.partitions.extend(told.partitions);
-        all.changes += told.changes;
-        for row in told.waiting {
+        all.streams.extend(work.streams);
+        all.partitions.extend(work.partitions);
+        all.changes += work.changes;
+        for row in work.waiting {
             let known = all.waiting.iter_mut().find(|known| is_alike(known, &row));
             match known {
                 Some(known) => add(known, row),
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn nodes_are_put_together_and_silent_ones_are_named() {
-        let told = |partition, waiting| {
+        let work = |partition, waiting| {
             Some(wire::Work {
                 waiting,
                 partitions: vec![partition],
@@ -216,9 +216,9 @@ mod tests {
             })
         };
         let all = together([
-            (NodeId(1), told(3, vec![row("A", 1, 20), row("B", 2, 0)])),
+            (NodeId(1), work(3, vec![row("A", 1, 20), row("B", 2, 0)])),
             (NodeId(2), None),
-            (NodeId(3), told(0, vec![row("A", 4, 10)])),
+            (NodeId(3), work(0, vec![row("A", 4, 10)])),
         ]);
         assert_eq!(all.waiting, [row("A", 5, 10), row("B", 2, 0)]);
         assert_eq!(all.silent_nodes, [2]);

@@ -8,8 +8,6 @@ use longhaul_api::command_for;
 use longhaul_proto::admin::v1 as wire;
 use wire::Severity;
 
-use super::health;
-
 /// How long work may wait while no worker is connected. Workers that restart take less time.
 const UNATTENDED_MAX: Duration = Duration::from_secs(60);
 
@@ -186,7 +184,7 @@ fn unresponsive(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
 fn warning(hub: &str, kind: &str, what: String, advice: String) -> wire::Finding {
     wire::Finding {
         hub: hub.to_owned(),
-        ..health::finding(Severity::Warning, kind, what, advice)
+        ..crate::findings::finding(Severity::Warning, kind, what, advice)
     }
 }
 

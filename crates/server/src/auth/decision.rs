@@ -6,7 +6,7 @@ use longhaul_auth::Role;
 
 use crate::config::{Anonymous, Config};
 use crate::data_dir::DataDir;
-use crate::node::Ports;
+use crate::ports::Ports;
 
 /// Returns what callers may do without a credential.
 ///

@@ -36,7 +36,7 @@ const KNOWN_MAX: usize = 10_000;
 
 /// Knows who may do what on this node. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Gate(Arc<Inner>);
+pub struct Gate(Arc<Inner>);
 
 struct Inner {
     sources: Sources,
@@ -139,7 +139,7 @@ impl Gate {
             }
         };
         AbortOnDropHandle::new(tokio::spawn(async move {
-            tokio::join!(following, issuers.keep_fresh(dir));
+            tokio::join!(following, issuers.refresh_regularly(dir));
         }))
     }
 

@@ -26,8 +26,8 @@ use super::presented::{Presented, Sessions};
 use super::requests::{Client, Origin};
 use super::streams::{LongCallCredential, Worker};
 use super::{Gate, requests};
-use crate::external_scaler;
 use crate::grpc::{Answer, Peer, Services};
+use crate::keda_calls;
 
 const CALLS: &str = "longhaul_calls_total";
 
@@ -112,11 +112,10 @@ where
     type Future = Answer<S::Future>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
-        if external_scaler::serves(request.uri().path()) && !external_scaler::has_message(&request)
-        {
+        if keda_calls::serves(request.uri().path()) && !keda_calls::has_message(&request) {
             let connection = self.clone();
             let answer = async move {
-                match external_scaler::with_headers(request).await {
+                match keda_calls::with_headers(request).await {
                     Ok(request) => connection.call(request).await,
                     Err(status) => Ok(status.into_http()),
                 }
@@ -240,7 +239,7 @@ where
         {
             return Answer::ready(Status::resource_exhausted(reason).into_http());
         }
-        let is_long = crate::long_calls::is_long(path) || external_scaler::is_stream(path);
+        let is_long = crate::long_calls::is_long(path) || keda_calls::is_stream(path);
         if is_long && (is_known || !gate.is_open()) {
             self.attach_credential(&mut request, rule.needs, &caller);
         }
@@ -362,8 +361,8 @@ where
 fn refusal(path: &str, caller: &Caller, needs: Needs, hub: &str) -> Status {
     match caller.credential.kind {
         CredentialKind::None if !is_internal_hub(hub) => {
-            if external_scaler::serves(path) && caller.permissions.is_empty() {
-                return Status::unauthenticated(external_scaler::NO_CREDENTIAL);
+            if keda_calls::serves(path) && caller.permissions.is_empty() {
+                return Status::unauthenticated(keda_calls::NO_CREDENTIAL);
             }
             status_of(&requests::missing(caller, needs, hub))
         }

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use crate::config;
-use crate::text_file;
+use crate::config::text_file;
 
 /// How often the keys are fetched without a reason.
 const INTERVAL: Duration = Duration::from_secs(300);
@@ -140,11 +140,11 @@ impl Issuers {
     }
 
     /// Keeps the keys up to date, with copies in `dir`. Never returns.
-    pub(super) async fn keep_fresh(self: Arc<Self>, dir: PathBuf) {
+    pub(super) async fn refresh_regularly(self: Arc<Self>, dir: PathBuf) {
         for issuer in self.0.values() {
             issuer.use_copy(&dir);
         }
-        join_all(self.0.values().map(|issuer| issuer.keep_fresh())).await;
+        join_all(self.0.values().map(|issuer| issuer.refresh_regularly())).await;
     }
 }
 
@@ -167,7 +167,7 @@ impl Issuer {
         *self.copy.lock() = Some(path);
     }
 
-    async fn keep_fresh(&self) {
+    async fn refresh_regularly(&self) {
         loop {
             self.fetch(&mut *self.fetches.lock().await).await;
             let has_failed = self.failure.lock().is_some();

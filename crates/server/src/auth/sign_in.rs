@@ -345,7 +345,7 @@ async fn exchange(
     let response = match &settings.client_secret_file {
         None => send(&[client_id], None).await?,
         Some(file) => {
-            let secret = crate::text_file::read_trimmed(file).await?;
+            let secret = crate::config::text_file::read_trimmed(file).await?;
             let methods = &discovery.token_endpoint_auth_methods_supported;
             let allows = |method: &str| methods.is_empty() || methods.iter().any(|it| it == method);
             // Source: RFC 6749, section 2.3.1.

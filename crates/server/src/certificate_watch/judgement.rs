@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use longhaul_api::Time;
 use longhaul_proto::admin::v1::{Finding, Severity};
 
-use crate::admin::finding;
+use crate::findings::finding;
 
 /// How long before an expiry there is a warning. Tools renew certificates of 90 days when 30 are left.
 const WARNING_SECONDS: i64 = 21 * 24 * 60 * 60;

@@ -25,7 +25,7 @@ const STEP_MIN: Nanos = 1_000_000_000;
 const STEP_LASTS: Duration = Duration::from_secs(300);
 
 /// How long the result of a comparison with other nodes is valid. Comparisons are more frequent.
-const WORD_LASTS: Duration = Duration::from_secs(120);
+const COMPARISON_VALID_FOR: Duration = Duration::from_secs(120);
 
 /// How long a starting node waits for a comparison with other nodes before it uses its clock.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(10);
@@ -124,7 +124,7 @@ impl Judgement {
             self.step = None;
             return None;
         }
-        let word_stands = |at: Duration| elapsed.saturating_sub(at) < WORD_LASTS;
+        let word_stands = |at: Duration| elapsed.saturating_sub(at) < COMPARISON_VALID_FOR;
         if self.overruled.is_some_and(word_stands) {
             return None;
         }

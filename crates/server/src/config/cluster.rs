@@ -7,7 +7,7 @@ use std::time::Duration;
 use toml::de::DeValue;
 
 use super::value::{Value, quoted};
-use crate::listen::ListenAddress;
+use crate::config::ListenAddress;
 
 /// The section `[cluster]`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 //! Each key has one row in `keys.rs`, from which reading, printing, the default file and the reference page are
 //! derived.
 
+mod address;
 mod auth;
 mod cluster;
 mod dashboard;
@@ -19,6 +20,7 @@ mod release;
 mod retention;
 mod sources;
 mod tables;
+pub mod text_file;
 mod validate;
 mod value;
 
@@ -31,8 +33,7 @@ use std::time::Duration;
 use longhaul_auth::Role;
 use longhaul_types::HubName;
 
-use crate::listen::{ListenAddress, OptionalAddress};
-
+pub use address::{InvalidAddress, ListenAddress, OptionalAddress};
 pub use auth::{Anonymous, Audit, Auth, ClientTls, Grants, Issuer, Issuers, OptionalFile, SignIn};
 pub use cluster::{Cluster, Label, OptionalPlace, OptionalTls, Peer, Tls};
 pub use dashboard::{Dashboard, HostNames, TraceUrl};

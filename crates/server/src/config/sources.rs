@@ -73,7 +73,7 @@ impl Loaded {
         file: Option<&Path>,
         environment: impl Iterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
-        match file.map(|path| (path, crate::text_file::decoded(path))) {
+        match file.map(|path| (path, crate::config::text_file::decoded(path))) {
             None => Self::of(defaults).with(None, environment, Vec::new()),
             Some((path, Ok(text))) => Self::parse(defaults, path, &text, environment),
             Some((path, Err(error))) => {

@@ -389,32 +389,6 @@ fn schema_knows_every_key_and_what_it_takes() {
     }
 }
 
-/// With `LONGHAUL_REWRITE=1` in the environment, the test writes the files instead of comparing them.
-#[test]
-fn generated_files_are_up_to_date() {
-    for (path, content) in [
-        ("config/default.toml", default_file()),
-        ("docs/reference/configuration.md", reference_page()),
-        ("docs/reference/cli.md", crate::args::reference_page()),
-        (
-            "docs/reference/metrics.md",
-            crate::telemetry::metric_table::reference::page(),
-        ),
-        (
-            "docs/reference/openapi.json",
-            longhaul_dashboard::openapi() + "\n",
-        ),
-    ] {
-        let file = repository().join(path);
-        if std::env::var_os("LONGHAUL_REWRITE").is_some() {
-            fs::write(&file, content).expect("written");
-        } else {
-            let found = fs::read_to_string(&file).unwrap_or_default();
-            assert_eq!(found, content, "{path} differs; run `cargo xtask generate`");
-        }
-    }
-}
-
 #[test]
 fn risky_settings_of_sign_in_work_and_are_warned_of() {
     let warnings = |url: &str, condition: &str| {

@@ -9,7 +9,7 @@ use toml::de::DeValue;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-use crate::listen::{ListenAddress, OptionalAddress};
+use crate::config::{ListenAddress, OptionalAddress};
 
 /// A type of values.
 pub(crate) trait Value: Sized {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::listen::program;
+use crate::process_name;
 use longhaul_cluster::durable_file::{FileError, failed};
 
 pub(super) const FILE_NAME: &str = "LOCK";
@@ -59,11 +59,11 @@ impl DirLock {
             }
             Err(error) => return Err(failed("lock", &path)(error.into()).into()),
         }
-        let told = file
+        let written = file
             .set_len(0)
             .and_then(|()| file.rewind())
             .and_then(|()| writeln!(file, "{}", std::process::id()));
-        told.map_err(failed("write", &path))?;
+        written.map_err(failed("write", &path))?;
         Ok(Self { _file: file })
     }
 }
@@ -73,7 +73,7 @@ fn holder(file: &mut File) -> String {
     // If the holder has not written its id yet, it stays unknown.
     let read = file.read_to_string(&mut text);
     let pid: Option<u32> = read.ok().and_then(|_| text.trim().parse().ok());
-    match (pid, pid.and_then(program)) {
+    match (pid, pid.and_then(process_name::of)) {
         (Some(pid), Some(name)) => format!("{name} (process {pid})"),
         (Some(pid), None) => format!("process {pid}"),
         (None, _) => "another process".to_owned(),

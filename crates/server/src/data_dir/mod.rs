@@ -55,7 +55,7 @@ pub struct DataDir {
     sync: Sync,
     /// Declared before the directory, so that it is dropped first.
     _lock: DirLock,
-    _ephemeral: Option<TempDir>,
+    ephemeral: Option<TempDir>,
 }
 
 /// The reason why a directory cannot be used.
@@ -126,7 +126,7 @@ const ASKS_FOR_SIGN_IN: &str = "asks-for-sign-in";
 const DATA: [&str; 4] = ["wal", "wal.watermark", "state", "catalog"];
 
 /// The record of how the node joined or formed its cluster.
-const FOUNDING: &str = "founding.json";
+const FORMATION_RECORD: &str = "founding.json";
 
 /// Values for the identity of a new directory.
 #[derive(Debug, Clone, Copy)]
@@ -192,7 +192,7 @@ impl DataDir {
             identity,
             sync,
             _lock: lock,
-            _ephemeral: ephemeral,
+            ephemeral,
         })
     }
 
@@ -274,6 +274,12 @@ impl DataDir {
         move || removed::mark(&path, sync)
     }
 
+    /// Returns whether it is deleted at the end.
+    #[must_use]
+    pub fn is_ephemeral(&self) -> bool {
+        self.ephemeral.is_some()
+    }
+
     /// Returns whether its files are synced.
     #[must_use]
     pub fn sync(&self) -> Sync {
@@ -299,8 +305,8 @@ impl DataDir {
 
     /// Returns the path of the record of how this node joined or formed its cluster.
     #[must_use]
-    pub fn founding_file(&self) -> PathBuf {
-        self.path.join(FOUNDING)
+    pub fn formation_record(&self) -> PathBuf {
+        self.path.join(FORMATION_RECORD)
     }
 
     /// Returns the path of this node's copy of the catalog.

@@ -113,7 +113,7 @@ pub(super) fn unmark(dir: &Path, sync: Sync) -> Result<(), FileError> {
 
 /// Removes the data of a node, but not its identity.
 pub(super) fn remove_data(dir: &Path) -> Result<(), FileError> {
-    let mut names = DATA.into_iter().chain([super::FOUNDING]);
+    let mut names = DATA.into_iter().chain([super::FORMATION_RECORD]);
     names.try_for_each(|name| remove(&dir.join(name)))
 }
 

@@ -1,16 +1,14 @@
 //! The service that KEDA calls to scale the workers of a task hub: `proto/keda/externalscaler.proto`, on the gRPC port.
 //!
 //! ```text
-//!   KEDA ─► headers ─► auth ─► service ─┬─► trigger     the keys of a trigger, and their rules
-//!           │                           └─► activity    whether there is work, and every change of that
-//!           └ KEDA sends no headers: copies task hub and key from the message to where other clients have them
+//!   KEDA ─► the gateway's `keda_calls` ─► service ─┬─► trigger     the keys of a trigger, and their rules
+//!                                                  └─► activity    whether there is work, and every change of that
 //! ```
 //!
 //! All nodes return the same numbers, because they ask the leaders of all partitions. KEDA sends its calls to one node after the
 //! other.
 
 mod activity;
-mod headers;
 mod service;
 mod trigger;
 
@@ -23,24 +21,14 @@ use longhaul_partition::Clock;
 use longhaul_proto::keda::external_scaler_server::ExternalScalerServer;
 use longhaul_types::HubName;
 use tonic::Status;
-use tonic::server::NamedService;
 
 use self::service::Scaler;
 use crate::admin::ClusterWork;
 use crate::auth::LongCallCredential;
 use crate::grpc::{EndLongCalls, Ending, Endings, Parts};
 use crate::hubs::HubRegistry;
-use crate::wiring::ShutdownSignals;
-
-pub(crate) use headers::{has_message, with_headers};
-
-/// The name of the service.
-pub(crate) const NAME: &str = <ExternalScalerServer<Scaler> as NamedService>::NAME;
-
-/// The reason for the refusal of a caller without a credential, if the server needs one.
-pub(crate) const NO_CREDENTIAL: &str = "this server needs a credential: set keyFromEnv in the metadata of the trigger to the \
-     name of an environment variable of the workers that contains a key, or give KEDA a client certificate; see \
-     docs/operate/autoscaling.md";
+use crate::keda_calls::{self, NAME, is_stream};
+use crate::sdk_service::ShutdownSignals;
 
 /// The dependencies of the service.
 pub(crate) struct ScalerSetup {
@@ -54,17 +42,6 @@ pub(crate) struct ScalerSetup {
     /// Reports when a task hub is deleted.
     pub(crate) registry: Arc<HubRegistry>,
     pub(crate) stopping: ShutdownSignals,
-}
-
-/// Returns whether `path` is a call of the service.
-pub(crate) fn serves(path: &str) -> bool {
-    let service = path.strip_prefix('/').and_then(|path| path.split_once('/'));
-    service.is_some_and(|(service, _)| service == NAME)
-}
-
-/// Returns whether `path` is the call that lasts until KEDA no longer needs it.
-pub(crate) fn is_stream(path: &str) -> bool {
-    serves(path) && path.ends_with("/StreamIsActive")
 }
 
 /// Returns the routes of the service.
@@ -88,7 +65,7 @@ pub(crate) fn routes(setup: ScalerSetup) -> Router {
     let service = EndLongCalls::new(service, StreamEndings { registry, stopping });
     Router::new()
         .route_service(&format!("/{NAME}/{{*method}}"), service)
-        .layer(axum::middleware::map_request(headers::restore_message))
+        .layer(axum::middleware::map_request(keda_calls::restore_message))
 }
 
 /// Decides when the streams of KEDA end. KEDA opens a new one after two seconds if a stream has ended with OK, and later after an
@@ -125,27 +102,5 @@ impl Endings for StreamEndings {
             }
         };
         Some(ending.boxed())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn calls_are_recognized_by_their_path() {
-        for (path, is_served, streams) in [
-            ("/externalscaler.ExternalScaler/IsActive", true, false),
-            ("/externalscaler.ExternalScaler/StreamIsActive", true, true),
-            ("/externalscaler.ExternalScaler", false, false),
-            ("/externalscaler.Other/StreamIsActive", false, false),
-            ("/TaskHubSidecarService/Hello", false, false),
-        ] {
-            assert_eq!(
-                (serves(path), is_stream(path)),
-                (is_served, streams),
-                "{path}"
-            );
-        }
     }
 }

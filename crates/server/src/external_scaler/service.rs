@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 use super::activity;
 use super::trigger::Trigger;
 use crate::admin::ClusterWork;
-use crate::wiring::RETRY_TIMEOUT;
+use crate::node::RETRY_TIMEOUT;
 
 /// Pause before the load is requested again from partitions without a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

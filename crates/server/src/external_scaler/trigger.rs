@@ -7,11 +7,8 @@ use longhaul_api::Load;
 use longhaul_partition::{WorkKind, WorkSelector};
 use longhaul_types::{HubName, InvalidHubName};
 
-/// Name of the task hub.
-pub(super) const TASK_HUB: &str = "taskhubName";
-/// Credential of the caller. KEDA replaces the name of an environment variable by its value. It is read before the call arrives at
-/// the service, see [`super::headers`].
-pub(super) const KEY: &str = "keyFromEnv";
+use crate::keda_calls::{KEY, TASK_HUB};
+
 /// Kind of work.
 const KIND: &str = "workItemType";
 /// Number of work items for each worker.

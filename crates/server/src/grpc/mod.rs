@@ -14,10 +14,8 @@ mod liveness;
 mod services;
 #[cfg(test)]
 mod tests;
-mod traced;
 
 pub use connections::{CallService, GrpcServer, Link, Peer, Serving};
 pub use graceful_end::{EndLongCalls, EndableAnswer, EndedBy, Ending, Endings, OnEnd, Parts};
 pub use liveness::{OnResponsiveness, Responsiveness};
 pub use services::{Answer, Services, side_routes};
-pub use traced::{Traced, TracedAnswer};

@@ -19,8 +19,9 @@ use tonic::server::NamedService;
 
 use super::*;
 use crate::config::Config;
+use crate::config::ListenAddress;
 use crate::http::probes;
-use crate::listen::{ListenAddress, Listeners, Purpose};
+use crate::listen::{Listeners, Purpose};
 use crate::readiness::Readiness;
 
 /// Returns the body of each request. `/Echo/Wait` first waits until the test releases it.

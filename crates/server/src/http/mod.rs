@@ -20,8 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::auth::Gate;
 use crate::auth::requests::{Client, need_tls, require, sign_in};
+use crate::gauges::NodeGauges;
 use crate::readiness::Readiness;
-use crate::telemetry::gauges::NodeGauges;
 use crate::telemetry::metrics::MetricsPage;
 use crate::tls::ClientTls;
 
@@ -47,7 +47,7 @@ pub(crate) struct Pages {
 
 /// The sources of `/metrics`.
 #[derive(Debug, Clone)]
-pub(crate) struct Metrics {
+pub struct Metrics {
     /// Metrics that the process records.
     pub(crate) page: MetricsPage,
     /// Gauges of the node; set once it has recovered.

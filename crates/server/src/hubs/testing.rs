@@ -20,14 +20,14 @@ pub(crate) struct Decided {
 
 impl Decided {
     pub(crate) fn new() -> Arc<Self> {
-        let founding = ClusterSpec {
+        let spec = ClusterSpec {
             cluster_id: [1; 16],
             partitions: PartitionCount::new(1).expect("a power of two"),
             replicas: 1,
             token_key: [2; 32],
         };
         Arc::new(Self {
-            catalog: watch::Sender::new(Arc::new(Catalog::new(founding))),
+            catalog: watch::Sender::new(Arc::new(Catalog::new(spec))),
             silent: Mutex::new(false),
         })
     }

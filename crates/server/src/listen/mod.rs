@@ -1,6 +1,5 @@
-//! Listening sockets: configured addresses, binding, and the error message when a port is in use.
+//! Listening sockets: binding, and the error message when a port is in use.
 
-mod address;
 mod port_owner;
 
 use std::fmt;
@@ -9,9 +8,9 @@ use std::net::SocketAddr;
 
 use tokio::net::{TcpListener, TcpSocket};
 
-pub use address::{InvalidAddress, ListenAddress, OptionalAddress};
+use crate::config::ListenAddress;
+
 pub use port_owner::PortOwner;
-pub(crate) use port_owner::program;
 
 /// Maximum number of connections that wait to be accepted.
 const BACKLOG: u32 = 1_024;

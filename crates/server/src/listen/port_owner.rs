@@ -4,6 +4,7 @@ use std::fmt;
 use std::fs;
 use std::path::Path;
 
+use crate::process_name;
 use crate::tcp_table;
 
 /// A process that listens on a port.
@@ -34,15 +35,9 @@ impl PortOwner {
         let pid = pids.find(|pid| inodes.iter().any(|inode| has_socket(*pid, *inode)))?;
         Some(Self {
             pid,
-            name: program(pid)?,
+            name: process_name::of(pid)?,
         })
     }
-}
-
-/// Returns the name of a process's program; `None` if the process has ended.
-pub(crate) fn program(pid: u32) -> Option<String> {
-    let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
-    Some(name.trim_end().to_owned())
 }
 
 fn has_socket(pid: u32, inode: u64) -> bool {

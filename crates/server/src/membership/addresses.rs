@@ -19,7 +19,7 @@ use longhaul_replication::NodeId;
 use tokio::sync::watch;
 
 /// Keeps `book` up to date until the node stops.
-pub(super) async fn keep(
+pub(super) async fn follow(
     book: AddressBook,
     formation: Formation,
     mut catalog: watch::Receiver<Option<Arc<Catalog>>>,

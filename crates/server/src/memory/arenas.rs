@@ -8,7 +8,7 @@ use std::env;
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::fault::begin_anew;
+use crate::fault::restart_process;
 
 const ARENAS: &str = "MALLOC_ARENA_MAX";
 
@@ -17,7 +17,7 @@ const ARENAS: &str = "MALLOC_ARENA_MAX";
 pub(crate) fn limit() {
     let is_limited = getrlimit(Resource::As).current.is_some();
     if is_limited && env::var_os(ARENAS).is_none() {
-        let Err(error) = begin_anew(&[(ARENAS, "1")]);
+        let Err(error) = restart_process(&[(ARENAS, "1")]);
         eprintln!(
             "longhaul: cannot restart with {ARENAS}=1, so the address space may run out early: {error}"
         );

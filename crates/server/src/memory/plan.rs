@@ -25,7 +25,7 @@ const WRITE_BUFFER_MIN: u64 = 1 << 20;
 
 /// How much memory each part of a node may use, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Plan {
+pub struct Plan {
     /// The memory limit.
     pub(crate) limit: u64,
     /// Messages that are being received and processed.

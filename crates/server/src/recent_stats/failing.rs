@@ -18,7 +18,7 @@ const TOLD_MAX: usize = 20;
 type Name = (HubId, u8, Arc<str>);
 
 /// Failures as reported by a dispatcher.
-type Told = ((HubId, WorkKind, Arc<str>), Tallied);
+type CountedFailures = ((HubId, WorkKind, Arc<str>), Tallied);
 
 /// Failures by task hub, kind and name.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl FailureCounts {
     pub(super) fn record(
         &mut self,
         now: Timestamp,
-        failing: impl IntoIterator<Item = Told>,
+        failing: impl IntoIterator<Item = CountedFailures>,
         runs: impl IntoIterator<Item = ((HubId, Arc<str>), u64)>,
     ) {
         let now = slot(now);
@@ -94,7 +94,7 @@ impl FailureCounts {
         let from = slot(now).saturating_sub(window.as_secs() / SLOT.as_secs());
         let names = self.0.iter();
         let names = names.filter(|((of, ..), _)| hub.is_none_or(|hub| hub == *of));
-        let mut told: Vec<FailingWork> = names
+        let mut listed: Vec<FailingWork> = names
             .filter_map(|((hub, kind, name), failures)| {
                 let counts = failures.counts.iter().filter(|counts| counts.slot >= from);
                 let (count, runs) = counts.fold((0, 0), |(failed, runs), counts| {
@@ -114,9 +114,9 @@ impl FailureCounts {
                 })
             })
             .collect();
-        told.sort_by_key(|work| std::cmp::Reverse(work.count));
-        told.truncate(TOLD_MAX);
-        told
+        listed.sort_by_key(|work| std::cmp::Reverse(work.count));
+        listed.truncate(TOLD_MAX);
+        listed
     }
 }
 
@@ -164,7 +164,7 @@ mod tests {
         Timestamp { seconds, nanos: 0 }
     }
 
-    fn failed(name: &str, count: u64, seconds: i64) -> Option<Told> {
+    fn failed(name: &str, count: u64, seconds: i64) -> Option<CountedFailures> {
         let tallied = Tallied {
             count,
             at: at(seconds),
@@ -181,18 +181,20 @@ mod tests {
         failing.record(at(1_000), failed("A", 5, 1_000), runs(20));
         failing.record(at(4_000), failed("B", 2, 4_000), []);
         failing.record(at(4_001), failed("A", 1, 4_001), runs(3));
-        let told = |failing: &FailureCounts, window: u64, now: i64| -> Vec<(String, u64, String)> {
-            let told = failing.within(Duration::from_secs(window), at(now), None);
-            let told = told.into_iter();
-            told.map(|it| (it.name, it.count, it.last_instance))
-                .collect()
-        };
+        let listed =
+            |failing: &FailureCounts, window: u64, now: i64| -> Vec<(String, u64, String)> {
+                let listed = failing.within(Duration::from_secs(window), at(now), None);
+                let listed = listed.into_iter();
+                listed
+                    .map(|it| (it.name, it.count, it.last_instance))
+                    .collect()
+            };
         let name = |name: &str, count, last: &str| (name.to_owned(), count, last.to_owned());
         assert_eq!(
-            told(&failing, 600, 4_100),
+            listed(&failing, 600, 4_100),
             [name("B", 2, "at-4000"), name("A", 1, "at-4001")]
         );
-        assert_eq!(told(&failing, 3_600, 4_100)[0], name("A", 6, "at-4001"));
+        assert_eq!(listed(&failing, 3_600, 4_100)[0], name("A", 6, "at-4001"));
         let all = failing.within(Duration::from_secs(3_600), at(4_100), None);
         assert_eq!((all[0].count, all[0].runs), (6, 23));
         failing.record(at(40_000), None, []);

@@ -7,8 +7,8 @@ use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, WorkKind};
 use longhaul_types::{HubId, HubName};
 use metrics::{counter, histogram};
 
+use crate::gauges::LABELLED_HUBS_MAX;
 use crate::telemetry::hub_metrics;
-use crate::telemetry::work::LABELLED_HUBS_MAX;
 
 const CREATED: &str = "longhaul_instances_created_total";
 const ENDED: &str = "longhaul_instances_ended_total";
@@ -43,7 +43,7 @@ impl Meters {
         }
     }
 
-    pub(super) fn record(&mut self, tally: &DispatchStats, hubs: &[(HubId, HubName)]) {
+    pub(super) fn record(&mut self, stats: &DispatchStats, hubs: &[(HubId, HubName)]) {
         let names: HashMap<HubId, &HubName> = hubs
             .iter()
             .take(LABELLED_HUBS_MAX)
@@ -56,9 +56,9 @@ impl Meters {
                 .map_or(OTHERS, |name| name.as_str())
                 .to_owned()
         };
-        let runs = tally.activities.iter();
+        let runs = stats.activities.iter();
         let runs = runs.map(|((hub, name), runs)| (ACTIVITY_RUNS, hub, name, *runs));
-        let failures = tally
+        let failures = stats
             .failing
             .iter()
             .filter(|((_, kind, _), _)| *kind == WorkKind::Activity);
@@ -78,9 +78,9 @@ impl Meters {
                 )
             });
         }
-        for (hub, tally) in &tally.hubs {
+        for (hub, stats) in &stats.hubs {
             let name = label(hub);
-            hub_metrics::record(&name, || record_hub(name.clone(), tally));
+            hub_metrics::record(&name, || record_hub(name.clone(), stats));
         }
     }
 
@@ -109,17 +109,17 @@ impl Meters {
     }
 }
 
-fn record_hub(name: String, tally: &HubStats) {
-    count(CREATED, &[("hub", name.clone())], tally.created);
+fn record_hub(name: String, stats: &HubStats) {
+    count(CREATED, &[("hub", name.clone())], stats.created);
     for (status, ended) in [
-        ("completed", tally.ended.completed),
-        ("failed", tally.ended.failed),
-        ("terminated", tally.ended.terminated),
+        ("completed", stats.ended.completed),
+        ("failed", stats.ended.failed),
+        ("terminated", stats.ended.terminated),
     ] {
         let labels = [("hub", name.clone()), ("status", status.to_owned())];
         count(ENDED, &labels, ended);
     }
-    for (kind, work) in WorkKind::ALL.into_iter().zip(&tally.work) {
+    for (kind, work) in WorkKind::ALL.into_iter().zip(&stats.work) {
         let labels = [("hub", name.clone()), ("kind", kind.name().to_owned())];
         count(COMPLETED, &labels, work.answered.count());
         count(STALE, &labels, work.stale);
@@ -134,7 +134,7 @@ fn record_hub(name: String, tally: &HubStats) {
         observe(DISPATCH, &labels, &work.dispatched);
         observe(TURNAROUND, &labels, &work.answered);
     }
-    observe(LATENESS, &[("hub", name)], &tally.timers);
+    observe(LATENESS, &[("hub", name)], &stats.timers);
 }
 
 /// Adds to a counter. A series exists only after its first event.

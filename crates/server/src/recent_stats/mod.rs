@@ -23,7 +23,7 @@ use tokio::time::MissedTickBehavior;
 use self::failing::FailureCounts;
 use self::meters::Meters;
 use self::ring::Ring;
-use crate::telemetry::work::HubNames;
+use crate::gauges::HubNames;
 
 pub(crate) use failing::merge as merge_failing;
 pub(crate) use ring::merge;
@@ -37,9 +37,9 @@ const STEPS_MAX: usize = 720;
 
 /// The statistics of the last hours. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct RecentStats(Arc<Mutex<Remembered>>);
+pub(crate) struct RecentStats(Arc<Mutex<Rings>>);
 
-struct Remembered {
+struct Rings {
     /// Time of the first measurement.
     since: Option<Timestamp>,
     short: Ring,
@@ -49,7 +49,7 @@ struct Remembered {
 
 impl RecentStats {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new(Remembered {
+        Self(Arc::new(Mutex::new(Rings {
             since: None,
             short: Ring::new(SHORT, STEPS_MAX),
             long: Ring::new(LONG, STEPS_MAX),
@@ -57,22 +57,22 @@ impl RecentStats {
         })))
     }
 
-    fn record(&self, now: Timestamp, tally: DispatchStats, workers: &[(HubId, ring::Workers)]) {
+    fn record(&self, now: Timestamp, stats: DispatchStats, workers: &[(HubId, ring::Workers)]) {
         let mut remembered = self.0.lock();
-        let Remembered {
+        let Rings {
             since,
             short,
             long,
             failing,
         } = &mut *remembered;
         since.get_or_insert(now);
-        short.record(now, &tally, workers);
-        long.record(now, &tally, workers);
-        failing.record(now, tally.failing, tally.activities);
+        short.record(now, &stats, workers);
+        long.record(now, &stats, workers);
+        failing.record(now, stats.failing, stats.activities);
     }
 
     /// Returns the requested steps and failures.
-    pub(crate) fn told(&self, request: wire::GetCourseRequest, now: Timestamp) -> wire::Course {
+    pub(crate) fn to_wire(&self, request: wire::GetCourseRequest, now: Timestamp) -> wire::Course {
         let hub = (request.hub_id != 0).then_some(HubId(request.hub_id));
         let remembered = self.0.lock();
         let ring = match request.step_seconds {
@@ -94,8 +94,8 @@ impl RecentStats {
 }
 
 /// Records the statistics of the partitions that this node leads every 5 s. Never returns.
-pub(crate) async fn keep(
-    course: RecentStats,
+pub(crate) async fn run(
+    series: RecentStats,
     partitions: Partitions,
     clock: Arc<dyn Clock>,
     hubs: HubNames,
@@ -105,14 +105,14 @@ pub(crate) async fn keep(
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         interval.tick().await;
-        let mut tally = DispatchStats::default();
+        let mut stats = DispatchStats::default();
         for partition in partitions.all_hosted() {
             if let Some(taken) = partition.take_stats() {
-                tally.merge(taken);
+                stats.merge(taken);
             }
         }
         let workers = ring::workers(&partitions.worker_streams().streams(None));
-        meters.record(&tally, &hubs());
-        course.record(clock.now(), tally, &workers);
+        meters.record(&stats, &hubs());
+        series.record(clock.now(), stats, &workers);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, StreamView};
-use longhaul_proto::admin::v1::Step as Told;
+use longhaul_proto::admin::v1::Step as WireStep;
 use longhaul_types::{HubId, Timestamp};
 
 /// Maximum number of hubs that a step counts separately; all others are counted together.
@@ -83,7 +83,7 @@ impl Ring {
     pub(super) fn record(
         &mut self,
         now: Timestamp,
-        tally: &DispatchStats,
+        stats: &DispatchStats,
         workers: &[(HubId, Workers)],
     ) {
         let number = self.number(now);
@@ -100,8 +100,8 @@ impl Ring {
         // If the clock was set back, the events count for the last step.
         let step = self.steps.back_mut().expect("just made sure");
         step.hubs.values_mut().for_each(Figures::forget_moment);
-        for (hub, tally) in &tally.hubs {
-            step.of(*hub).add(tally);
+        for (hub, stats) in &stats.hubs {
+            step.of(*hub).add(stats);
         }
         for (hub, workers) in workers {
             let known = &mut step.of(*hub).workers;
@@ -112,12 +112,12 @@ impl Ring {
 
     /// Returns up to `steps` steps of one hub, or of all hubs together. The last one is the step before the one that
     /// contains `now`.
-    pub(super) fn newest(&self, steps: usize, now: Timestamp, hub: Option<HubId>) -> Vec<Told> {
+    pub(super) fn newest(&self, steps: usize, now: Timestamp, hub: Option<HubId>) -> Vec<WireStep> {
         let end = self.number(now);
         let from = end.saturating_sub(steps as u64);
         let steps = self.steps.iter();
         let steps = steps.filter(|step| (from..end).contains(&step.number));
-        steps.map(|step| step.told(hub)).collect()
+        steps.map(|step| step.to_wire(hub)).collect()
     }
 }
 
@@ -128,17 +128,17 @@ impl Step {
         self.hubs.entry(hub).or_default()
     }
 
-    fn told(&self, hub: Option<HubId>) -> Told {
-        let mut told = Told {
+    fn to_wire(&self, hub: Option<HubId>) -> WireStep {
+        let mut to_wire = WireStep {
             number: self.number,
-            ..Told::default()
+            ..WireStep::default()
         };
         for (of, figures) in &self.hubs {
             if hub.is_none_or(|hub| hub == *of) {
-                add(&mut told, figures.told());
+                add(&mut to_wire, figures.to_wire());
             }
         }
-        told
+        to_wire
     }
 }
 
@@ -149,21 +149,21 @@ impl Figures {
         self.workers = Workers::default();
     }
 
-    fn add(&mut self, tally: &HubStats) {
-        self.created += tally.created;
-        self.completed += tally.ended.completed;
-        self.failed += tally.ended.failed;
-        self.terminated += tally.ended.terminated;
-        for work in &tally.work {
+    fn add(&mut self, stats: &HubStats) {
+        self.created += stats.created;
+        self.completed += stats.ended.completed;
+        self.failed += stats.ended.failed;
+        self.terminated += stats.ended.terminated;
+        for work in &stats.work {
             put_over(&mut self.dispatched, &work.dispatched);
             put_over(&mut self.answered, &work.answered);
         }
-        self.queued += tally.queued;
-        self.parked += tally.parked;
+        self.queued += stats.queued;
+        self.parked += stats.parked;
     }
 
-    fn told(&self) -> Told {
-        Told {
+    fn to_wire(&self) -> WireStep {
+        WireStep {
             number: 0,
             created: self.created,
             completed: self.completed,
@@ -189,9 +189,9 @@ fn put_over(counts: &mut Box<[u32]>, more: &LatencyHistogram) {
 }
 
 /// Merges the steps of several nodes: adds up those with the same number.
-pub(crate) fn merge(courses: impl IntoIterator<Item = Vec<Told>>) -> Vec<Told> {
-    let mut steps: BTreeMap<u64, Told> = BTreeMap::new();
-    for step in courses.into_iter().flatten() {
+pub(crate) fn merge(all_series: impl IntoIterator<Item = Vec<WireStep>>) -> Vec<WireStep> {
+    let mut steps: BTreeMap<u64, WireStep> = BTreeMap::new();
+    for step in all_series.into_iter().flatten() {
         let number = step.number;
         let known = steps.entry(number).or_default();
         add(known, step);
@@ -200,7 +200,7 @@ pub(crate) fn merge(courses: impl IntoIterator<Item = Vec<Told>>) -> Vec<Told> {
     steps.into_values().collect()
 }
 
-fn add(sum: &mut Told, more: Told) {
+fn add(sum: &mut WireStep, more: WireStep) {
     sum.created += more.created;
     sum.completed += more.completed;
     sum.failed += more.failed;
@@ -230,19 +230,19 @@ mod tests {
         Timestamp { seconds, nanos: 0 }
     }
 
-    fn tally(hub: u32, created: u64) -> DispatchStats {
+    fn stats(hub: u32, created: u64) -> DispatchStats {
         let mut of_hub = HubStats {
             created,
             queued: created,
             ..HubStats::default()
         };
         of_hub.work[0].answered.record(Duration::from_millis(1));
-        let mut tally = DispatchStats::default();
-        tally.hubs.insert(HubId(hub), of_hub);
-        tally
+        let mut stats = DispatchStats::default();
+        stats.hubs.insert(HubId(hub), of_hub);
+        stats
     }
 
-    fn told(ring: &Ring, now: i64, hub: Option<u32>) -> Vec<(u64, u64, u64)> {
+    fn to_wire(ring: &Ring, now: i64, hub: Option<u32>) -> Vec<(u64, u64, u64)> {
         let steps = ring.newest(10, at(now), hub.map(HubId)).into_iter();
         steps
             .map(|step| (step.number, step.created, step.queued))
@@ -252,31 +252,34 @@ mod tests {
     #[test]
     fn steps_have_their_events_and_their_final_state() {
         let mut ring = Ring::new(10, 3);
-        ring.record(at(101), &tally(1, 5), &[]);
-        ring.record(at(105), &tally(1, 2), &[]);
-        ring.record(at(111), &tally(2, 1), &[]);
+        ring.record(at(101), &stats(1, 5), &[]);
+        ring.record(at(105), &stats(1, 2), &[]);
+        ring.record(at(111), &stats(2, 1), &[]);
         assert_eq!(
-            told(&ring, 119, None),
+            to_wire(&ring, 119, None),
             [(10, 7, 2)],
             "the last step is not complete"
         );
-        assert_eq!(told(&ring, 120, None), [(10, 7, 2), (11, 1, 1)]);
-        assert_eq!(told(&ring, 120, Some(2)), [(10, 0, 0), (11, 1, 1)]);
-        assert_eq!(told(&ring, 300, None), [], "long ago");
+        assert_eq!(to_wire(&ring, 120, None), [(10, 7, 2), (11, 1, 1)]);
+        assert_eq!(to_wire(&ring, 120, Some(2)), [(10, 0, 0), (11, 1, 1)]);
+        assert_eq!(to_wire(&ring, 300, None), [], "long ago");
         for second in [121, 131, 141] {
             ring.record(at(second), &DispatchStats::default(), &[]);
         }
-        assert_eq!(told(&ring, 150, None), [(12, 0, 0), (13, 0, 0), (14, 0, 0)]);
+        assert_eq!(
+            to_wire(&ring, 150, None),
+            [(12, 0, 0), (13, 0, 0), (14, 0, 0)]
+        );
     }
 
     #[test]
     fn hubs_beyond_the_limit_are_counted_together() {
         let mut ring = Ring::new(10, 3);
         for hub in 1..=300 {
-            ring.record(at(1), &tally(hub, 1), &[]);
+            ring.record(at(1), &stats(hub, 1), &[]);
         }
         assert_eq!(ring.steps[0].hubs.len(), SINGLE_HUBS_MAX + 1);
-        assert_eq!(told(&ring, 10, None)[0].1, 300);
+        assert_eq!(to_wire(&ring, 10, None)[0].1, 300);
     }
 
     #[test]
@@ -284,7 +287,7 @@ mod tests {
         let of_node = |created: &[(i64, u64)]| {
             let mut ring = Ring::new(10, 10);
             for (second, created) in created {
-                ring.record(at(*second), &tally(1, *created), &[]);
+                ring.record(at(*second), &stats(1, *created), &[]);
             }
             ring.newest(10, at(100), None)
         };

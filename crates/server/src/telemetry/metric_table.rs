@@ -3,14 +3,14 @@
 //! The components record their metrics by name. The descriptions on the metrics page and `docs/reference/metrics.md` come
 //! from this table, and a test fails if the sources name a metric that it lacks.
 
-#[cfg(test)]
-pub(crate) mod reference;
+mod reference;
+
+pub use reference::reference_page;
 
 /// One family of series.
 pub(super) struct Metric {
     pub(super) name: &'static str,
     pub(super) kind: Kind,
-    #[cfg_attr(not(test), expect(dead_code, reason = "only the reference lists them"))]
     labels: &'static [&'static str],
     pub(super) help: &'static str,
 }

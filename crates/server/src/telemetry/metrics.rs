@@ -75,7 +75,7 @@ impl MetricsPage {
     }
 
     /// Adds recorded samples to the histograms every 5 s, and reports dropped log lines. Never returns.
-    pub async fn keep_folding(self) {
+    pub async fn fold_regularly(self) {
         let mut interval = tokio::time::interval(FOLD_INTERVAL);
         let mut reported = (0, 0);
         loop {

@@ -1,16 +1,12 @@
 //! Telemetry: logs on standard error, metrics as a page, and traces for a collector.
 
-pub(crate) mod gauges;
 pub(crate) mod hub_metrics;
 pub mod log_queue;
 pub mod logs;
-pub(crate) mod memory;
-pub(crate) mod metric_table;
+pub mod metric_table;
 pub mod metrics;
 mod process;
 pub mod traces;
-pub(crate) mod wal;
-pub(crate) mod work;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

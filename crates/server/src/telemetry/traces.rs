@@ -8,6 +8,7 @@
 //! Each span is linked to the trace context of its caller or SDK, but has no parent, so that the traces of SDKs look
 //! the same with and without the server's spans. Without a collector, no spans are created.
 
+mod calls;
 mod collector;
 mod export;
 mod layer;
@@ -23,6 +24,7 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::registry::LookupSpan;
 
+pub use calls::{Traced, TracedAnswer};
 pub use export::{Exporter, Traces};
 use layer::{Queue, SpanLayer};
 

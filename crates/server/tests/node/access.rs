@@ -21,7 +21,7 @@ use longhaul_auth::NewKey;
 use longhaul_client::{BackendClient, CallError, Client, Endpoint, WorkItemStream};
 use longhaul_proto::sidecar::CreateInstanceRequest;
 use longhaul_server::config::{Anonymous, Config, OptionalFile};
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
@@ -30,7 +30,7 @@ use crate::support::{dashboard_port, new_dir, start, until};
 
 /// A node that asks callers to sign in, with its admin key.
 struct Guarded {
-    node: Node,
+    node: Server,
     admin: String,
     _dir: TempDir,
 }

@@ -15,7 +15,7 @@ use longhaul_cli::manage;
 use longhaul_client::Client;
 use longhaul_client::worker::{History, Progress, Registry, Slots, Turn, Worker, actions};
 use longhaul_server::args::{Cli, Command};
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
@@ -62,26 +62,26 @@ async fn content(response: http::Response<Incoming>) -> (StatusCode, Value) {
     (head.status, json)
 }
 
-async fn get(node: &Node, path: &str) -> Value {
+async fn get(node: &Server, path: &str) -> Value {
     let response = send(dashboard_port(node), Method::GET, path, &[], None).await;
     let (status, answer) = content(response).await;
     assert_eq!(status, StatusCode::OK, "{path}: {answer}");
     answer
 }
 
-async fn post(node: &Node, path: &str, body: Value) -> (StatusCode, Value) {
+async fn post(node: &Server, path: &str, body: Value) -> (StatusCode, Value) {
     let port = dashboard_port(node);
     content(send(port, Method::POST, path, &[], Some(body)).await).await
 }
 
-async fn done(node: &Node, path: &str, body: Value) -> Value {
+async fn done(node: &Server, path: &str, body: Value) -> Value {
     let (status, answer) = post(node, path, body).await;
     assert!(status.is_success(), "{path}: {status} {answer}");
     answer
 }
 
 /// Repeats a request until `is_there` accepts the response.
-async fn until(node: &Node, path: &str, is_there: impl Fn(&Value) -> bool) -> Value {
+async fn until(node: &Server, path: &str, is_there: impl Fn(&Value) -> bool) -> Value {
     let asking = async {
         loop {
             let answer = get(node, path).await;
@@ -565,7 +565,7 @@ async fn instance_ids_can_equal_names_of_routes() {
 }
 
 /// Runs a command as typed on the command line, and returns its exit code.
-async fn typed(node: &Node, words: &[&str]) -> u8 {
+async fn typed(node: &Server, words: &[&str]) -> u8 {
     let endpoint = format!("--endpoint=http://127.0.0.1:{}", node.ports().grpc.port);
     let words = ["longhaul"]
         .iter()

@@ -12,7 +12,7 @@ use longhaul_proto::sidecar::{
     GetWorkItemsRequest, OrchestrationStatus,
 };
 use longhaul_server::config::Config;
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
@@ -34,7 +34,7 @@ impl Interceptor for OfHub {
 
 type Stub = TaskHubSidecarServiceClient<InterceptedService<Channel, OfHub>>;
 
-async fn stub(node: &Node, hub: &'static str) -> Stub {
+async fn stub(node: &Server, hub: &'static str) -> Stub {
     TaskHubSidecarServiceClient::with_interceptor(channel(node).await, OfHub(hub))
 }
 
@@ -67,7 +67,7 @@ async fn exists(stub: &mut Stub, id: &str) -> bool {
     answer.into_inner().exists
 }
 
-fn names(node: &Node) -> Vec<String> {
+fn names(node: &Server) -> Vec<String> {
     node.hubs().iter().map(ToString::to_string).collect()
 }
 

@@ -11,9 +11,9 @@ use longhaul_client::{Client, Detail, Worker};
 use longhaul_proto::admin::v1::HealthRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationStatus};
-use longhaul_server::admin::restore;
 use longhaul_server::args::{Cli, ClusterCommand, Command};
-use longhaul_server::node::Node;
+use longhaul_server::restore_command;
+use longhaul_server::server::Server;
 use tokio::time::timeout;
 
 use crate::support::{channel, connect_to, new_dir, start_in};
@@ -36,7 +36,7 @@ pub(crate) async fn typed(words: Vec<String>) -> u8 {
             Command::Node(it) => operate::run(operate::Command::Node(it)),
             Command::Partition(it) => operate::run(operate::Command::Partition(it)),
             Command::Backup(it) => operate::run(operate::Command::Backup(it)),
-            Command::Restore(it) => restore::run(&it),
+            Command::Restore(it) => restore_command::run(&it),
             other => panic!("{other:?} is not an operator's"),
         }
     };
@@ -53,7 +53,7 @@ pub(crate) async fn typed(words: Vec<String>) -> u8 {
 }
 
 /// Checks that the cluster is healthy. Ignores a nearly full disk of the machine that runs the tests.
-async fn check_healthy(node: &Node) {
+async fn check_healthy(node: &Server) {
     let mut admin = AdminClient::new(channel(node).await);
     let report = admin.health(HealthRequest {}).await.expect("answered");
     let findings = report.into_inner().findings;
@@ -66,7 +66,7 @@ async fn check_healthy(node: &Node) {
     assert_eq!(code, if findings.is_empty() { 0 } else { 10 });
 }
 
-pub(crate) async fn on(node: &Node, words: &[&str]) -> u8 {
+pub(crate) async fn on(node: &Server, words: &[&str]) -> u8 {
     let port = node.ports().grpc.port;
     let endpoint = format!("--endpoint=http://127.0.0.1:{port}");
     let words = words.iter().map(|&word| word.to_owned());

@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 
 use crate::support::{connect_to, new_dir, start, start_in};
 
-fn cluster_of(node: &Node) -> String {
+fn cluster_of(node: &Server) -> String {
     let formed = node.about().formed.get();
     formed.expect("it serves").cluster.clone()
 }

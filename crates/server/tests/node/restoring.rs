@@ -8,7 +8,7 @@ use longhaul_client::Detail;
 use longhaul_proto::admin::v1::GetClusterRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_server::config::{Label, Peer};
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 use tempfile::TempDir;
 
 use crate::operating::{on, start_orchestration, text, typed};
@@ -52,7 +52,7 @@ impl Machines {
         assert_eq!(typed(words).await, 0);
     }
 
-    async fn try_start(&self, node: usize) -> anyhow::Result<Node> {
+    async fn try_start(&self, node: usize) -> anyhow::Result<Server> {
         start(&self.dirs[node], |config| {
             config.cluster.name = Label(Some(self.peers[node].name.clone()));
             config.cluster.peers.clone_from(&self.peers);
@@ -60,7 +60,7 @@ impl Machines {
         .await
     }
 
-    async fn start(&self, nodes: &[usize]) -> Vec<Node> {
+    async fn start(&self, nodes: &[usize]) -> Vec<Server> {
         let started = join_all(nodes.iter().map(|node| self.try_start(*node))).await;
         started
             .into_iter()
@@ -83,8 +83,8 @@ async fn backup(dir: &TempDir) -> PathBuf {
 }
 
 /// Checks that the nodes become one cluster that has the instance three times, and stops them.
-async fn check_one_cluster(nodes: Vec<Node>) {
-    let cluster_of = |node: &Node| node.about().formed.get().expect("formed").cluster.clone();
+async fn check_one_cluster(nodes: Vec<Server>) {
+    let cluster_of = |node: &Server| node.about().formed.get().expect("formed").cluster.clone();
     assert!(
         nodes
             .iter()
@@ -106,7 +106,7 @@ async fn check_one_cluster(nodes: Vec<Node>) {
         assert!(found.is_some());
     }
     drop(admin);
-    join_all(nodes.into_iter().map(Node::stop)).await;
+    join_all(nodes.into_iter().map(Server::stop)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

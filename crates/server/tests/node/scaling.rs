@@ -8,8 +8,8 @@ use longhaul_proto::keda::external_scaler_client::ExternalScalerClient;
 use longhaul_proto::keda::{GetMetricsRequest, IsActiveResponse, ScaledObjectRef};
 use longhaul_proto::sidecar::{CreateInstanceRequest, GetWorkItemsRequest};
 use longhaul_server::config::{Config, Label, Peer};
-use longhaul_server::listen::{ListenAddress, OptionalAddress};
-use longhaul_server::node::Node;
+use longhaul_server::config::{ListenAddress, OptionalAddress};
+use longhaul_server::server::Server;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
@@ -28,7 +28,7 @@ pub(crate) struct Keda {
 
 impl Keda {
     /// Connects to a node, with a trigger for `orders` that has these keys, too.
-    pub(crate) async fn connect(node: &Node, metadata: &[(&str, &str)]) -> Self {
+    pub(crate) async fn connect(node: &Server, metadata: &[(&str, &str)]) -> Self {
         let usual = [
             ("scalerAddress", "longhaul:8080"),
             ("taskhubName", "orders"),
@@ -168,7 +168,7 @@ async fn wrong_triggers_are_refused_with_what_to_change() {
 }
 
 /// Starts three nodes that are one cluster.
-async fn start_cluster(dirs: &[tempfile::TempDir; 3]) -> Vec<Node> {
+async fn start_cluster(dirs: &[tempfile::TempDir; 3]) -> Vec<Server> {
     let mut held = Vec::new();
     let mut peers = Vec::new();
     for nth in 1..=dirs.len() {
@@ -230,5 +230,5 @@ async fn every_node_of_a_cluster_answers_for_the_whole_task_hub() {
         let found = keda.poll().await.expect("answered");
         assert_eq!(found, (2.0, 0.0, false));
     }
-    futures::future::join_all(nodes.into_iter().map(Node::stop)).await;
+    futures::future::join_all(nodes.into_iter().map(Server::stop)).await;
 }

@@ -1,7 +1,7 @@
 //! Tests of the services on a node's ports.
 
 use http::StatusCode;
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
@@ -102,11 +102,11 @@ macro_rules! list_services {
     }};
 }
 
-async fn reflected(node: &Node) -> Vec<String> {
+async fn reflected(node: &Server) -> Vec<String> {
     list_services!(v1, node)
 }
 
-async fn reflected_alpha(node: &Node) -> Vec<String> {
+async fn reflected_alpha(node: &Server) -> Vec<String> {
     list_services!(v1alpha, node)
 }
 
@@ -134,7 +134,7 @@ async fn unknown_hubs_are_refused_unless_they_are_created_on_first_use() {
 async fn two_nodes_run_in_one_process() {
     let dirs = [new_dir(), new_dir()];
     let (one, other) = (start_in(&dirs[0]).await, start_in(&dirs[1]).await);
-    let cluster = |node: &Node| node.about().formed.get().map(|it| it.cluster.clone());
+    let cluster = |node: &Server| node.about().formed.get().map(|it| it.cluster.clone());
     assert_ne!(cluster(&one), cluster(&other));
     one.stop().await;
     connect_to(&other, "default")

@@ -15,7 +15,7 @@ use longhaul_proto::sidecar::{
 };
 use longhaul_server::config::Config;
 use longhaul_server::data_dir::{DataDir, Fresh};
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 use tokio::net::TcpListener;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
@@ -81,7 +81,7 @@ async fn wait_until_not_ready(dashboard_port: u16) {
     panic!("still ready");
 }
 
-async fn stub(node: &Node) -> Stub<Channel> {
+async fn stub(node: &Server) -> Stub<Channel> {
     Stub::new(channel(node).await)
 }
 

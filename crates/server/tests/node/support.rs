@@ -12,7 +12,9 @@ use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_proto::sidecar::{OrchestratorResponse, work_item};
 use longhaul_server::config::{Config, Loaded};
 use longhaul_server::fault::FaultHandler;
-use longhaul_server::node::{DataPlace, Node, NodeSetup, PlainGrpc};
+use longhaul_server::files::DataPlace;
+use longhaul_server::ports::PlainGrpc;
+use longhaul_server::server::{Server, ServerSetup};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tonic::transport::Channel;
@@ -23,7 +25,10 @@ pub(crate) fn new_dir() -> TempDir {
 }
 
 /// Starts a node in `dir`, on free ports.
-pub(crate) async fn start(dir: &TempDir, change: impl FnOnce(&mut Config)) -> anyhow::Result<Node> {
+pub(crate) async fn start(
+    dir: &TempDir,
+    change: impl FnOnce(&mut Config),
+) -> anyhow::Result<Server> {
     let mut config = Config::dev();
     config.node.data_dir = dir.path().join("data");
     config.listen.grpc.port = 0;
@@ -32,18 +37,18 @@ pub(crate) async fn start(dir: &TempDir, change: impl FnOnce(&mut Config)) -> an
     change(&mut config);
     let loaded = Loaded::of(config);
     loaded.validate()?;
-    let mut setup = NodeSetup::of_machine(&loaded, DataPlace::Configured, PlainGrpc::Off)?;
-    setup.on_fault = FaultHandler::new(|cause| panic!("{cause}"));
-    Node::start(setup).await
+    let mut setup = ServerSetup::of_process(&loaded, DataPlace::Configured, PlainGrpc::Off)?;
+    setup.machine.on_fault = FaultHandler::new(|cause| panic!("{cause}"));
+    Server::start(setup).await
 }
 
 /// Starts a node in `dir`, with the defaults of `longhaul dev`.
-pub(crate) async fn start_in(dir: &TempDir) -> Node {
+pub(crate) async fn start_in(dir: &TempDir) -> Server {
     start(dir, |_| {}).await.expect("starts")
 }
 
 /// Connects a client to one task hub of a node.
-pub(crate) async fn connect_to(node: &Node, hub: &str) -> Client {
+pub(crate) async fn connect_to(node: &Server, hub: &str) -> Client {
     let port = node.ports().grpc.port;
     let endpoint = Endpoint::new(&format!("http://127.0.0.1:{port}")).expect("a valid URL");
     Client::connect(&endpoint.with_task_hub(hub))
@@ -52,7 +57,7 @@ pub(crate) async fn connect_to(node: &Node, hub: &str) -> Client {
 }
 
 /// Opens a gRPC channel to a node, for tools and plain stubs.
-pub(crate) async fn channel(node: &Node) -> Channel {
+pub(crate) async fn channel(node: &Server) -> Channel {
     let url = format!("http://127.0.0.1:{}", node.ports().grpc.port);
     Channel::from_shared(url)
         .expect("a valid URL")
@@ -62,7 +67,7 @@ pub(crate) async fn channel(node: &Node) -> Channel {
 }
 
 /// Returns the texts of the node's health findings of one kind.
-pub(crate) async fn findings(node: &Node, kind: &str) -> Vec<String> {
+pub(crate) async fn findings(node: &Server, kind: &str) -> Vec<String> {
     let mut admin = AdminClient::new(channel(node).await);
     let report = admin.health(HealthRequest {}).await.expect("answered");
     let findings = report.into_inner().findings.into_iter();
@@ -72,7 +77,7 @@ pub(crate) async fn findings(node: &Node, kind: &str) -> Vec<String> {
         .collect()
 }
 
-pub(crate) fn dashboard_port(node: &Node) -> u16 {
+pub(crate) fn dashboard_port(node: &Server) -> u16 {
     node.ports().dashboard.as_ref().expect("it is on").port
 }
 

@@ -42,7 +42,7 @@ pub(super) async fn round(
 }
 
 async fn led_by(lead: Lead, args: &ClusterArgs, nodes: &Nodes) -> anyhow::Result<Throughput> {
-    let leading = leaders::bring_about(&mut nodes.admin().await?, lead).await?;
+    let leading = leaders::arrange(&mut nodes.admin().await?, lead).await?;
     hello5::saturated(args, nodes, nodes.named(&leading)).await
 }
 

@@ -47,7 +47,7 @@ pub(super) struct CaughtUp {
 
 pub(super) async fn round(args: &ClusterArgs, nodes: &mut Nodes) -> anyhow::Result<CaughtUp> {
     let mut admin = nodes.admin().await?;
-    leaders::bring_about(&mut admin, Lead::AllBut(last_name())).await?;
+    leaders::arrange(&mut admin, Lead::AllBut(last_name())).await?;
     let (_, others) = nodes.servers().split_last().expect("there are three");
     let traffic = Traffic::start(args, others).await?;
     traffic.with_background_load(sleep(args.warmup)).await;
@@ -59,7 +59,7 @@ pub(super) async fn round(args: &ClusterArgs, nodes: &mut Nodes) -> anyhow::Resu
     let (after, meanwhile) = traffic.with_background_load(catch_up(nodes)).await;
     let after = after?;
     traffic.stop().await;
-    leaders::bring_about(&mut admin, Lead::All).await?;
+    leaders::arrange(&mut admin, Lead::All).await?;
     Ok(CaughtUp::of(after, entries, before, meanwhile))
 }
 

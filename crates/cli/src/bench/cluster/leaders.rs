@@ -31,7 +31,7 @@ pub(super) enum Lead {
 
 /// Makes exactly these nodes lead partitions. Returns their names when every partition has its preferred leader and no
 /// replica is being moved.
-pub(super) async fn bring_about(admin: &mut Connection, lead: Lead) -> anyhow::Result<Vec<String>> {
+pub(super) async fn arrange(admin: &mut Connection, lead: Lead) -> anyhow::Result<Vec<String>> {
     let began = Instant::now();
     let leading = lead.nodes(&admin.cluster().await?);
     ensure!(!leading.is_empty(), "no node is left to lead");

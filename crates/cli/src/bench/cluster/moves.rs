@@ -46,14 +46,14 @@ pub(super) async fn round(args: &ClusterArgs, nodes: &Nodes) -> anyhow::Result<M
     traffic.with_background_load(sleep(args.warmup)).await;
     let ((), without) = traffic.with_background_load(sleep(args.duration)).await;
     let (moves, with) = traffic
-        .with_background_load(keep_moving(args, &mut admin))
+        .with_background_load(move_regularly(args, &mut admin))
         .await;
     traffic.stop().await;
-    leaders::bring_about(&mut admin, leaders::Lead::All).await?;
+    leaders::arrange(&mut admin, leaders::Lead::All).await?;
     Ok(Moved::of(moves, without, with))
 }
 
-async fn keep_moving(args: &ClusterArgs, admin: &mut Connection) -> Moves {
+async fn move_regularly(args: &ClusterArgs, admin: &mut Connection) -> Moves {
     let end = Instant::now() + args.duration;
     let mut moves = Moves::default();
     for nth in 0.. {

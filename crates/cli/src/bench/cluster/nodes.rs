@@ -45,7 +45,7 @@ impl Nodes {
         // Start them concurrently, because no node serves calls before the cluster is formed.
         try_join_all(servers.iter_mut().map(ScratchServer::start)).await?;
         let nodes = Self(servers);
-        leaders::bring_about(&mut nodes.admin().await?, Lead::All).await?;
+        leaders::arrange(&mut nodes.admin().await?, Lead::All).await?;
         Ok(nodes)
     }
 

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::ClusterArgs;
 use crate::bench::{
     load::{
-        Errors, Latency, Load, Pace, Run, Scenario, Tally, Window, background_load,
+        Counts, Errors, Latency, Load, Pace, Run, Scenario, Window, background_load,
         connections_for, drive, worker_slots_for,
     },
     orchestrators::{self, Plan},
@@ -92,17 +92,17 @@ impl<'a> Traffic<'a> {
             each.map(|process| process.and_then(Process::cpu)).collect()
         };
         let readings = drive(load, || run.runner(), cpu).await;
-        let completed = readings.tally.completed as f64;
+        let completed = readings.counts.completed as f64;
         let spent = readings.before.iter().zip(&readings.after);
         let us_each = spent.map(|(before, after)| {
             let spent = (*after)?.checked_sub((*before)?)?;
             ratio(spent.as_secs_f64() * 1e6, completed)
         });
         Throughput {
-            orchestrations: readings.tally.completed,
+            orchestrations: readings.counts.completed,
             orchestrations_per_s: ratio(completed, readings.elapsed.as_secs_f64()),
-            latency_ms: Latency::of(&readings.tally.latency_us),
-            errors: Errors::of(&readings.tally),
+            latency_ms: Latency::of(&readings.counts.latency_us),
+            errors: Errors::of(&readings.counts),
             server_cpu_us_per_orchestration: us_each.collect(),
         }
     }
@@ -114,8 +114,8 @@ impl<'a> Traffic<'a> {
     ) -> (T, Fared) {
         let run = self.run();
         let runner = run.runner();
-        let (outcome, tally) = background_load(self.args.rate, runner, scene).await;
-        (outcome, Fared::of(&tally))
+        let (outcome, counts) = background_load(self.args.rate, runner, scene).await;
+        (outcome, Fared::of(&counts))
     }
 
     pub(super) async fn stop(self) {
@@ -171,10 +171,10 @@ impl Throughput {
 }
 
 impl Fared {
-    fn of(tally: &Tally) -> Self {
+    fn of(counts: &Counts) -> Self {
         Self {
-            latency_ms: Latency::of(&tally.latency_us),
-            errors: Errors::of(tally),
+            latency_ms: Latency::of(&counts.latency_us),
+            errors: Errors::of(counts),
         }
     }
 

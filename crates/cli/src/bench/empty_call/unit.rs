@@ -92,7 +92,7 @@ pub(in crate::bench) async fn measure(
         drain_max: CALL_TIMEOUT,
     };
     let readings = drive(load, begin, || process.cpu()).await;
-    if let Some((kind, count)) = readings.tally.failures.first_key_value() {
+    if let Some((kind, count)) = readings.counts.failures.first_key_value() {
         anyhow::bail!("{count} empty calls failed: {kind}");
     }
     let cpu = readings
@@ -100,7 +100,7 @@ pub(in crate::bench) async fn measure(
         .zip(readings.before)
         .and_then(|(after, before)| after.checked_sub(before));
     Ok(Unit {
-        calls: readings.tally.completed,
+        calls: readings.counts.completed,
         cpu: cpu.context("cannot read the CPU time of the server of the empty call")?,
         elapsed: duration,
         in_flight: in_flight.get(),

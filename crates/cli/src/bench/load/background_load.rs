@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::{task::JoinSet, time::sleep_until};
 
 use super::{
-    tally::{Failure, Recorder, Tally},
+    counts::{Counts, Failure, Recorder},
     window::Window,
 };
 
@@ -17,7 +17,7 @@ pub(in crate::bench) async fn background_load<T, F>(
     per_s: f64,
     operation: impl Fn() -> F,
     scene: impl Future<Output = T>,
-) -> (T, Tally)
+) -> (T, Counts)
 where
     F: Future<Output = Result<(), Failure>> + Send + 'static,
 {
@@ -74,11 +74,11 @@ mod tests {
                 }
             }
         };
-        let ((), tally) = background_load(1_000.0, operation, enough.notified()).await;
+        let ((), counts) = background_load(1_000.0, operation, enough.notified()).await;
         let begun = begun.into_inner();
         assert!(begun >= 20);
-        assert_eq!((tally.failures["second"], tally.unfinished), (1, 0));
-        let (completed, timed) = (tally.completed, tally.latency_us.len());
+        assert_eq!((counts.failures["second"], counts.unfinished), (1, 0));
+        let (completed, timed) = (counts.completed, counts.latency_us.len());
         assert_eq!((completed, timed), (begun - 1, begun - 1));
     }
 }

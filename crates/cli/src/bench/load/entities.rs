@@ -49,7 +49,7 @@ pub(super) struct Settled {
 
 /// One reading of all entities.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Seen {
+struct States {
     applied: u64,
     queued: u64,
 }
@@ -90,7 +90,7 @@ impl Counters {
     ) -> anyhow::Result<Settled> {
         let begun = Instant::now();
         loop {
-            let seen = self.look(client).await?;
+            let seen = self.read_states(client).await?;
             let settled = self.judge(seen, begun.elapsed());
             let is_behind = seen.applied < settled.acknowledged || seen.queued > 0;
             if !is_behind || begun.elapsed() > timeout {
@@ -100,7 +100,7 @@ impl Counters {
         }
     }
 
-    fn judge(&self, seen: Seen, behind: Duration) -> Settled {
+    fn judge(&self, seen: States, behind: Duration) -> Settled {
         let asked = self.asked.load(Ordering::Relaxed);
         let acknowledged = self.acknowledged.load(Ordering::Relaxed);
         Settled {
@@ -114,23 +114,23 @@ impl Counters {
         }
     }
 
-    async fn look(&self, client: &Client) -> anyhow::Result<Seen> {
+    async fn read_states(&self, client: &Client) -> anyhow::Result<States> {
         let looks = stream::iter(&self.ids).map(|id| async move {
             let Some(entity) = client.get_entity(id).await? else {
-                return Ok(Seen::default());
+                return Ok(States::default());
             };
             let state = entity.serialized_state.unwrap_or_default();
             let applied = counter::number(&state)
                 .with_context(|| format!("{id} has the state `{state}`, which is not a number"))?;
-            anyhow::Ok(Seen {
+            anyhow::Ok(States {
                 applied,
                 queued: u64::try_from(entity.backlog_queue_size).unwrap_or(0),
             })
         });
         looks
             .buffer_unordered(LOOKS_IN_FLIGHT)
-            .try_fold(Seen::default(), |sum, seen| async move {
-                Ok(Seen {
+            .try_fold(States::default(), |sum, seen| async move {
+                Ok(States {
                     applied: sum.applied + seen.applied,
                     queued: sum.queued + seen.queued,
                 })
@@ -192,7 +192,7 @@ mod tests {
             (12, 0, true),
             (13, 0, false),
         ] {
-            let settled = counters.judge(Seen { applied, queued }, Duration::ZERO);
+            let settled = counters.judge(States { applied, queued }, Duration::ZERO);
             assert_eq!(
                 settled.is_right(),
                 right,

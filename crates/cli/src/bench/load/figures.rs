@@ -6,7 +6,7 @@ use hdrhistogram::Histogram;
 use longhaul_client::worker::Totals;
 use serde::Serialize;
 
-use super::{runners::Readings, tally::Tally};
+use super::{counts::Counts, runners::Readings};
 use crate::bench::{
     output::{ratio, rounded},
     process::Process,
@@ -81,16 +81,16 @@ pub(in crate::bench) struct Errors {
 impl Figures {
     pub(in crate::bench) fn of(readings: &Readings<Usage>) -> Self {
         let Readings {
-            tally,
+            counts,
             before,
             after,
             elapsed,
         } = readings;
         Self {
             elapsed: *elapsed,
-            completed: tally.completed,
-            latency: Latency::of(&tally.latency_us),
-            errors: Errors::of(tally),
+            completed: counts.completed,
+            latency: Latency::of(&counts.latency_us),
+            errors: Errors::of(counts),
             done: after
                 .worker
                 .zip(before.worker)
@@ -117,11 +117,11 @@ impl Figures {
 }
 
 impl Errors {
-    pub(in crate::bench) fn of(tally: &Tally) -> Self {
+    pub(in crate::bench) fn of(counts: &Counts) -> Self {
         Self {
-            count: tally.failures.values().sum(),
-            unfinished: tally.unfinished,
-            by_kind: tally.failures.clone(),
+            count: counts.failures.values().sum(),
+            unfinished: counts.unfinished,
+            by_kind: counts.failures.clone(),
         }
     }
 
@@ -182,7 +182,7 @@ mod tests {
     use std::time::Instant;
 
     use super::*;
-    use crate::bench::load::{Failure, Window, tally::Recorder};
+    use crate::bench::load::{Failure, Window, counts::Recorder};
 
     fn usage(cpu_ms: u64, totals: Totals) -> Usage {
         Usage {
@@ -201,7 +201,7 @@ mod tests {
             recorder.succeeded(Instant::now(), Instant::now());
         }
         let readings = Readings {
-            tally: recorder.finish(0),
+            counts: recorder.finish(0),
             before: usage(
                 1_000,
                 Totals {
@@ -240,7 +240,7 @@ mod tests {
         let figures = |recorder: Recorder| {
             let none = usage(0, Totals::default());
             Figures::of(&Readings {
-                tally: recorder.finish(0),
+                counts: recorder.finish(0),
                 before: none,
                 after: none,
                 elapsed: Duration::from_secs(1),

@@ -11,6 +11,7 @@
 
 mod args;
 mod background_load;
+mod counts;
 mod entities;
 mod figures;
 mod pace;
@@ -18,7 +19,6 @@ mod report;
 mod runners;
 mod scenario;
 mod service;
-mod tally;
 mod units;
 mod window;
 
@@ -38,11 +38,11 @@ use tokio::time::interval;
 pub use args::RunArgs;
 pub(super) use args::{connections_for, positive_rate, threads_default, worker_slots_for};
 pub(super) use background_load::background_load;
+pub(super) use counts::{Counts, Failure};
 pub(super) use figures::{Errors, Figures, Latency, Usage};
 pub(super) use pace::Pace;
 pub(super) use runners::{Load, drive};
 pub(super) use scenario::{Run, Scenario, called, failure, run_prefix};
-pub(super) use tally::{Failure, Tally};
 pub(super) use units::Units;
 pub(super) use window::Window;
 

@@ -12,8 +12,8 @@ use tokio::{
 };
 
 use super::{
+    counts::{Counts, Failure, Recorder},
     pace::Pace,
-    tally::{Failure, Recorder, Tally},
 };
 
 /// The pause of a runner after a failure, so that a failing server is not flooded with calls.
@@ -33,7 +33,7 @@ pub(in crate::bench) struct Load {
 /// The tally of a load, and the readings of a caller's function at the start and the end of the window.
 #[derive(Debug)]
 pub(in crate::bench) struct Readings<R> {
-    pub(in crate::bench) tally: Tally,
+    pub(in crate::bench) counts: Counts,
     pub(in crate::bench) before: R,
     pub(in crate::bench) after: R,
     /// The time between the two readings.
@@ -81,7 +81,7 @@ where
         }
     };
     Readings {
-        tally: recorder.finish(pace.untaken()),
+        counts: recorder.finish(pace.untaken()),
         before,
         after,
         elapsed,
@@ -141,13 +141,13 @@ mod tests {
             }
         };
         let readings = drive(load, runner, || operations.load(Ordering::SeqCst)).await;
-        let tally = readings.tally;
+        let counts = readings.counts;
         assert_eq!(operations.load(Ordering::SeqCst), 20);
         assert_eq!(
             (
-                tally.latency_us.len(),
-                tally.failures["third"],
-                tally.unfinished
+                counts.latency_us.len(),
+                counts.failures["third"],
+                counts.unfinished
             ),
             (19, 1, 0)
         );
@@ -176,9 +176,9 @@ mod tests {
         assert_eq!((readings.before, readings.after), (0, 10));
         assert_eq!(
             (
-                readings.tally.completed,
-                readings.tally.latency_us.len(),
-                readings.tally.unfinished
+                readings.counts.completed,
+                readings.counts.latency_us.len(),
+                readings.counts.unfinished
             ),
             (10, 10, 0)
         );
@@ -201,10 +201,10 @@ mod tests {
         )
         .await;
         assert!(
-            readings.tally.unfinished <= 3,
+            readings.counts.unfinished <= 3,
             "{:?}",
-            readings.tally.unfinished
+            readings.counts.unfinished
         );
-        assert_eq!(readings.tally.completed, 0);
+        assert_eq!(readings.counts.completed, 0);
     }
 }

@@ -18,9 +18,9 @@ use longhaul_proto::sidecar::{
 use tokio::time::timeout;
 
 use super::{
+    counts::Failure,
     entities::{Counters, Settled},
     service::Caller,
-    tally::Failure,
 };
 use crate::bench::orchestrators::{self, Plan, counter};
 

@@ -56,14 +56,14 @@ mod tests {
                 input,
             };
             let outcome = operate(state, &operation);
-            let told = match &outcome {
+            let found = match &outcome {
                 Ok(operated) => {
                     assert_eq!(operated.state, operated.result);
                     Ok(operated.state.as_deref().unwrap_or("-"))
                 }
                 Err(failure) => Err(failure.error_type.as_str()),
             };
-            assert_eq!(told, expected, "{state:?} {name} {input:?}");
+            assert_eq!(found, expected, "{state:?} {name} {input:?}");
         }
     }
 }

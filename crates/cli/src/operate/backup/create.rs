@@ -22,7 +22,15 @@ pub(super) async fn execute(
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let mut connection = open(target).await?;
-    claim(dir)?;
+    claim(dir).map_err(|error| {
+        let dir = dir.display();
+        Failure::failed(match error.kind() {
+            std::io::ErrorKind::DirectoryNotEmpty => {
+                format!("{dir} is not empty; a backup needs a directory of its own")
+            }
+            _ => format!("{dir}: {error}"),
+        })
+    })?;
     let mut parts = connection.backup().await?;
     let mut writer = Writer::new(dir);
     let written = loop {

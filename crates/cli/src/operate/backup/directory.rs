@@ -5,8 +5,6 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use super::super::Failure;
-
 /// Parses the place of a backup on the command line.
 ///
 /// # Errors
@@ -27,19 +25,11 @@ pub fn parse_directory(text: &str) -> Result<PathBuf, &'static str> {
 }
 
 /// Creates the directory. Fails if it has other content than the `lost+found` of a new volume.
-pub(super) fn claim(dir: &Path) -> Result<(), Failure> {
-    let failed = |error| Failure::failed(format!("{}: {error}", dir.display()));
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
-        .map_err(failed)?;
-    for entry in fs::read_dir(dir).map_err(failed)? {
-        if entry.map_err(failed)?.file_name() != "lost+found" {
-            return Err(Failure::failed(format!(
-                "{} is not empty; a backup needs a directory of its own",
-                dir.display()
-            )));
+pub(super) fn claim(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    for entry in fs::read_dir(dir)? {
+        if entry?.file_name() != "lost+found" {
+            return Err(io::ErrorKind::DirectoryNotEmpty.into());
         }
     }
     Ok(())

@@ -10,6 +10,13 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The version of the backup format. It changes whenever older releases cannot read a new backup.
 pub const FORMAT: u32 = 1;
 
+/// Version of the format of the rows, whose keys and records are described in `docs/internals/storage.md`. It changes when
+/// older releases cannot read them.
+pub const ROWS_FORMAT: u32 = 2;
+
+/// The format of rows while a cluster follows the rules of release 0.2.
+pub const EARLIER_ROWS_FORMAT: u32 = 1;
+
 /// The name of the manifest file.
 pub const FILE_NAME: &str = "manifest.json";
 

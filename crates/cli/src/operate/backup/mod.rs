@@ -15,6 +15,7 @@ mod create;
 mod directory;
 pub mod keys_and_settings;
 pub mod manifest;
+mod problems;
 pub mod rows;
 mod series;
 mod verify;
@@ -27,8 +28,8 @@ use clap::{Args, Subcommand};
 use super::{Failure, Outcome, Session, Target};
 
 pub use directory::parse_directory;
+pub use problems::{Problem, find_problems, problems};
 pub use series::chosen;
-pub use verify::{Problem, problems};
 
 /// Subcommands of `longhaul backup`.
 #[derive(Debug, Subcommand)]

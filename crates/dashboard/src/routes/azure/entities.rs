@@ -56,7 +56,7 @@ pub(super) async fn query(
     let limit = pagination.end() + 1;
     let asked = homes
         .iter()
-        .map(|client| look(client, &wanted, &filter, limit));
+        .map(|client| search_partition(client, &wanted, &filter, limit));
     let (found, is_all) = merge(try_join_all(asked).await?);
     let page = found.iter().skip(pagination.start_index);
     let page: Vec<Value> = page.take(pagination.count).map(entity).collect();
@@ -78,7 +78,7 @@ struct Found {
 }
 
 /// Searches a partition until it has found `limit` entities, has reached the end, or has read [`ROUNDS_MAX`] pages.
-async fn look(
+async fn search_partition(
     client: &PartitionClient,
     wanted: &EntityQuery,
     filter: &Filter,

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use longhaul_cli::operate::backup::consistency;
-use longhaul_cli::operate::backup::manifest::{Exchanged, PartitionCopy};
+use longhaul_cli::operate::backup::manifest::{
+    EARLIER_ROWS_FORMAT, Exchanged, PartitionCopy, ROWS_FORMAT,
+};
 use longhaul_cluster::catalog::Catalog;
 use longhaul_engine::FeatureLevel;
 use longhaul_partition::Randomness;
@@ -25,7 +27,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::super::cluster_source::{Cluster, Leaders};
 use super::super::nodes::{NodeFailure, Nodes};
-use super::{EARLIER_ROWS_FORMAT, LastBackup, ROWS_FORMAT, hubs};
+use super::{LastBackup, hubs};
 use crate::data_dir::hex;
 use crate::upgrade;
 
@@ -60,7 +62,7 @@ pub(in crate::admin) struct Coordinator {
 }
 
 /// The views that leaders have pinned for a backup. Dropping it asks the nodes to release them.
-struct Kept {
+struct PinnedViews {
     backup: u64,
     nodes: Nodes,
     /// The nodes that were asked.
@@ -96,20 +98,24 @@ impl Coordinator {
         parts: &mpsc::Sender<Result<wire::BackupPart, Status>>,
     ) -> Result<(), Status> {
         let before = self.catalog().await?;
-        let kept = self.keep_all(&before).await?;
-        let keeping = tokio::spawn(keep(kept.nodes.clone(), kept.backup, kept.holders()));
+        let views = self.pin_all(&before).await?;
+        let keeping = tokio::spawn(renew_pins(
+            views.nodes.clone(),
+            views.backup,
+            views.holders(),
+        ));
         let _keeping = AbortOnDropHandle::new(keeping);
         let after = self.catalog().await?;
-        let begin = self.begin(&kept, &before, &after);
+        let begin = self.begin(&views, &before, &after);
         let taken_at_ms = begin.taken_at_ms;
         send(parts, Part::Begin(begin)).await?;
-        for (node, copy) in &kept.copies {
-            let end = send_rows(&kept, *node, copy.id, parts).await?;
+        for (node, copy) in &views.copies {
+            let end = send_rows(&views, *node, copy.id, parts).await?;
             send(parts, Part::PartitionEnd(end)).await?;
         }
         send(parts, Part::End(wire::BackupEnd {})).await?;
         self.last_backup.note(taken_at_ms);
-        tracing::info!(partitions = kept.copies.len(), "backup completed");
+        tracing::info!(partitions = views.copies.len(), "backup completed");
         Ok(())
     }
 
@@ -118,19 +124,19 @@ impl Coordinator {
         read.map_err(|error| Status::unavailable(error.to_string()))
     }
 
-    fn begin(&self, kept: &Kept, before: &Catalog, after: &Catalog) -> wire::BackupBegin {
-        let founding = &after.founding;
+    fn begin(&self, views: &PinnedViews, before: &Catalog, after: &Catalog) -> wire::BackupBegin {
+        let spec = &after.founding;
         wire::BackupBegin {
-            cluster_id: hex(&founding.cluster_id),
-            partition_count: founding.partitions.get().into(),
-            replicas: founding.replicas.into(),
+            cluster_id: hex(&spec.cluster_id),
+            partition_count: spec.partitions.get().into(),
+            replicas: spec.replicas.into(),
             taken_at_ms: (self.clock_ms)(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             rows_format: match upgrade::level(after) {
                 FeatureLevel::V0_2 => EARLIER_ROWS_FORMAT,
                 FeatureLevel::V0_3 => ROWS_FORMAT,
             },
-            partitions: kept.copies.iter().map(|(_, copy)| copy.clone()).collect(),
+            partitions: views.copies.iter().map(|(_, copy)| copy.clone()).collect(),
             hubs: Some(hubs::between(&before.hubs, &after.hubs)),
             keys_and_settings: Some(longhaul_cluster::encode_commands(
                 &after.keys_and_settings(),
@@ -139,15 +145,15 @@ impl Coordinator {
     }
 
     /// Has the leaders pin views that are consistent with each other.
-    async fn keep_all(&self, catalog: &Catalog) -> Result<Kept, Status> {
+    async fn pin_all(&self, catalog: &Catalog) -> Result<PinnedViews, Status> {
         let mut reason = String::new();
         for attempt in 0..ATTEMPTS {
             if attempt > 0 {
                 tokio::time::sleep(ATTEMPT_PAUSE).await;
             }
             match self.attempt(catalog).await {
-                Ok(kept) => match consistency::inconsistency(&kept.numbers()) {
-                    None => return Ok(kept),
+                Ok(views) => match consistency::inconsistency(&views.numbers()) {
+                    None => return Ok(views),
                     Some(inconsistent) => reason = inconsistent.to_string(),
                 },
                 Err(failure) => reason = failure,
@@ -163,9 +169,9 @@ impl Coordinator {
         )))
     }
 
-    async fn attempt(&self, catalog: &Catalog) -> Result<Kept, String> {
+    async fn attempt(&self, catalog: &Catalog) -> Result<PinnedViews, String> {
         let members: Vec<NodeId> = catalog.members.present().map(|(node, _)| node).collect();
-        let mut kept = Kept {
+        let mut views = PinnedViews {
             backup: self.fresh(),
             nodes: self.nodes.clone(),
             members: members.clone(),
@@ -177,12 +183,12 @@ impl Coordinator {
         let pins = partitions.map(|(partition, plan)| {
             let known = leaders.get(&partition).copied().flatten();
             let candidates = known.into_iter().chain(plan.voters.iter().copied());
-            self.pin(kept.backup, partition, candidates.collect())
+            self.pin(views.backup, partition, candidates.collect())
         });
         let pinned = try_join_all(pins).await;
         self.hold(&members, Duration::ZERO).await;
-        kept.copies = pinned?;
-        Ok(kept)
+        views.copies = pinned?;
+        Ok(views)
     }
 
     /// Asks all nodes to hold back messages between partitions for `time`; zero ends the hold. Nodes that do not
@@ -238,7 +244,7 @@ impl Coordinator {
     }
 }
 
-impl Kept {
+impl PinnedViews {
     fn holders(&self) -> BTreeSet<NodeId> {
         self.copies.iter().map(|(node, _)| *node).collect()
     }
@@ -248,7 +254,7 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for PinnedViews {
     fn drop(&mut self) {
         let (nodes, backup) = (self.nodes.clone(), self.backup);
         let members = std::mem::take(&mut self.members);
@@ -287,7 +293,7 @@ fn numbers(copy: &wire::PartitionCopy) -> PartitionCopy {
 }
 
 /// Tells nodes every [`KEEP_INTERVAL`] that a backup continues. Never returns.
-async fn keep(nodes: Nodes, backup: u64, holders: BTreeSet<NodeId>) {
+async fn renew_pins(nodes: Nodes, backup: u64, holders: BTreeSet<NodeId>) {
     loop {
         tokio::time::sleep(KEEP_INTERVAL).await;
         let keeps = holders.iter().map(|node| {
@@ -300,7 +306,7 @@ async fn keep(nodes: Nodes, backup: u64, holders: BTreeSet<NodeId>) {
 }
 
 async fn send_rows(
-    kept: &Kept,
+    views: &PinnedViews,
     node: NodeId,
     partition: u32,
     parts: &mpsc::Sender<Result<wire::BackupPart, Status>>,
@@ -312,11 +318,11 @@ async fn send_rows(
     let (mut hasher, mut after) = (Xxh3::new(), bytes::Bytes::new());
     loop {
         let read = Request::Read(wire::ReadRequest {
-            backup: kept.backup,
+            backup: views.backup,
             partition,
             after,
         });
-        let answer = kept.nodes.ask(node, read).await;
+        let answer = views.nodes.ask(node, read).await;
         let answer = answer.map_err(|failure| {
             Status::unavailable(format!(
                 "the copy of partition {partition} is lost: {failure}; try again"

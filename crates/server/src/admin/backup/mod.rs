@@ -23,10 +23,3 @@ mod pinned;
 pub(super) use coordinator::{Coordinator, PartStream};
 pub(super) use copies::Copies;
 pub(super) use last::LastBackup;
-
-/// Version of the format of the rows, whose keys and records are described in `docs/internals/storage.md`. It changes when
-/// older releases cannot read them.
-pub(super) const ROWS_FORMAT: u32 = 2;
-
-/// The format of rows while a cluster follows the rules of release 0.2.
-pub(super) const EARLIER_ROWS_FORMAT: u32 = 1;

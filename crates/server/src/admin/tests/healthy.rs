@@ -9,11 +9,11 @@ use longhaul_types::PartitionId;
 use wire::Severity::{Critical, Note, Warning};
 
 use super::super::health::{Report, findings};
-use super::super::view::Seen;
+use super::super::view::ClusterView;
 use super::{MadeUp, of_nodes};
 
 fn view(made_up: &MadeUp, confirmed: bool) -> wire::Cluster {
-    Seen {
+    ClusterView {
         catalog: &made_up.catalog,
         status: &made_up.status,
         leaders: &BTreeMap::new(),
@@ -25,7 +25,7 @@ fn view(made_up: &MadeUp, confirmed: bool) -> wire::Cluster {
 
 fn report(free_percent: u64, ahead_ms: i64) -> Report {
     Report {
-        told: wire::NodeReport {
+        message: wire::NodeReport {
             version: "1.0.0".to_owned(),
             disk_bytes: 100 << 30,
             disk_free_bytes: free_percent << 30,
@@ -176,7 +176,7 @@ fn fewer_replicas_than_wanted_are_found() {
 fn disks_clocks_and_releases_are_compared() {
     let cluster = view(&of_nodes(3), true);
     let mut newer = report(50, 0);
-    newer.told.version = "2.0.0".to_owned();
+    newer.message.version = "2.0.0".to_owned();
     let reports = [(1, newer), (2, report(4, -1_500)), (3, report(14, 61_000))];
     let expected = [
         (
@@ -191,7 +191,7 @@ fn disks_clocks_and_releases_are_compared() {
     ];
     check(&cluster, &reports, &expected);
     let mut unknown = report(0, 0);
-    unknown.told.disk_bytes = 0;
+    unknown.message.disk_bytes = 0;
     check(&cluster, &[(2, unknown)], &[]);
 }
 

@@ -104,7 +104,7 @@ fn serve(made_up: MadeUp, has_majority: bool) -> (Arc<Meta>, Service) {
         others: None,
         first_nodes: Arc::default(),
         data: std::env::temp_dir(),
-        course: crate::recent_stats::RecentStats::new(),
+        series: crate::recent_stats::RecentStats::new(),
         clock: Arc::new(SystemClock),
         randomness,
     });

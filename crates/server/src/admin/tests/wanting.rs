@@ -19,7 +19,7 @@ fn set(made_up: &mut MadeUp, node: u64, state: MemberState) {
     );
 }
 
-fn wish(
+fn request(
     made_up: &MadeUp,
     node: u64,
     wanted: MemberState,
@@ -34,7 +34,7 @@ fn wish(
 }
 
 fn check_refused(made_up: &MadeUp, node: u64, wanted: MemberState, says: &str) {
-    match wish(made_up, node, wanted, false) {
+    match request(made_up, node, wanted, false) {
         Err(Refused::NotNow(text)) => assert!(text.contains(says), "{text}"),
         other => panic!("{wanted}: {other:?}"),
     }
@@ -77,23 +77,23 @@ fn nodes_that_have_left_are_known_by_id_and_name() {
 #[test]
 fn the_present_state_is_always_allowed() {
     let mut made_up = of_nodes(1);
-    assert_eq!(wish(&made_up, 1, Active, false), Ok(()));
+    assert_eq!(request(&made_up, 1, Active, false), Ok(()));
     made_up.apply(Command::SetState {
         node: NodeId(1),
         state: Leaving,
     });
-    assert_eq!(wish(&made_up, 1, Leaving, true), Ok(()));
+    assert_eq!(request(&made_up, 1, Leaving, true), Ok(()));
 }
 
 #[test]
 fn the_last_node_that_can_lead_is_not_drained() {
     let mut made_up = of_nodes(3);
-    assert_eq!(wish(&made_up, 1, Draining, false), Ok(()));
+    assert_eq!(request(&made_up, 1, Draining, false), Ok(()));
     set(&mut made_up, 2, Draining);
-    assert_eq!(wish(&made_up, 1, Draining, false), Ok(()));
+    assert_eq!(request(&made_up, 1, Draining, false), Ok(()));
     made_up.goes_down(3);
     check_refused(&made_up, 1, Draining, "no other node is active and up");
-    assert_eq!(wish(&made_up, 2, Active, false), Ok(()));
+    assert_eq!(request(&made_up, 2, Active, false), Ok(()));
 }
 
 #[test]
@@ -114,13 +114,13 @@ fn replicas_leave_only_for_nodes_that_can_hold_them() {
     );
 
     let mut made_up = of_nodes(5);
-    assert_eq!(wish(&made_up, 3, Leaving, false), Ok(()));
+    assert_eq!(request(&made_up, 3, Leaving, false), Ok(()));
     made_up.goes_down(4);
-    assert_eq!(wish(&made_up, 3, Leaving, false), Ok(()));
+    assert_eq!(request(&made_up, 3, Leaving, false), Ok(()));
     made_up.goes_down(2);
     check_refused(&made_up, 3, Leaving, "1 node must join");
     // A node without replicas can always leave.
-    assert_eq!(wish(&made_up, 5, Leaving, false), Ok(()));
+    assert_eq!(request(&made_up, 5, Leaving, false), Ok(()));
 }
 
 #[test]
@@ -159,24 +159,24 @@ fn a_node_with_replicas_cannot_be_removed() {
     check_refused(&made_up, 1, Gone, "still holds replicas of 2 partitions");
     check_refused(&made_up, 4, Gone, "n4 is active; decommission it");
     set(&mut made_up, 4, Leaving);
-    assert_eq!(wish(&made_up, 4, Gone, false), Ok(()));
+    assert_eq!(request(&made_up, 4, Gone, false), Ok(()));
 }
 
 #[test]
 fn a_node_that_is_up_cannot_be_replaced() {
     let mut made_up = of_nodes(4);
-    let up = wish(&made_up, 1, Leaving, true).expect_err("refused");
+    let up = request(&made_up, 1, Leaving, true).expect_err("refused");
     assert!(
         matches!(&up, Refused::NotNow(text) if text.contains("n1 is up")),
         "{up:?}"
     );
     made_up.status.contacts.remove(&NodeId(1));
     assert!(
-        wish(&made_up, 1, Leaving, true).is_err(),
+        request(&made_up, 1, Leaving, true).is_err(),
         "unknown whether it is up"
     );
     made_up.goes_down(1);
-    assert_eq!(wish(&made_up, 1, Leaving, true), Ok(()));
+    assert_eq!(request(&made_up, 1, Leaving, true), Ok(()));
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn a_node_that_has_just_joined_can_take_replicas() {
     assert_eq!(made_up.catalog.held_by(NodeId(4)).count(), 0);
     let unheard = Contact::Down(Duration::from_secs(1));
     made_up.status.contacts.insert(NodeId(4), unheard);
-    assert_eq!(wish(&made_up, 3, Leaving, false), Ok(()));
+    assert_eq!(request(&made_up, 3, Leaving, false), Ok(()));
     made_up.goes_down(4);
     check_refused(&made_up, 3, Leaving, "1 node must join");
 }

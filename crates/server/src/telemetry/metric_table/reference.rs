@@ -1,9 +1,6 @@
 //! Generates `docs/reference/metrics.md` from the table, and checks the table against the sources.
 
-use std::collections::BTreeSet;
 use std::fmt::Write;
-use std::fs;
-use std::path::Path;
 
 use super::SECTIONS;
 
@@ -24,7 +21,8 @@ Every metric that a node serves at `/metrics`, in the text format of Prometheus.
 ";
 
 /// Returns the content of `docs/reference/metrics.md`.
-pub(crate) fn page() -> String {
+#[must_use]
+pub fn reference_page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for (title, metrics) in SECTIONS {
         let heading = "| metric | type | labels | meaning |\n|---|---|---|---|";
@@ -40,39 +38,48 @@ pub(crate) fn page() -> String {
     page
 }
 
-/// Adds the string literals that begin with `longhaul_` in the Rust files below a directory, outside tests and the table.
-fn add_names(dir: &Path, names: &mut BTreeSet<String>) {
-    for entry in fs::read_dir(dir).expect("readable") {
-        let path = entry.expect("readable").path();
-        let stem = path.file_stem().expect("a name");
-        if stem == "tests" || stem == "metric_table" {
-            continue;
-        }
-        if path.is_dir() {
-            add_names(&path, names);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = fs::read_to_string(path).expect("readable");
-            let code = text.split("#[cfg(test)]\nmod tests {").next();
-            let literals = code.into_iter().flat_map(|code| code.split('"'));
-            let is_name = |text: &&str| {
-                let rest = text.strip_prefix("longhaul_");
-                rest.is_some_and(|rest| {
-                    rest.bytes().all(|it| it.is_ascii_lowercase() || it == b'_')
-                })
-            };
-            names.extend(literals.filter(is_name).map(str::to_owned));
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::fs;
+    use std::path::Path;
+
+    /// Adds the string literals that begin with `longhaul_` in the Rust files below a directory, outside tests and the table.
+    fn add_names(dir: &Path, names: &mut BTreeSet<String>) {
+        for entry in fs::read_dir(dir).expect("readable") {
+            let path = entry.expect("readable").path();
+            let stem = path.file_stem().expect("a name");
+            if stem == "tests" || stem == "metric_table" {
+                continue;
+            }
+            if path.is_dir() {
+                add_names(&path, names);
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
+                let text = fs::read_to_string(path).expect("readable");
+                let code = text.split("#[cfg(test)]\nmod tests {").next();
+                let literals = code.into_iter().flat_map(|code| code.split('"'));
+                let is_name = |text: &&str| {
+                    let rest = text.strip_prefix("longhaul_");
+                    rest.is_some_and(|rest| {
+                        rest.bytes().all(|it| it.is_ascii_lowercase() || it == b'_')
+                    })
+                };
+                names.extend(literals.filter(is_name).map(str::to_owned));
+            }
         }
     }
-}
 
-#[test]
-fn table_has_exactly_the_metrics_that_the_sources_record() {
-    let mut recorded = BTreeSet::new();
-    add_names(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join(".."),
-        &mut recorded,
-    );
-    let listed = super::all().map(|metric| metric.name.to_owned()).collect();
-    let differences = Vec::from_iter(recorded.symmetric_difference(&listed));
-    assert!(differences.is_empty(), "{differences:?}");
+    #[test]
+    fn table_has_exactly_the_metrics_that_the_sources_record() {
+        let mut recorded = BTreeSet::new();
+        add_names(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join(".."),
+            &mut recorded,
+        );
+        let listed = super::super::all()
+            .map(|metric| metric.name.to_owned())
+            .collect();
+        let differences = Vec::from_iter(recorded.symmetric_difference(&listed));
+        assert!(differences.is_empty(), "{differences:?}");
+    }
 }

@@ -150,7 +150,8 @@ fn tls_config(variable: impl Fn(&str) -> Option<String>) -> anyhow::Result<Clien
         let mut named = names.into_iter().filter_map(&variable);
         named.find(|path| !path.is_empty())
     };
-    let read = |path: &str| crate::text_file::trimmed(path.as_ref()).map(String::into_bytes);
+    let read =
+        |path: &str| crate::config::text_file::trimmed(path.as_ref()).map(String::into_bytes);
     let authorities = file(AUTHORITIES).as_deref().map(read).transpose()?;
     let config = trusting(authorities.as_deref()).with_context(|| {
         format!(

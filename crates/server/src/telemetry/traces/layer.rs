@@ -64,13 +64,13 @@ impl Queue {
 /// A span that has not ended.
 struct Open {
     began: SystemTime,
-    told: Told,
+    fields: SpanFields,
     links: Vec<SpanContext>,
 }
 
 /// The fields of a span or event.
 #[derive(Default)]
-struct Told {
+struct SpanFields {
     attributes: Vec<KeyValue>,
     /// The trace context to link to.
     traceparent: Option<String>,
@@ -144,32 +144,32 @@ impl SpanLayer {
             .is_none_or(|below| u64::from_be_bytes(*lower) < below)
     }
 
-    fn delivered(&self, told: Told) {
+    fn delivered(&self, fields: SpanFields) {
         let now = SystemTime::now();
-        let contexts = told.context().into_iter().collect();
+        let contexts = fields.context().into_iter().collect();
         self.finish(
             "longhaul.dispatch".into(),
             SpanKind::Internal,
-            (told.queued.unwrap_or(now), now),
+            (fields.queued.unwrap_or(now), now),
             Status::Unset,
-            (told.attributes, contexts),
+            (fields.attributes, contexts),
         );
     }
 
     fn called(&self, call: Open) {
         let Open {
             began,
-            told,
+            fields,
             mut links,
         } = call;
-        links.extend(told.context());
+        links.extend(fields.context());
         let attribute = |key: &str| {
-            let found = told.attributes.iter().find(|it| it.key.as_str() == key);
+            let found = fields.attributes.iter().find(|it| it.key.as_str() == key);
             found.map(|it| it.value.as_str().into_owned())
         };
         let service = attribute("rpc.service").unwrap_or_default();
         let method = attribute("rpc.method").unwrap_or_default();
-        let status = match told.code {
+        let status = match fields.code {
             Some(code) if FAULTS.contains(&code) => Status::error(""),
             _ => Status::Unset,
         };
@@ -178,7 +178,7 @@ impl SpanLayer {
             SpanKind::Server,
             (began, SystemTime::now()),
             status,
-            (told.attributes, links),
+            (fields.attributes, links),
         );
     }
 }
@@ -189,11 +189,11 @@ where
 {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, ctx: Context<'_, S>) {
         let Some(span) = ctx.span(id) else { return };
-        let mut told = Told::default();
-        attributes.record(&mut told);
+        let mut fields = SpanFields::default();
+        attributes.record(&mut fields);
         span.extensions_mut().insert(Open {
             began: SystemTime::now(),
-            told,
+            fields,
             links: Vec::new(),
         });
     }
@@ -202,20 +202,20 @@ where
         if let Some(span) = ctx.span(id)
             && let Some(open) = span.extensions_mut().get_mut::<Open>()
         {
-            values.record(&mut open.told);
+            values.record(&mut open.fields);
         }
     }
 
     fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
-        let mut told = Told::default();
-        event.record(&mut told);
+        let mut fields = SpanFields::default();
+        event.record(&mut fields);
         if event.metadata().target() == spans::DELIVERED {
-            return self.delivered(told);
+            return self.delivered(fields);
         }
         if let Some(span) = ctx.event_span(event)
             && let Some(open) = span.extensions_mut().get_mut::<Open>()
         {
-            open.links.extend(told.context());
+            open.links.extend(fields.context());
         }
     }
 
@@ -227,13 +227,13 @@ where
     }
 }
 
-impl Told {
+impl SpanFields {
     fn context(&self) -> Option<SpanContext> {
         super::link::parse(self.traceparent.as_deref()?)
     }
 }
 
-impl Visit for Told {
+impl Visit for SpanFields {
     fn record_str(&mut self, field: &Field, value: &str) {
         match field.name() {
             "traceparent" => self.traceparent = Some(value.to_owned()),

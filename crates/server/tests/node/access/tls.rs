@@ -8,7 +8,7 @@ use http::{Method, StatusCode};
 use longhaul_client::{Client, Code, Endpoint};
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use longhaul_server::config::{Anonymous, ClientTls, Config};
-use longhaul_server::node::Node;
+use longhaul_server::server::Server;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, RevokedCertParams,
@@ -47,12 +47,12 @@ fn issue(dir: &Path, authority: &Authority) -> ClientTls {
     tls
 }
 
-async fn served(dir: &TempDir, tls: ClientTls) -> Node {
+async fn served(dir: &TempDir, tls: ClientTls) -> Server {
     let change = |config: &mut Config| config.listen.tls.0 = Some(tls);
     start(dir, change).await.expect("starts")
 }
 
-async fn hello(node: &Node, scheme: &str, authority: Option<&Authority>) -> Result<(), String> {
+async fn hello(node: &Server, scheme: &str, authority: Option<&Authority>) -> Result<(), String> {
     let url = format!("{scheme}://localhost:{}", node.ports().grpc.port);
     let endpoint = Endpoint::new(&url).expect("valid");
     let endpoint = match authority {
@@ -100,7 +100,7 @@ async fn both_ports_need_tls_unless_plain_text_is_allowed() {
 
 /// A node that accepts the certificates of clients named `packer.*`.
 struct WithCertificates {
-    node: Node,
+    node: Server,
     ours: Authority,
     _dir: TempDir,
 }

@@ -11,7 +11,7 @@ use crate::data_dir;
 ///
 /// # Errors
 /// The certificates cannot be used.
-pub(super) async fn reason_against(config: &Config) -> anyhow::Result<Option<String>> {
+pub async fn reason_against(config: &Config) -> anyhow::Result<Option<String>> {
     let data = &config.node.data_dir;
     if data_dir::has_data(data) {
         return Ok(Some(format!("{} has data already", data.display())));

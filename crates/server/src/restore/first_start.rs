@@ -12,7 +12,7 @@ use longhaul_peer::ClusterId;
 use super::peers::{Answer, INTERVAL, OtherPeers};
 use crate::config::Config;
 use crate::data_dir::DataDir;
-use crate::wiring::Environment;
+use crate::machine::Machine;
 
 /// Bytes at the beginning of a restored cluster's id that are random. The others name the backup.
 const RANDOM_BYTES: usize = 8;
@@ -29,7 +29,7 @@ pub(super) fn name_backup(cluster_id: &mut [u8; 16], fingerprint: u64) {
 pub(crate) async fn settle(
     config: &Config,
     data: &mut DataDir,
-    environment: &Environment,
+    machine: &Machine,
 ) -> anyhow::Result<()> {
     if !data.is_newly_restored() {
         return Ok(());
@@ -49,7 +49,7 @@ pub(crate) async fn settle(
                     node,
                     "another node has restored the same backup; deleting this node's copy, and joining it"
                 );
-                return Ok(data.discard_restored(environment.fresh_directory())?);
+                return Ok(data.discard_restored(machine.fresh_directory())?);
             }
             Verdict::Refuse(node, cluster) => bail!(
                 "this node has restored a backup, but {node} belongs to cluster {}, and both would run the same orchestrations; \

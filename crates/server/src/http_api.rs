@@ -1,46 +1,26 @@
-//! Runs the dashboard's HTTP API on this node, and the worker for batch jobs.
+//! Runs the HTTP API on this node, and the worker for batch jobs.
 
 use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_api as api;
-use longhaul_dashboard::{
-    Api, Calls, Connecting, Diagnose, Exposure, HubRefusal, LateApi, OwnSettings, Settings, Setup,
-};
+use longhaul_dashboard::{Api, Calls, Diagnose, HubRefusal, LateApi, OwnSettings, Settings, Setup};
 use longhaul_partition::RetentionAges;
 use longhaul_types::{HubId, HubName};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::auth::{Gate, NodeAccounts};
+use crate::admin::Admin;
+use crate::auth::NodeAccounts;
 use crate::config::{ByteCount, Config, Loaded};
 use crate::data_dir::hex;
-use crate::http::Metrics;
-use crate::hubs::{HubError, HubRegistry, settings};
-use crate::listen::ListenAddress;
-use crate::node::{DataPlace, Ports};
+use crate::gateway::Gateway;
+use crate::hub_change;
+use crate::hubs::{HubError, HubRegistry};
+use crate::node::Node;
+use crate::sdk_service::SdkService;
 use crate::telemetry::logs;
-use crate::wiring::{Environment, NodeRuntime};
-
-/// The parts of a node that its API uses.
-pub(crate) struct Parts<'a> {
-    pub(crate) config: &'a Config,
-    pub(crate) ports: &'a Ports,
-    /// The data directory, and whether it is temporary.
-    pub(crate) data: (&'a std::path::Path, DataPlace),
-    pub(crate) metrics: &'a Metrics,
-    pub(crate) runtime: &'a NodeRuntime,
-    pub(crate) hubs: Arc<HubRegistry>,
-    pub(crate) environment: &'a Environment,
-    /// The gRPC service for SDKs.
-    pub(crate) calls: Calls,
-    /// Signs callers in.
-    pub(crate) gate: &'a Gate,
-    pub(crate) connecting: Connecting,
-    /// The routes of the admin API.
-    pub(crate) admin: axum::Router,
-}
 
 /// The running API of a node.
 pub(crate) struct ServedApi {
@@ -51,22 +31,48 @@ pub(crate) struct ServedApi {
 }
 
 impl ServedApi {
-    /// Serves requests on `late` from now on, and starts the worker for batch jobs. Must be called within a tokio
-    /// runtime.
-    pub(crate) fn begin(late: LateApi, parts: &Parts<'_>) -> Self {
+    /// Serves requests from now on, and starts the worker for batch jobs. Must be called within a tokio runtime.
+    pub(crate) fn start(
+        config: &Config,
+        node: &Node,
+        gateway: &Gateway,
+        admin: &Admin,
+        service: SdkService,
+    ) -> Self {
         let stopping = CancellationToken::new();
-        let api = new_api(parts, stopping.clone());
-        late.open(&api);
+        let api = Api::new(Setup {
+            router: node.router.clone(),
+            about: about(config, node, gateway),
+            connecting: gateway.connecting,
+            calls: Calls::new(service),
+            admin: admin.routes(),
+            hubs: Arc::new(ShownHubs {
+                registry: node.hubs.clone(),
+                dynamic: config.hubs.dynamic,
+                managed: config.hubs.manage_over_rpc,
+                payload_max: config.limits.payload,
+                message_max: config.limits.message,
+            }),
+            accounts: Arc::new(NodeAccounts {
+                gate: gateway.gate.clone(),
+                meta: node.meta.clone(),
+                randomness: node.machine.randomness.clone(),
+            }),
+            clock: node.machine.clock.clone(),
+            settings: Settings {
+                searches_per_second: config.dashboard.searches_per_second,
+                hosts: config.dashboard.hosts.0.clone(),
+            },
+            diagnose: diagnose(config, gateway),
+            set_log_level: Arc::new(logs::set_levels),
+            stopping: stopping.clone(),
+        });
+        gateway.api.open(&api);
         Self {
-            late,
+            late: gateway.api.clone(),
             stopping,
             working: AbortOnDropHandle::new(tokio::spawn(longhaul_dashboard::run_jobs(api))),
         }
-    }
-
-    /// Returns the routes of the API for the port at `address`.
-    pub(crate) fn routes(&self, address: &ListenAddress) -> axum::Router {
-        self.late.routes(reach(address))
     }
 
     pub(crate) async fn stop(self) {
@@ -77,49 +83,9 @@ impl ServedApi {
     }
 }
 
-/// Returns which clients can reach the port at `address`.
-pub(crate) fn reach(address: &ListenAddress) -> Exposure {
-    match address.is_loopback() {
-        true => Exposure::Machine,
-        false => Exposure::Network,
-    }
-}
-
-fn new_api(parts: &Parts<'_>, stopping: CancellationToken) -> Api {
-    let config = parts.config;
-    let settings = Settings {
-        searches_per_second: config.dashboard.searches_per_second,
-        hosts: config.dashboard.hosts.0.clone(),
-    };
-    Api::new(Setup {
-        router: parts.runtime.router.clone(),
-        about: about(parts),
-        connecting: parts.connecting,
-        calls: parts.calls.clone(),
-        admin: parts.admin.clone(),
-        hubs: Arc::new(ShownHubs {
-            registry: parts.hubs.clone(),
-            dynamic: config.hubs.dynamic,
-            managed: config.hubs.manage_over_rpc,
-            payload_max: config.limits.payload,
-            message_max: config.limits.message,
-        }),
-        accounts: Arc::new(NodeAccounts {
-            gate: parts.gate.clone(),
-            meta: parts.runtime.meta.clone(),
-            randomness: parts.environment.randomness.clone(),
-        }),
-        clock: parts.environment.clock.clone(),
-        settings,
-        diagnose: diagnose(parts),
-        set_log_level: Arc::new(logs::set_levels),
-        stopping,
-    })
-}
-
-fn diagnose(parts: &Parts<'_>) -> Diagnose {
-    let config = Loaded::of(parts.config.without_secrets()).show(false);
-    let metrics = parts.metrics.clone();
+fn diagnose(config: &Config, gateway: &Gateway) -> Diagnose {
+    let config = Loaded::of(config.without_secrets()).show(false);
+    let metrics = gateway.metrics.clone();
     Arc::new(move || api::Diagnostics {
         config: config.clone(),
         metrics: metrics.text(),
@@ -127,23 +93,21 @@ fn diagnose(parts: &Parts<'_>) -> Diagnose {
     })
 }
 
-fn about(parts: &Parts<'_>) -> api::About {
-    let (config, founding) = (parts.config, parts.runtime.founding());
-    let (dir, place) = parts.data;
-    let ephemeral = place == DataPlace::Ephemeral;
+fn about(config: &Config, node: &Node, gateway: &Gateway) -> api::About {
+    let (spec, data_dir) = (node.spec(), gateway.about.data_dir.as_ref());
     api::About {
         product: "Longhaul".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        cluster_id: hex(&founding.cluster_id),
+        cluster_id: hex(&spec.cluster_id),
         node: api::NodeName {
-            id: parts.runtime.node().0,
+            id: node.id().0,
             name: config.node_name(),
         },
-        partitions: founding.partitions.get(),
+        partitions: spec.partitions.get(),
         read_only: config.dashboard.read_only,
         trace_url: config.dashboard.trace_url.0.clone(),
-        ephemeral,
-        data_dir: (!ephemeral).then(|| dir.display().to_string()),
+        ephemeral: data_dir.is_none(),
+        data_dir: data_dir.map(|dir| dir.display().to_string()),
         limits: api::Limits {
             payload_bytes: config.limits.payload.0,
             message_bytes: config.limits.message.0,
@@ -151,8 +115,8 @@ fn about(parts: &Parts<'_>) -> api::About {
             history_bytes: config.limits.history_bytes.0,
         },
         grpc: api::GrpcAddress {
-            host: parts.ports.grpc.host.clone(),
-            port: parts.ports.grpc.port,
+            host: gateway.ports.grpc.host.clone(),
+            port: gateway.ports.grpc.port,
         },
     }
 }
@@ -210,7 +174,7 @@ impl longhaul_dashboard::Hubs for ShownHubs {
     ) -> BoxFuture<'static, Result<(), HubRefusal>> {
         let (registry, settings) = (
             self.registry.clone(),
-            settings::parse(change, self.message_max),
+            hub_change::parse(change, self.message_max),
         );
         async move {
             for setting in settings? {

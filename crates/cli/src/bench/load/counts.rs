@@ -25,7 +25,7 @@ pub(in crate::bench) struct Failure {
 
 /// The counts of a run.
 #[derive(Debug, Clone)]
-pub(in crate::bench) struct Tally {
+pub(in crate::bench) struct Counts {
     /// Operations that succeeded within the window, regardless of their start.
     pub(in crate::bench) completed: u64,
     /// Latencies of the operations whose scheduled start is within the window, µs.
@@ -40,14 +40,14 @@ pub(in crate::bench) struct Tally {
 #[derive(Debug)]
 pub(super) struct Recorder {
     window: Window,
-    tally: Mutex<Tally>,
+    counts: Mutex<Counts>,
 }
 
 impl Recorder {
     pub(super) fn new(window: Window) -> Self {
         let latency_us =
             Histogram::new_with_bounds(1, LATENCY_US_MAX, 3).expect("the bounds are in order");
-        let tally = Tally {
+        let counts = Counts {
             completed: 0,
             latency_us,
             failures: BTreeMap::new(),
@@ -55,7 +55,7 @@ impl Recorder {
         };
         Self {
             window,
-            tally: Mutex::new(tally),
+            counts: Mutex::new(counts),
         }
     }
 
@@ -64,24 +64,25 @@ impl Recorder {
     }
 
     pub(super) fn succeeded(&self, intended: Instant, finished: Instant) {
-        let mut tally = self.lock();
-        tally.unfinished -= 1;
+        let mut counts = self.lock();
+        counts.unfinished -= 1;
         if self.window.contains(finished) {
-            tally.completed += 1;
+            counts.completed += 1;
         }
         if self.window.contains(intended) {
             let latency = finished.saturating_duration_since(intended).as_micros();
-            tally
+            counts
                 .latency_us
                 .saturating_record(u64::try_from(latency).unwrap_or(u64::MAX));
         }
     }
 
     pub(super) fn failed(&self, failure: Failure) {
-        let mut tally = self.lock();
-        tally.unfinished -= 1;
-        let known = tally.failures.contains_key(&failure.kind) || tally.failures.len() < KINDS_MAX;
-        *tally
+        let mut counts = self.lock();
+        counts.unfinished -= 1;
+        let known =
+            counts.failures.contains_key(&failure.kind) || counts.failures.len() < KINDS_MAX;
+        *counts
             .failures
             .entry(if known {
                 failure.kind
@@ -92,14 +93,14 @@ impl Recorder {
     }
 
     /// Returns the tally. `untaken` is the number of operations that were due but never started.
-    pub(super) fn finish(&self, untaken: u64) -> Tally {
-        let mut tally = self.lock().clone();
-        tally.unfinished += untaken;
-        tally
+    pub(super) fn finish(&self, untaken: u64) -> Counts {
+        let mut counts = self.lock().clone();
+        counts.unfinished += untaken;
+        counts
     }
 
-    fn lock(&self) -> MutexGuard<'_, Tally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Counts> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -118,15 +119,15 @@ mod tests {
             recorder.begun();
             recorder.succeeded(at(intended), at(finished));
         }
-        let tally = recorder.finish(0);
+        let counts = recorder.finish(0);
         assert_eq!(
-            (tally.completed, tally.latency_us.len(), tally.unfinished),
+            (counts.completed, counts.latency_us.len(), counts.unfinished),
             (2, 2, 0)
         );
         for (quantile, seconds) in [(0.0, 3), (0.5, 3), (1.0, 6)] {
-            let recorded = tally.latency_us.value_at_quantile(quantile);
+            let recorded = counts.latency_us.value_at_quantile(quantile);
             assert!(
-                tally.latency_us.equivalent(recorded, seconds * 1_000_000),
+                counts.latency_us.equivalent(recorded, seconds * 1_000_000),
                 "{quantile}: {recorded}"
             );
         }
@@ -142,12 +143,12 @@ mod tests {
             });
         }
         recorder.begun();
-        let tally = recorder.finish(5);
+        let counts = recorder.finish(5);
         assert_eq!(
-            tally.failures,
+            counts.failures,
             BTreeMap::from([("timeout".to_owned(), 2), ("lost".to_owned(), 1)])
         );
-        assert_eq!((tally.completed, tally.unfinished), (0, 6));
+        assert_eq!((counts.completed, counts.unfinished), (0, 6));
     }
 
     #[test]
@@ -159,8 +160,8 @@ mod tests {
                 kind: format!("kind {nth}"),
             });
         }
-        let tally = recorder.finish(0);
-        assert_eq!(tally.failures.len(), KINDS_MAX + 1);
-        assert_eq!(tally.failures[OTHER_KINDS], 100 - KINDS_MAX as u64);
+        let counts = recorder.finish(0);
+        assert_eq!(counts.failures.len(), KINDS_MAX + 1);
+        assert_eq!(counts.failures[OTHER_KINDS], 100 - KINDS_MAX as u64);
     }
 }

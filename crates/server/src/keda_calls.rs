@@ -1,4 +1,4 @@
-//! Copies task hub and key from the message of a call to its headers.
+//! Recognises the calls of KEDA, which sends no headers, and copies task hub and key from their messages to headers.
 //!
 //! All other clients have them there, so that the rights of callers are checked, limited and logged in one place. The service reads
 //! the name of the task hub from the header, too. So it cannot be another one than that for which the rights were checked.
@@ -16,7 +16,18 @@ use longhaul_types::HubName;
 use prost::Message;
 use tonic::Status;
 
-use super::trigger::{KEY, TASK_HUB};
+/// The name of KEDA's service.
+pub(crate) const NAME: &str = longhaul_proto::keda::external_scaler_server::SERVICE_NAME;
+
+/// The key of a trigger's metadata with the name of the task hub.
+pub(crate) const TASK_HUB: &str = "taskhubName";
+/// The key with the credential. KEDA replaces the name of an environment variable by its value.
+pub(crate) const KEY: &str = "keyFromEnv";
+
+/// The reason for the refusal of a caller without a credential, if the server needs one.
+pub(crate) const NO_CREDENTIAL: &str = "this server needs a credential: set keyFromEnv in the metadata of the trigger to the \
+     name of an environment variable of the workers that contains a key, or give KEDA a client certificate; see \
+     docs/operate/autoscaling.md";
 
 /// Maximum size of a message, in bytes. It has the metadata of one trigger.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -26,6 +37,17 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The message of a call, with its gRPC prefix. It is an extension of the request after it was read from the body.
 #[derive(Clone)]
 struct ReadMessage(Bytes);
+
+/// Returns whether `path` is a call of the service.
+pub(crate) fn serves(path: &str) -> bool {
+    let service = path.strip_prefix('/').and_then(|path| path.split_once('/'));
+    service.is_some_and(|(service, _)| service == NAME)
+}
+
+/// Returns whether `path` is the call that lasts until KEDA no longer needs it.
+pub(crate) fn is_stream(path: &str) -> bool {
+    serves(path) && path.ends_with("/StreamIsActive")
+}
 
 /// Returns whether [`with_headers`] has seen this request.
 pub(crate) fn has_message<B>(request: &Request<B>) -> bool {
@@ -55,7 +77,7 @@ pub(crate) async fn with_headers(request: Request<Incoming>) -> Result<Request<I
 }
 
 /// Gives the service the message that was read before.
-pub(super) async fn restore_message(mut request: Request<Body>) -> Request<Body> {
+pub(crate) async fn restore_message(mut request: Request<Body>) -> Request<Body> {
     if let Some(ReadMessage(message)) = request.extensions_mut().remove() {
         *request.body_mut() = Body::from(message);
     }
@@ -159,5 +181,22 @@ mod tests {
         let refused = refused.expect_err("refused");
         assert_eq!(refused.code(), tonic::Code::Unauthenticated);
         assert!(!refused.message().contains("lines"), "{refused}");
+    }
+
+    #[test]
+    fn calls_are_recognized_by_their_path() {
+        for (path, is_served, streams) in [
+            ("/externalscaler.ExternalScaler/IsActive", true, false),
+            ("/externalscaler.ExternalScaler/StreamIsActive", true, true),
+            ("/externalscaler.ExternalScaler", false, false),
+            ("/externalscaler.Other/StreamIsActive", false, false),
+            ("/TaskHubSidecarService/Hello", false, false),
+        ] {
+            assert_eq!(
+                (serves(path), is_stream(path)),
+                (is_served, streams),
+                "{path}"
+            );
+        }
     }
 }

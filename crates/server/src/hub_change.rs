@@ -1,14 +1,8 @@
-//! The settings that a task hub has of its own: parses changes, and gives the limits to the services of the SDKs.
-
-use std::collections::BTreeMap;
-use std::sync::Arc;
+//! Parses a request to change the settings of a task hub. Values are written as in the configuration.
 
 use longhaul_api::HubChange;
-use longhaul_cluster::catalog::{Catalog, HubSetting, Keep};
+use longhaul_cluster::catalog::{HubSetting, Keep};
 use longhaul_dashboard::HubRefusal;
-use longhaul_frontend::PayloadLimits;
-use longhaul_types::HubId;
-use tokio::sync::watch;
 
 use crate::config::{AGE_MAX, Age, ByteCount, Value};
 
@@ -80,24 +74,6 @@ fn retention(text: &str) -> Result<Keep, String> {
             "`{text}` is not a retention time; write whole seconds up to 100 years, as 30days or 12h, or never or {DEFAULT}"
         )),
     }
-}
-
-/// Returns the limits of task hubs for payloads, which follow the catalog until the node stops.
-pub(crate) fn payload_limits(catalog: &watch::Receiver<Arc<Catalog>>) -> PayloadLimits {
-    let mut catalog = catalog.clone();
-    let (sender, limits) = watch::channel(limits_in(&catalog.borrow_and_update()));
-    tokio::spawn(async move {
-        while catalog.changed().await.is_ok() {
-            sender.send_replace(limits_in(&catalog.borrow_and_update()));
-        }
-    });
-    PayloadLimits(limits)
-}
-
-fn limits_in(catalog: &Catalog) -> BTreeMap<HubId, usize> {
-    let hubs = catalog.hubs.list();
-    hubs.filter_map(|hub| Some((hub.id, ByteCount(hub.settings.payload_bytes?).as_usize())))
-        .collect()
 }
 
 #[cfg(test)]

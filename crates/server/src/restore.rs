@@ -1,4 +1,4 @@
-//! `longhaul restore`: creates a new cluster of one node from a backup.
+//! Creates a new cluster of one node from a backup.
 //!
 //! ```text
 //! if_new        whether this node restores at all
@@ -13,24 +13,22 @@
 //! the backup, so the two must not serve the same workers and clients at the same time.
 
 pub(crate) mod first_start;
-mod if_new;
+pub mod if_new;
 mod peers;
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{BufReader, Write};
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use longhaul_cli::operate::backup;
-use longhaul_cli::operate::backup::manifest::{self, Manifest};
+use longhaul_cli::operate::backup::manifest::{self, EARLIER_ROWS_FORMAT, Manifest, ROWS_FORMAT};
 use longhaul_cli::operate::backup::rows::RowReader;
 use longhaul_cluster::catalog::{Command, Reply};
 use longhaul_cluster::meta::{self, Meta};
-use longhaul_partition::{SystemClock, SystemRandomness};
 use longhaul_replication::{Applied, Network, NodeId, RemoteConfig, initial_state};
 use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
 use longhaul_storage::rows::{RowBatch, Rows};
@@ -38,60 +36,33 @@ use longhaul_storage::{RocksStore, Store, keys};
 use longhaul_types::{HubId, HubName, PartitionId};
 use longhaul_wal::{RealFiles, Wal};
 use tokio::task::spawn_blocking;
-use tokio_util::sync::CancellationToken;
 
-use super::backup::{EARLIER_ROWS_FORMAT, ROWS_FORMAT};
-use crate::args::RestoreArgs;
+use crate::component_configs::{storage_config, wal_config};
 use crate::config::{Config, Release};
 use crate::data_dir::{DataDir, Restoring};
-use crate::fault::FaultHandler;
+use crate::files::check_owner;
+use crate::machine::Machine;
 use crate::membership::{self, MetaParts, Place};
-use crate::memory::Plan;
 use crate::replicas::LeaderOps;
-use crate::wiring::{self, Environment};
 
 /// Size of the batches in which rows are written.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Runs `longhaul restore`. Must be called outside of any async runtime.
-///
-/// # Errors
-/// The backup is incomplete or damaged, or the data directory is not empty or cannot be written.
-pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
-    let loaded = args.node.load(Config::server())?;
-    loaded.print_warnings();
-    let environment = Environment {
-        clock: Arc::new(SystemClock),
-        randomness: Arc::new(SystemRandomness::default()),
-        on_fault: FaultHandler::abort(),
-        memory: Plan::of_process(&loaded.config),
-        removed: CancellationToken::new(),
-    };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()?;
-    if args.if_new
-        && let Some(reason) = runtime.block_on(if_new::reason_against(&loaded.config))?
-    {
-        writeln!(std::io::stdout(), "nothing is restored: {reason}")?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    let backup = Backup::verified(&backup::chosen(&args.backup))?;
-    runtime.block_on(restore(&backup, &loaded.config, &environment))?;
-    std::io::stdout().write_all(summary(&backup, &loaded.config).as_bytes())?;
-    Ok(ExitCode::SUCCESS)
-}
-
 /// A backup that is complete and undamaged.
-struct Backup {
+pub struct Backup {
     dir: PathBuf,
-    manifest: Manifest,
+    /// Its contents.
+    pub manifest: Manifest,
     /// The commands that restore keys, lock-outs and settings of task hubs; `None` in backups of releases before 0.3.
-    keys_and_settings: Option<Vec<Command>>,
+    pub keys_and_settings: Option<Vec<Command>>,
 }
 
 impl Backup {
-    fn verified(dir: &Path) -> anyhow::Result<Self> {
+    /// Reads the whole backup in `dir`.
+    ///
+    /// # Errors
+    /// It is incomplete or damaged, or has a later format.
+    pub fn verified(dir: &Path) -> anyhow::Result<Self> {
         let read = || {
             let manifest = Manifest::read(dir)?;
             check(dir, &manifest)?;
@@ -107,37 +78,8 @@ impl Backup {
     }
 }
 
-/// Returns what was restored, and what to do next.
-fn summary(backup: &Backup, config: &Config) -> String {
-    let manifest = &backup.manifest;
-    let keys = match &backup.keys_and_settings {
-        None => "this backup has no keys: create those of your programs again with `longhaul key create`".to_owned(),
-        Some(commands) => {
-            let count = |is_counted: fn(&&Command) -> bool| commands.iter().filter(is_counted).count();
-            format!(
-                "keys: {}, lock-outs: {}, as of the backup; revoke again what was revoked since",
-                count(|it| matches!(it, Command::PutKey(_))),
-                count(|it| matches!(it, Command::Revoke(_))),
-            )
-        }
-    };
-    format!(
-        "restored {} partitions of cluster {} as of {} into {}\n{keys}\n\
-         start this node with `longhaul server` and the same settings, and the others with empty data directories; they join it \
-         and get replicas\n",
-        manifest.partitions.len(),
-        manifest.cluster.id,
-        manifest.taken_at,
-        config.node.data_dir.display()
-    )
-}
-
 /// Restores `backup` into the configured data directory, which must have no data. After an error, it still has none.
-async fn restore(
-    backup: &Backup,
-    config: &Config,
-    environment: &Environment,
-) -> anyhow::Result<()> {
+pub async fn restore(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Result<()> {
     let manifest = &backup.manifest;
     ensure!(
         manifest.rows_format == EARLIER_ROWS_FORMAT
@@ -151,7 +93,7 @@ async fn restore(
     alone.cluster.peers.clear();
     alone.cluster.partitions = manifest.cluster.partitions;
     alone.cluster.replicas = manifest.cluster.replicas;
-    match fill(backup, &alone, environment).await {
+    match fill(backup, &alone, machine).await {
         Ok(()) => Ok(restoring.finish()?),
         Err(error) => {
             // If this fails too, the next restore removes the rest.
@@ -175,29 +117,26 @@ fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
 }
 
 /// Creates a cluster in an empty directory, with the content of the backup.
-async fn fill(backup: &Backup, config: &Config, environment: &Environment) -> anyhow::Result<()> {
+async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Result<()> {
     let manifest = &backup.manifest;
-    let mut data = DataDir::open(&config.node.data_dir, environment.fresh_directory())?;
+    let mut data = DataDir::open(&config.node.data_dir, machine.fresh_directory())?;
     let place = Place {
         peers: None,
         clients: config.listen.grpc.clone(),
     };
-    let mut spec = membership::cluster_spec(config, &*environment.randomness)?;
+    let mut spec = membership::cluster_spec(config, &*machine.randomness)?;
     first_start::name_backup(&mut spec.cluster_id, manifest.fingerprint());
-    let mut member = membership::become_member(config, &mut data, place, spec, environment).await?;
+    let mut member = membership::become_member(config, &mut data, place, spec, machine).await?;
     let identity = member.identity;
 
-    let wal = wiring::wal_config(config, &data, environment);
+    let wal = wal_config(config, &data, machine);
     let owner = longhaul_wal::Identity {
         cluster_id: identity.cluster.0,
         node_id: identity.node.0,
     };
     let wal = spawn_blocking(move || Wal::open(wal, owner, Arc::new(RealFiles))).await??;
-    let store = RocksStore::open(
-        &data.state_dir(),
-        &wiring::storage_config(config, &environment.memory),
-    )?;
-    wiring::check_owner(&store, &identity, false)?;
+    let store = RocksStore::open(&data.state_dir(), &storage_config(config, &machine.memory))?;
+    check_owner(&store, &identity, false)?;
     let (from, partitions) = (backup.dir.clone(), manifest.partitions.clone());
     let imported = spawn_blocking(move || import_all(&store, &from, &partitions, identity.node));
     imported.await??;
@@ -213,7 +152,7 @@ async fn fill(backup: &Backup, config: &Config, environment: &Environment) -> an
         links,
         hosting: Arc::new(LeaderOps::default()),
     };
-    let meta = member.join_meta(config, &data, parts, environment).await?;
+    let meta = member.join_meta(config, &data, parts, machine).await?;
     let catalog = membership::first_catalog(&meta).await?;
     let made = fill_catalog(&meta, backup).await;
     meta.stop().await;

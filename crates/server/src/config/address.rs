@@ -205,9 +205,9 @@ mod tests {
     fn an_address_for_others_has_a_host_that_they_reach() {
         let address = |text: &str| text.parse::<ListenAddress>().expect("valid");
         let peers = address("node-1.example:8081");
-        let told = |text: &str| address(text).beside(Some(&peers)).to_string();
-        assert_eq!(told("0.0.0.0:8080"), "node-1.example:8080");
-        assert_eq!(told("10.0.0.1:8080"), "10.0.0.1:8080");
+        let beside = |text: &str| address(text).beside(Some(&peers)).to_string();
+        assert_eq!(beside("0.0.0.0:8080"), "node-1.example:8080");
+        assert_eq!(beside("10.0.0.1:8080"), "10.0.0.1:8080");
         assert_eq!(address("[::]:8080").beside(None).to_string(), "[::]:8080");
     }
 

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use axum::middleware::from_fn_with_state;
+use longhaul_dashboard::Exposure;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::PlainGrpc;
 use crate::config::Config;
-use crate::dashboard;
+use crate::config::ListenAddress;
 use crate::descriptors::Shares;
 use crate::http::{self, Pages};
-use crate::listen::{ListenAddress, ListenError, Listeners, Purpose, Reserved};
+use crate::listen::{ListenError, Listeners, Purpose, Reserved};
 use crate::tls::ClientTls;
 use crate::wrong_port::{GrpcElsewhere, Reminder, redirect_grpc};
 
@@ -34,8 +34,26 @@ pub struct Ports {
     pub metrics: Option<ListenAddress>,
 }
 
+/// Whether gRPC is served on the SDKs' default port too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PlainGrpc {
+    /// On that port, if it is free.
+    IfFree,
+    /// gRPC is not served on that port.
+    Off,
+}
+
+/// Returns which clients can reach the port at `address`.
+pub(crate) fn exposure(address: &ListenAddress) -> Exposure {
+    if address.is_loopback() {
+        Exposure::Machine
+    } else {
+        Exposure::Network
+    }
+}
+
 /// The bound sockets of a node, before anything is served on them.
-pub(super) struct Bound {
+pub(crate) struct Bound {
     /// Only reserved: clients are not accepted before the node is a member of its cluster.
     grpc: Reserved,
     peers: Option<Listeners>,
@@ -45,7 +63,7 @@ pub(super) struct Bound {
 }
 
 impl Bound {
-    pub(super) async fn bind(config: &Config, plain_grpc: PlainGrpc) -> Result<Self, ListenError> {
+    pub(crate) async fn bind(config: &Config, plain_grpc: PlainGrpc) -> Result<Self, ListenError> {
         let listen = &config.listen;
         let grpc = Reserved::bind(
             &listen.grpc,
@@ -91,7 +109,7 @@ impl Bound {
         })
     }
 
-    pub(super) fn ports(&self) -> Ports {
+    pub(crate) fn ports(&self) -> Ports {
         let address = |listeners: &Option<Listeners>| Some(listeners.as_ref()?.address.clone());
         Ports {
             grpc: self.grpc.address.clone(),
@@ -103,7 +121,7 @@ impl Bound {
     }
 
     /// Starts the HTTP servers and returns the other sockets.
-    pub(super) fn serve_http(self, pages: Pages, tls: Option<ClientTls>) -> Served {
+    pub(crate) fn serve_http(self, pages: Pages, tls: Option<ClientTls>) -> Served {
         let stopped = CancellationToken::new();
         let free = Arc::new(Semaphore::new(Shares::of_process().http as usize));
         let serve = |listeners: Listeners, routes, tls| {
@@ -117,8 +135,7 @@ impl Bound {
         let not_for_grpc = from_fn_with_state(elsewhere, redirect_grpc);
         let mut jobs = Vec::new();
         if let Some(listeners) = self.dashboard {
-            let reach = dashboard::reach(&listeners.address);
-            let routes = http::dashboard_routes(pages.clone(), reach);
+            let routes = http::dashboard_routes(pages.clone(), exposure(&listeners.address));
             jobs.push(serve(listeners, routes.layer(not_for_grpc.clone()), tls));
         }
         if let Some(listeners) = self.metrics {
@@ -134,10 +151,10 @@ impl Bound {
 }
 
 /// The running HTTP servers, and the sockets for gRPC and for other nodes.
-pub(super) struct Served {
-    pub(super) grpc: Vec<Reserved>,
-    pub(super) peers: Option<Listeners>,
-    pub(super) http: HttpServers,
+pub(crate) struct Served {
+    pub(crate) grpc: Vec<Reserved>,
+    pub(crate) peers: Option<Listeners>,
+    pub(crate) http: HttpServers,
 }
 
 async fn bind_optional(
@@ -171,14 +188,14 @@ fn bind_plain(host: &str) -> Option<Reserved> {
 }
 
 /// The HTTP servers. They stop when this is dropped.
-pub(super) struct HttpServers {
+pub(crate) struct HttpServers {
     jobs: Vec<JoinHandle<()>>,
     stopped: CancellationToken,
 }
 
 impl HttpServers {
     /// Stops listening, and returns when the ports are free.
-    pub(super) async fn stop(mut self) {
+    pub(crate) async fn stop(mut self) {
         self.stopped.cancel();
         for job in std::mem::take(&mut self.jobs) {
             // A panic was logged when it happened.

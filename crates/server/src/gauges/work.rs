@@ -8,7 +8,7 @@ use longhaul_partition::{Clock, Partitions, WorkKind};
 use longhaul_types::{HubId, HubName, Timestamp};
 use metrics::gauge;
 
-use super::hub_metrics;
+use crate::telemetry::hub_metrics;
 
 const PENDING: &str = "longhaul_work_items_pending";
 const INFLIGHT: &str = "longhaul_work_items_inflight";

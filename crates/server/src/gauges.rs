@@ -1,5 +1,9 @@
 //! Gauges of a node, updated whenever the metrics page is rendered.
 
+mod memory;
+mod wal;
+mod work;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
@@ -9,8 +13,9 @@ use longhaul_types::PartitionId;
 use longhaul_wal::Wal;
 use metrics::{Gauge, gauge};
 
-use super::memory::MemoryGauges;
-use super::work::WorkGauges;
+pub(crate) use self::memory::MemoryGauges;
+pub(crate) use self::wal::WalMeters;
+pub(crate) use self::work::{HubNames, LABELLED_HUBS_MAX, WorkGauges};
 
 /// One gauge of each partition: its name, and the function that reads its value.
 type PartitionGauge = (&'static str, fn(&Replica) -> u64);
@@ -67,7 +72,7 @@ const DISK_FREE: &str = "longhaul_disk_free_bytes";
 
 /// The gauges of one node.
 #[derive(Clone)]
-pub(crate) struct NodeGauges(Arc<Sources>);
+pub struct NodeGauges(Arc<Sources>);
 
 struct Sources {
     partitions: Partitions,

@@ -1,0 +1,185 @@
+//! One server: its start in order, and its end in the reverse order.
+//!
+//! ```text
+//! start   ports bound ─► data directory locked ─► probes answer ─► log and state recovered ─► gRPC served ─► ready
+//! stop    not ready, GOAWAY ─► no new work items, leaders move ─► workers finish (grace) ─► streams end, no new connections
+//!         ─► last checkpoint ─► log closed
+//! ```
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use longhaul_types::HubName;
+
+use crate::admin::Admin;
+use crate::config::Loaded;
+use crate::data_dir::{DataDir, hex};
+use crate::files::DataPlace;
+use crate::formed_settings;
+use crate::gateway::{BoundGateway, GOAWAY_TIMEOUT, Gateway, GrpcPort};
+use crate::http::About;
+use crate::http_api::{self, ServedApi};
+use crate::machine::Machine;
+use crate::node::Node;
+use crate::ports::{PlainGrpc, Ports};
+use crate::telemetry::metrics::MetricsPage;
+
+/// [`ServerSetup::linger`] of a server that runs as a process of its own.
+pub(crate) const LINGER: Duration = Duration::from_secs(3);
+/// How long the last checkpoint may take; without it, the next start only reads more of the log.
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long stopping takes after `node.shutdown_grace`, at most.
+pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(2);
+const _: () = assert!(
+    GOAWAY_TIMEOUT.as_millis() + CHECKPOINT_TIMEOUT.as_millis() < STOP_MARGIN.as_millis(),
+    "a node ends in time"
+);
+
+/// The parameters of [`Server::start`].
+pub struct ServerSetup {
+    /// The configuration, with valid values.
+    pub loaded: Loaded,
+    /// Where the data is kept.
+    pub data: DataPlace,
+    /// Whether the server also listens on the port that clients without a connection string use.
+    pub plain_grpc: PlainGrpc,
+    /// Its clock, randomness and memory.
+    pub machine: Machine,
+    /// Renders the metrics.
+    pub metrics: MetricsPage,
+    /// How long a stopping server still accepts connections if the cluster has other nodes, because load balancers keep
+    /// sending some until they have noticed that it is not ready. Limited by `node.shutdown_grace`.
+    pub linger: Duration,
+}
+
+impl ServerSetup {
+    /// Returns the parameters of a server on this machine.
+    ///
+    /// # Errors
+    /// The process already has another recorder for metrics.
+    pub fn of_process(
+        loaded: &Loaded,
+        data: DataPlace,
+        plain_grpc: PlainGrpc,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            loaded: loaded.clone(),
+            data,
+            plain_grpc,
+            machine: Machine::of_process(&loaded.config),
+            metrics: MetricsPage::of_process()?,
+            linger: Duration::ZERO,
+        })
+    }
+}
+
+/// A node with its ports and services.
+pub struct Server {
+    grpc: GrpcPort,
+    api: ServedApi,
+    admin: Admin,
+    node: Node,
+    gateway: Gateway,
+    shutdown_grace: Duration,
+    linger: Duration,
+    /// Dropped last, because it locks the directory.
+    data: DataDir,
+}
+
+impl Server {
+    /// Starts a server. It serves clients when this returns.
+    ///
+    /// # Errors
+    /// A port is taken, the data directory is refused, or its content cannot be recovered. Nothing runs then.
+    pub async fn start(setup: ServerSetup) -> anyhow::Result<Self> {
+        let (began, config, machine) = (Instant::now(), &setup.loaded.config, &setup.machine);
+        let bound = BoundGateway::bind(config, setup.plain_grpc).await?;
+        let mut data = setup.data.open(config, machine).await?;
+        let (mut gateway, place) = bound.open(config, &data, machine, setup.metrics).await?;
+
+        let node = Node::start(config, &mut data, place, machine, &gateway.readiness).await?;
+        let ignored = formed_settings::check(&setup.loaded, &node.spec())?;
+        let service = gateway.attach(config, &node, &data)?;
+
+        let of_gateway = gateway.findings(machine.clock.clone());
+        let findings = move || of_gateway().into_iter().chain(ignored.clone()).collect();
+        let admin = Admin::start(config, &node, &data, Arc::new(findings));
+        let api = ServedApi::start(config, &node, &gateway, &admin, service.clone());
+
+        let scaler = admin.scaler_routes(config, &node, gateway.stopping.clone());
+        let server = Self {
+            grpc: gateway
+                .serve(config, &node, service, admin.routes().merge(scaler))
+                .await?,
+            api,
+            admin,
+            node,
+            gateway,
+            shutdown_grace: config.node.shutdown_grace,
+            linger: setup.linger,
+            data,
+        };
+        server.log_start(began.elapsed());
+        Ok(server)
+    }
+
+    fn log_start(&self, after: Duration) {
+        let spec = self.node.spec();
+        tracing::info!(
+            version = env!("CARGO_PKG_VERSION"),
+            grpc = %self.ports().grpc,
+            data = %self.data.path().display(),
+            cluster = hex(&spec.cluster_id),
+            partitions = spec.partitions.get(),
+            after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX),
+            "{}",
+            match self.gateway.readiness.not_ready() {
+                None => "ready".to_owned(),
+                Some(why) => format!("started, but not ready: {why}"),
+            }
+        );
+    }
+
+    /// Returns the addresses on which the server listens.
+    #[must_use]
+    pub fn ports(&self) -> &Ports {
+        &self.gateway.ports
+    }
+
+    /// Returns the content of the status page.
+    #[must_use]
+    pub fn about(&self) -> &About {
+        &self.gateway.about
+    }
+
+    /// Returns the names of the task hubs, without the internal one for batch jobs.
+    #[must_use]
+    pub fn hubs(&self) -> Vec<HubName> {
+        let names = self.node.hubs.list().into_iter().map(|(_, name)| name);
+        names.filter(http_api::is_shown).collect()
+    }
+
+    /// Stops the server. Workers may finish their work items for up to `node.shutdown_grace`, and the rest takes 2 s
+    /// at most. Everything that was acknowledged is durable.
+    pub async fn stop(mut self) {
+        tracing::info!("stopping");
+        self.grpc.announce_stop().await;
+        // The API's own worker returns its work items for other nodes.
+        self.api.stop().await;
+        self.grpc
+            .drain(&self.node, self.shutdown_grace, self.linger)
+            .await;
+        self.admin.stop().await;
+        if tokio::time::timeout(CHECKPOINT_TIMEOUT, self.node.stop())
+            .await
+            .is_err()
+        {
+            tracing::info!(
+                "stopped before the last checkpoint was written; the next start replays the log"
+            );
+        }
+        self.gateway.close().await;
+        drop(self.data);
+        tracing::info!("stopped");
+    }
+}
