@@ -30,6 +30,12 @@ sealed class LonghaulDurabilityProvider(LonghaulOrchestrationService service, st
 
     public override bool CheckStatusBeforeRaiseEvent => true;
 
+    /// <summary>
+    /// An app that takes only its own work can call the activities of others. Any other app would get them itself, so it fails
+    /// at once for an unknown name.
+    /// </summary>
+    public override bool AllowsExternalActivityScheduling => service.RunsOnly != null;
+
     /// <summary>Timers can be as long as an app wants.</summary>
     public override TimeSpan MaximumDelayTime { get; set; } = TimeSpan.MaxValue;
 
@@ -52,8 +58,11 @@ sealed class LonghaulDurabilityProvider(LonghaulOrchestrationService service, st
     public override async Task<IList<OrchestrationState>> GetOrchestrationStateWithInputsAsync(string instanceId, bool showInput = true)
     {
         var states = await service.GetOrchestrationStateAsync(instanceId, allExecutions: false).ConfigureAwait(false);
-        return states.Select(state => state.ClearFieldsImmutably(clearInput: !showInput, clearOutput: false)).ToList();
+        return states.Select(state => Shown(state, showInput)).ToList();
     }
+
+    static OrchestrationState Shown(OrchestrationState state, bool showInput) =>
+        state.ClearFieldsImmutably(clearInput: !showInput, clearOutput: false);
 
     public override async Task<OrchestrationStatusQueryResult> GetOrchestrationStateWithPagination(
         OrchestrationStatusQueryCondition condition, CancellationToken cancellationToken)
@@ -66,12 +75,13 @@ sealed class LonghaulDurabilityProvider(LonghaulOrchestrationService service, st
             PageSize = condition.PageSize,
             ContinuationToken = condition.ContinuationToken,
             InstanceIdPrefix = condition.InstanceIdPrefix,
-            FetchInputsAndOutputs = condition.ShowInput,
+            // The output is always shown, and the server sends both or none.
+            FetchInputsAndOutputs = true,
         };
         var page = await service.GetOrchestrationWithQueryAsync(query, cancellationToken).ConfigureAwait(false);
         return new OrchestrationStatusQueryResult
         {
-            DurableOrchestrationState = page.OrchestrationState.Select(Status).ToList(),
+            DurableOrchestrationState = page.OrchestrationState.Select(state => Status(Shown(state, condition.ShowInput))).ToList(),
             ContinuationToken = page.ContinuationToken,
         };
     }
@@ -88,12 +98,22 @@ sealed class LonghaulDurabilityProvider(LonghaulOrchestrationService service, st
         CustomStatus = Json(state.Status),
     };
 
-    /// <summary>Failures, and payloads of other languages, can be text that is no JSON.</summary>
-    static JToken? Json(string? text)
+    /// <summary>
+    /// Converts a payload as the extension does for a single instance. Failures, reasons and payloads of other languages can be
+    /// text that is no JSON.
+    /// </summary>
+    static JToken Json(string? text)
     {
+        if (text == null)
+        {
+            return JValue.CreateNull();
+        }
         try
         {
-            return string.IsNullOrEmpty(text) ? null : JToken.Parse(text);
+            // By default, a text that looks like a time would be converted to the time zone of this machine.
+            using var reader = new JsonTextReader(new StringReader(text)) { DateParseHandling = DateParseHandling.None };
+            var json = JToken.Load(reader);
+            return reader.Read() ? text : json;
         }
         catch (JsonException)
         {

@@ -77,6 +77,10 @@ public sealed class LonghaulDurabilityProviderFactory(
             {
                 ConnectionString = text,
                 TaskHub = hub,
+                // As for other connections of Functions, the app setting NAME__key is a property of the connection NAME.
+                Key = settings.Resolve($"{connection}:key"),
+                KeyFile = settings.Resolve($"{connection}:keyFile"),
+                CaFile = settings.Resolve($"{connection}:caFile"),
                 MaxConcurrentOrchestrations = host.MaxConcurrentOrchestratorFunctions ?? DefaultConcurrency,
                 MaxConcurrentActivities = host.MaxConcurrentActivityFunctions ?? DefaultConcurrency,
                 MaxConcurrentEntities = host.MaxConcurrentEntityFunctions ?? DefaultConcurrency,

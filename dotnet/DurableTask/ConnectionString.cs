@@ -4,8 +4,9 @@ using Azure.Identity;
 
 namespace Longhaul.DurableTask;
 
-/// <summary>The parts of a connection string, which has the form that the Durable Task SDKs define.</summary>
-sealed record ConnectionString(Uri Endpoint, string? TaskHub, TokenCredential? Credential)
+/// <summary>The parts of a connection string, which has the form that the Durable Task SDKs define, and some parts more.</summary>
+sealed record ConnectionString(
+    Uri Endpoint, string? TaskHub, TokenCredential? Credential, string? Key, string? KeyFile, string? CaFile)
 {
     /// <exception cref="ArgumentException">The text names no server, or an unknown way to sign in.</exception>
     public static ConnectionString Parse(string text)
@@ -32,7 +33,7 @@ sealed record ConnectionString(Uri Endpoint, string? TaskHub, TokenCredential? C
         {
             throw Invalid($"has an Endpoint that is no address: {endpoint}; it has to begin with http:// or https://");
         }
-        return new ConnectionString(uri, Part("TaskHub"), CredentialFor(Part));
+        return new ConnectionString(uri, Part("TaskHub"), CredentialFor(Part), Part("Key"), Part("KeyFile"), Part("CaFile"));
     }
 
     static TokenCredential? CredentialFor(Func<string, string?> part)
@@ -76,7 +77,8 @@ sealed record ConnectionString(Uri Endpoint, string? TaskHub, TokenCredential? C
                 return new InteractiveBrowserCredential();
             default:
                 throw Invalid($"has an unknown Authentication: {part("Authentication")}; use None, ManagedIdentity, WorkloadIdentity, " +
-                    "Environment, DefaultAzure, AzureCLI, AzurePowerShell, VisualStudio or InteractiveBrowser");
+                    "Environment, DefaultAzure, AzureCLI, AzurePowerShell, VisualStudio or InteractiveBrowser. " +
+                    "To sign in with a key, leave it out, and add Key=… or KeyFile=…");
         }
     }
 
@@ -88,5 +90,5 @@ sealed record ConnectionString(Uri Endpoint, string? TaskHub, TokenCredential? C
         }
     }
 
-    static ArgumentException Invalid(string reason) => new($"The connection string of Longhaul {reason}.");
+    static ArgumentException Invalid(string reason) => new(SavedFiles.WithoutKeys($"The connection string of Longhaul {reason}."));
 }

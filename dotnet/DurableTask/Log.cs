@@ -19,4 +19,7 @@ static partial class Log
 
     [LoggerMessage(5, LogLevel.Debug, "A work item returns only when the stream ends: {Reason}")]
     public static partial void ReturnFailed(this ILogger logger, string reason);
+
+    [LoggerMessage(6, LogLevel.Warning, "The last key is used until its file has a new one. {Reason}")]
+    public static partial void KeyFileUnusable(this ILogger logger, string reason);
 }

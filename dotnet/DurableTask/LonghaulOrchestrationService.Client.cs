@@ -108,7 +108,7 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
             {
                 var response = await scheduler.Client.WaitForInstanceAsync(
                     request, deadline: DateTime.UtcNow + LongestWait, cancellationToken: waiting.Token);
-                return response.Exists ? response.OrchestrationState.FromWire() : null!;
+                return response.Exists ? State(response.OrchestrationState) : null!;
             }
             catch (RpcException) when (waiting.IsCancellationRequested)
             {
@@ -125,7 +125,9 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
 
     /// <inheritdoc/>
     public async Task<IList<OrchestrationState>> GetOrchestrationStateAsync(string instanceId, bool allExecutions) =>
-        await GetStateAsync(instanceId).ConfigureAwait(false) is { } state ? [state] : [];
+        await GetStateAsync(instanceId).ConfigureAwait(false) is { } state ? [state]
+        : options.AzureStorageCompatibility ? [null!]
+        : [];
 
     /// <inheritdoc/>
     public async Task<OrchestrationState> GetOrchestrationStateAsync(string instanceId, string? executionId) =>
@@ -138,7 +140,23 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
     {
         var response = await scheduler.Client.GetInstanceAsync(
             new P.GetInstanceRequest { InstanceId = instanceId, GetInputsAndOutputs = true });
-        return response.Exists ? response.OrchestrationState.FromWire() : null;
+        if (!response.Exists)
+        {
+            return null;
+        }
+        var state = State(response.OrchestrationState);
+        await suspensionReasons.AddToAsync([state], CancellationToken.None).ConfigureAwait(false);
+        return state;
+    }
+
+    OrchestrationState State(P.OrchestrationState wire)
+    {
+        var state = wire.FromWire();
+        if (options.AzureStorageCompatibility && state.OrchestrationStatus != OrchestrationStatus.Pending)
+        {
+            state.Status ??= "null";
+        }
+        return state;
     }
 
     /// <summary>Returns the events of an execution as JSON, or an empty list if there is none.</summary>

@@ -16,11 +16,16 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
     /// <inheritdoc/>
     public EntityBackendQueries EntityBackendQueries => new EntityQueries(scheduler.Client);
 
-    /// <inheritdoc/>
+    /// <summary>Returns a page of orchestrations, or of entities if the prefix of the ids begins with <c>@</c>.</summary>
     public async Task<OrchestrationQueryResult> GetOrchestrationWithQueryAsync(
         OrchestrationQuery query, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(query);
+        // As with Azure Storage, such a prefix takes precedence over ExcludeEntities.
+        if (query.InstanceIdPrefix is ['@', ..])
+        {
+            return await EntityBackendQueries.QueryInstancesAsync(query, cancellationToken).ConfigureAwait(false);
+        }
         var request = new P.QueryInstancesRequest
         {
             Query = new P.InstanceQuery
@@ -35,8 +40,12 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
             },
         };
         var response = await scheduler.Client.QueryInstancesAsync(request, cancellationToken: cancellationToken);
-        return new OrchestrationQueryResult(
-            response.OrchestrationState.Select(States.FromWire).ToList(), response.ContinuationToken);
+        var states = response.OrchestrationState.Select(State).ToList();
+        if (query.FetchInputsAndOutputs)
+        {
+            await suspensionReasons.AddToAsync(states, cancellationToken).ConfigureAwait(false);
+        }
+        return new OrchestrationQueryResult(states, response.ContinuationToken);
     }
 
     /// <inheritdoc/>
@@ -87,7 +96,8 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
     async Task<PurgeResult> PurgeAsync(P.PurgeInstancesRequest request)
     {
         var response = await scheduler.Client.PurgeInstancesAsync(request);
-        return new PurgeResult(response.DeletedInstanceCount, response.IsComplete);
+        bool isUnset = options.AzureStorageCompatibility && request.PurgeInstanceFilter?.Timeout == null;
+        return new PurgeResult(response.DeletedInstanceCount, isUnset ? null : response.IsComplete);
     }
 
     /// <summary>

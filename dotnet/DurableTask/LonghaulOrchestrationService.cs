@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using DurableTask.Core;
 using DurableTask.Core.Entities;
 using DurableTask.Core.Exceptions;
@@ -21,15 +22,18 @@ public sealed partial class LonghaulOrchestrationService : IEntityOrchestrationS
 
     readonly LonghaulOptions options;
     readonly Scheduler scheduler;
+    readonly SuspensionReasons suspensionReasons;
+    readonly ConcurrentDictionary<string, bool> unbatchedEntities = new();
     WorkItemStream? items;
 
     /// <summary>Creates the service. It connects when it is used.</summary>
-    /// <exception cref="ArgumentException">The connection string is invalid.</exception>
+    /// <exception cref="ArgumentException">The connection string, a key or a file in the options is unusable.</exception>
     public LonghaulOrchestrationService(LonghaulOptions options, ILoggerFactory? loggerFactory = null)
     {
         ArgumentNullException.ThrowIfNull(options);
         this.options = options;
         scheduler = new Scheduler(options, (loggerFactory ?? NullLoggerFactory.Instance).CreateLogger(LogCategory));
+        suspensionReasons = new SuspensionReasons(scheduler.Client);
     }
 
     /// <summary>Returns the address of the server and the task hub.</summary>
@@ -165,7 +169,8 @@ public sealed partial class LonghaulOrchestrationService : IEntityOrchestrationS
         var idle = options.ExtendedSessionIdleTimeout;
         if (item.RequestCase == Kind.EntityRequestV2)
         {
-            return new EntityWorkItem(scheduler, item, UseExtendedSessionsForEntities ? idle : null, stream.Draining);
+            return new EntityWorkItem(
+                scheduler, item, unbatchedEntities, UseExtendedSessionsForEntities ? idle : null, stream.Draining);
         }
         try
         {

@@ -24,12 +24,22 @@ sealed class Scheduler : IDisposable
         TaskHub = options.TaskHub ?? connection.TaskHub ?? "default";
         Logger = logger;
         var worker = $"{Environment.MachineName},{Environment.ProcessId},{Guid.NewGuid():N}";
+        var key = options.Credential != null
+            ? null
+            : Key.From(options.Key, options.KeyFile, logger) ?? Key.From(connection.Key, connection.KeyFile, logger);
         var tokens = (options.Credential ?? connection.Credential) is { } credential ? new AccessTokens(credential) : null;
+        var authorities = (string.IsNullOrEmpty(options.CaFile) ? connection.CaFile : options.CaFile) is { } file
+            ? new Authorities(file, Address)
+            : null;
         var headers = CallCredentials.FromInterceptor(async (context, metadata) =>
         {
             metadata.Add("taskhub", TaskHub);
             metadata.Add("workerid", worker);
-            if (tokens != null)
+            if (key != null)
+            {
+                metadata.Add("authorization", $"Bearer {key.Get()}");
+            }
+            else if (tokens != null)
             {
                 var token = await tokens.GetAsync(context.CancellationToken).ConfigureAwait(false);
                 metadata.Add("authorization", $"Bearer {token}");
@@ -50,6 +60,7 @@ sealed class Scheduler : IDisposable
                 EnableMultipleHttp2Connections = true,
                 KeepAlivePingDelay = TimeSpan.FromSeconds(30),
                 KeepAlivePingTimeout = TimeSpan.FromSeconds(15),
+                SslOptions = { RemoteCertificateValidationCallback = authorities == null ? null : authorities.Check },
             },
         });
         Client = new BackendService.BackendServiceClient(channel);
@@ -107,6 +118,11 @@ sealed class Scheduler : IDisposable
             }
         }
     }
+
+    /// <summary>Returns whether the server has refused an outcome for its size. A full disk has the same status code.</summary>
+    public static bool IsTooLarge(RpcException error) =>
+        error.StatusCode == StatusCode.ResourceExhausted &&
+        error.Status.Detail.Contains("message length too large", StringComparison.Ordinal);
 
     /// <summary>Returns a work item, so that it is offered again. The server accepts any token.</summary>
     public async Task AbandonAsync(WorkItem.RequestOneofCase kind, string token)

@@ -4,7 +4,8 @@
 # The first argument can name one of the projects here. The others go to the runner of xUnit.net:
 #   ./run.sh Framework -method '*timer*'
 # LONGHAUL_BIN names the binary (default: this checkout's release build, else its debug build).
-# LONGHAUL_ASSEMBLIES=net8.0 tests the assemblies that programs for .NET 8 get.
+# Functions runs on .NET 8, as the Functions host does, and Framework on .NET 10. With LONGHAUL_ASSEMBLIES=net8.0, Framework
+# uses the assemblies that programs for .NET 8 get.
 # The last line printed is "N passed, M failed", with ", K skipped" if the SDK, its packages or a feature of this machine
 # are unavailable.
 set -euo pipefail
@@ -62,7 +63,7 @@ build "$repository/dotnet/pack.sh" "$scratch/packages" "$version"
 mkdir -p "$scratch/tests/sdk/dotnet"
 cp -r ../sdk/dotnet/Support "$scratch/tests/sdk/dotnet"
 mkdir "$scratch/tests/dotnet"
-cp ./*.props ./*.targets "$scratch/tests/dotnet"
+cp -r ./*.props ./*.targets Support "$scratch/tests/dotnet"
 
 # Azure's identity library looks for the metadata service of a cloud. So the scenarios run in a network that has only
 # loopback.
@@ -75,6 +76,12 @@ fi
 
 passed=0 failed=0 skipped=0
 for project in "${projects[@]}"; do
+    runtime="$dotnet"
+    if [ "$project" = Functions ] && ! runtime="$(../sdk/dotnet/dotnet.sh --runtime-8)"; then
+        echo "SKIPPED: there is no runtime of ASP.NET Core 8 for the scenarios of Functions, and none could be installed"
+        skipped=$((skipped + 1))
+        continue
+    fi
     copy="$scratch/tests/dotnet/$project"
     mkdir "$copy"
     tar --exclude=./bin --exclude=./obj -C "$project" -c . | tar -C "$copy" -x
@@ -82,7 +89,7 @@ for project in "${projects[@]}"; do
     [ -z "${LONGHAUL_ASSEMBLIES:-}" ] || cp "$cache"/longhaul.*/"$version/lib/$LONGHAUL_ASSEMBLIES"/*.dll "$copy/out"
     status=0
     # Runs more scenarios at a time than there are cores, because they mostly wait.
-    "${isolated[@]}" "$dotnet" "$copy/out/$project.dll" \
+    "${isolated[@]}" "$runtime" "$copy/out/$project.dll" \
         -noColor -parallelMode all -maxThreads "${LONGHAUL_TEST_JOBS:-8}" "$@" 2>&1 | tee "$scratch/log" || status=$?
     # The last line of the runner: "Total: 9, Errors: 0, Failed: 1, Skipped: 2, Not Run: 0, Time: 3.210s".
     count() {
@@ -98,6 +105,21 @@ for project in "${projects[@]}"; do
     [ "$#" -gt 0 ] || [ "$(count Total)" -gt 0 ] || failures=1
     failed=$((failed + failures))
 done
+
+# A package must not be packed if NuGet has replaced a version that its source lacks with a newer one.
+if [ "$#" -eq 0 ] && [[ " ${projects[*]} " = *" Functions "* ]]; then
+    mkdir "$scratch/lacking"
+    cp "$repository"/dotnet/Directory.Build.* "$repository"/dotnet/DurableTask/{README.md,*.csproj} "$scratch/lacking"
+    sed -i -E 's/("Azure.Identity" Version="[^"]*)/\1-lacking/' "$scratch"/lacking/*.csproj
+    if ! "$dotnet" pack "$scratch/lacking" --verbosity quiet >"$scratch/log" 2>&1 &&
+        grep -q 'Azure.Identity was not restored in the declared version' "$scratch/log"; then
+        passed=$((passed + 1))
+    else
+        cat "$scratch/log"
+        echo "FAILED: packing did not refuse another version of Azure.Identity than the declared one"
+        failed=$((failed + 1))
+    fi
+fi
 
 # The program in the README of a package uses the package, too.
 if [ "$#" -eq 0 ] && [[ " ${projects[*]} " = *" Framework "* ]]; then

@@ -8,7 +8,13 @@ namespace Longhaul.DurableTask.History;
 /// <summary>Converts history events of the protocol to those of the framework.</summary>
 static class EventsFromWire
 {
-    public static HistoryEvent FromWire(this P.HistoryEvent wire)
+    /// <summary>Returns the event for a client that reads a history.</summary>
+    public static HistoryEvent FromWire(this P.HistoryEvent wire) => Convert(wire, forTurn: false);
+
+    /// <summary>Returns the event for an orchestrator.</summary>
+    public static HistoryEvent ForTurn(this P.HistoryEvent wire) => Convert(wire, forTurn: true);
+
+    static HistoryEvent Convert(P.HistoryEvent wire, bool forTurn)
     {
         int id = wire.EventId;
         HistoryEvent e = wire.EventTypeCase switch
@@ -39,7 +45,7 @@ static class EventsFromWire
                 id,
                 wire.TaskFailed.TaskScheduledId,
                 wire.TaskFailed.FailureDetails?.ErrorMessage,
-                Failures.ExceptionOf(wire.TaskFailed.FailureDetails),
+                Failures.ExceptionOf(wire.TaskFailed.FailureDetails, forTurn),
                 wire.TaskFailed.FailureDetails.FromWire()),
             Kind.SubOrchestrationInstanceCreated => ChildCreated(id, wire.SubOrchestrationInstanceCreated),
             Kind.SubOrchestrationInstanceCompleted => new SubOrchestrationInstanceCompletedEvent(
@@ -48,7 +54,7 @@ static class EventsFromWire
                 id,
                 wire.SubOrchestrationInstanceFailed.TaskScheduledId,
                 wire.SubOrchestrationInstanceFailed.FailureDetails?.ErrorMessage,
-                Failures.ExceptionOf(wire.SubOrchestrationInstanceFailed.FailureDetails),
+                Failures.ExceptionOf(wire.SubOrchestrationInstanceFailed.FailureDetails, forTurn),
                 wire.SubOrchestrationInstanceFailed.FailureDetails.FromWire()),
             Kind.TimerCreated => new TimerCreatedEvent(id) { FireAt = wire.TimerCreated.FireAt.ToDateTime() },
             Kind.TimerFired => new TimerFiredEvent(id)
@@ -92,6 +98,8 @@ static class EventsFromWire
         ScheduledStartTime = wire.ScheduledStartTimestamp?.ToDateTime(),
         ParentTraceContext = wire.ParentTraceContext.FromWire(),
         Tags = wire.Tags.FromWire(),
+        // Azure Storage counts how often clients have used an id, and has no number for children. The server keeps no count.
+        Generation = wire.ParentInstance == null ? 0 : null,
     };
 
     static SubOrchestrationInstanceCreatedEvent ChildCreated(int id, P.SubOrchestrationInstanceCreatedEvent wire) => new(id)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using DurableTask.Core;
+using DurableTask.Core.Serializing;
 using Google.Protobuf.WellKnownTypes;
 using P = Longhaul.Protocol;
 
@@ -14,7 +15,16 @@ static class Failures
     public static P.TaskFailureDetails FromReason(string? reason, string? exception) =>
         new() { ErrorMessage = reason ?? "", StackTrace = exception };
 
-    public static string? ExceptionOf(P.TaskFailureDetails? wire) => wire?.ErrorType == "" ? wire.StackTrace : null;
+    /// <summary>
+    /// Returns the serialized exception of a failure. Those of the server and of SDKs have none. For a turn, one is created, because
+    /// orchestrators in the process of the Functions host take the message from it, and would report an empty one.
+    /// </summary>
+    public static string? ExceptionOf(P.TaskFailureDetails? wire, bool forTurn) => wire switch
+    {
+        { ErrorType: "" } => wire.StackTrace,
+        not null when forTurn => JsonDataConverter.Default.Serialize(new InvalidOperationException(wire.ErrorMessage)),
+        _ => null,
+    };
 
     public static P.TaskFailureDetails? ToWire(this FailureDetails? failure)
     {

@@ -25,5 +25,6 @@ static class States
             ? null
             : new ParentInstance { OrchestrationInstance = new OrchestrationInstance { InstanceId = parent } },
         Tags = new Dictionary<string, string>(wire.Tags),
+        Generation = 0,
     };
 }

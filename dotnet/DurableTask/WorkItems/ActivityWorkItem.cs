@@ -1,5 +1,6 @@
 using DurableTask.Core;
 using DurableTask.Core.History;
+using Grpc.Core;
 using Longhaul.DurableTask.History;
 using Newtonsoft.Json.Linq;
 using P = Longhaul.Protocol;
@@ -31,7 +32,23 @@ sealed class ActivityWorkItem : TaskActivityWorkItem
         };
     }
 
-    public Task CompleteAsync(HistoryEvent outcome)
+    public async Task CompleteAsync(HistoryEvent outcome)
+    {
+        try
+        {
+            await SendAsync(outcome).ConfigureAwait(false);
+        }
+        catch (RpcException error) when (Scheduler.IsTooLarge(error))
+        {
+            // Otherwise, the activity would run again and again.
+            var reason = $"The outcome of the activity exceeds limits.message of the server ({error.Status.Detail}). " +
+                "Store the data elsewhere, and return a reference.";
+            var failure = new FailureDetails("PayloadTooLarge", reason, null, null, isNonRetriable: true);
+            await SendAsync(new TaskFailedEvent(-1, TaskMessage.Event.EventId, reason, null, failure)).ConfigureAwait(false);
+        }
+    }
+
+    Task<P.CompleteActivityWorkItemResponse> SendAsync(HistoryEvent outcome)
     {
         var request = new P.CompleteActivityWorkItemRequest { CompletionToken = Id, ResponseEvent = outcome.ToWire() };
         return scheduler.CompleteAsync(async () => await scheduler.Client.CompleteActivityWorkItemAsync(request));

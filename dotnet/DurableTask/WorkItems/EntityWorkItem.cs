@@ -1,5 +1,7 @@
+using System.Collections.Concurrent;
 using DurableTask.Core;
 using DurableTask.Core.History;
+using Grpc.Core;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Linq;
 using P = Longhaul.Protocol;
@@ -22,7 +24,18 @@ sealed class EntityWorkItem : TurnWorkItem
 
     readonly string executionId;
 
-    public EntityWorkItem(Scheduler scheduler, P.WorkItem item, TimeSpan? sessionIdle, CancellationToken stopping)
+    /// <summary>
+    /// The entities that run one operation at a time until no others wait, because the outcome of a batch did not fit into a message.
+    /// Unlike that of an orchestration, it cannot be sent in parts.
+    /// </summary>
+    readonly ConcurrentDictionary<string, bool> unbatched;
+
+    public EntityWorkItem(
+        Scheduler scheduler,
+        P.WorkItem item,
+        ConcurrentDictionary<string, bool> unbatched,
+        TimeSpan? sessionIdle,
+        CancellationToken stopping)
         : base(scheduler, item.RequestCase, item.CompletionToken)
     {
         var request = item.EntityRequestV2;
@@ -36,13 +49,20 @@ sealed class EntityWorkItem : TurnWorkItem
                 OrchestrationInstance = new OrchestrationInstance { InstanceId = request.InstanceId, ExecutionId = request.ExecutionId },
             },
         ]);
-        NewMessages = Operations(request.InstanceId, request.OperationRequests);
-        Session = sessionIdle is { } idle
+        this.unbatched = unbatched;
+        if (request.OperationRequests.Count <= 1)
+        {
+            unbatched.TryRemove(InstanceId, out _);
+        }
+        bool isBatch = !unbatched.ContainsKey(InstanceId);
+        NewMessages = Operations(request.InstanceId, isBatch ? request.OperationRequests : request.OperationRequests.Take(1));
+        Session = isBatch && sessionIdle is { } idle
             ? new ExtendedSession(idle, events => Operations(request.InstanceId, events), stopping)
             : null;
     }
 
-    static string SchedulerState(string? entityState)
+    /// <summary>Returns the state of a scheduler that has only the state of its entity.</summary>
+    public static string SchedulerState(string? entityState)
     {
         var state = new JObject { ["exists"] = entityState != null };
         if (entityState != null)
@@ -81,6 +101,20 @@ sealed class EntityWorkItem : TurnWorkItem
         };
 
     protected override async Task<bool> SendAsync(OrchestrationRuntimeState next, TurnMessages messages)
+    {
+        try
+        {
+            return await SendBatchAsync(next, messages).ConfigureAwait(false);
+        }
+        catch (RpcException error) when (Scheduler.IsTooLarge(error))
+        {
+            // The framework returns the work item, and the server offers it again.
+            unbatched[InstanceId] = true;
+            throw;
+        }
+    }
+
+    async Task<bool> SendBatchAsync(OrchestrationRuntimeState next, TurnMessages messages)
     {
         // Without an input, the entity is deleted.
         var scheduler = next.Input is { } input ? JObject.Parse(input) : null;

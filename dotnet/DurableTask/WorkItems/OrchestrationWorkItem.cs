@@ -16,7 +16,7 @@ sealed class OrchestrationWorkItem : TurnWorkItem
     {
         InstanceId = request.InstanceId;
         executionId = request.ExecutionId;
-        OrchestrationRuntimeState = new OrchestrationRuntimeState(past.Select(EventsFromWire.FromWire).ToList());
+        OrchestrationRuntimeState = new OrchestrationRuntimeState(past.Select(EventsFromWire.ForTurn).ToList());
         NewMessages = Messages(InstanceId, request.NewEvents);
         RestoreSpan(request.OrchestrationTraceContext);
     }
@@ -40,7 +40,7 @@ sealed class OrchestrationWorkItem : TurnWorkItem
     /// The server leaves out messages for earlier executions. So only the one that starts an execution has to identify it.
     /// </summary>
     static List<TaskMessage> Messages(string instanceId, IEnumerable<P.HistoryEvent> events) =>
-        events.Select(EventsFromWire.FromWire).Select(e => new TaskMessage
+        events.Select(EventsFromWire.ForTurn).Select(e => new TaskMessage
         {
             Event = e,
             OrchestrationInstance = new OrchestrationInstance

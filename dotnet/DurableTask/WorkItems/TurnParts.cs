@@ -8,7 +8,7 @@ namespace Longhaul.DurableTask.WorkItems;
 /// <summary>Splits large turns. The server joins the parts, and stores them together.</summary>
 static class TurnParts
 {
-    /// <summary>A part can be larger by one event, which has at most a few MB, and messages can have 64 MB by default.</summary>
+    /// <summary>A part can be larger by one event and the custom status, and messages can have 64 MiB by default.</summary>
     const int Bytes = 4 << 20;
 
     /// <summary>Returns the turn itself, or its parts in order.</summary>

@@ -10,6 +10,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
 using Newtonsoft.Json.Linq;
+using static Microsoft.Azure.WebJobs.Extensions.DurableTask.OrchestrationRuntimeStatus;
 
 namespace Longhaul;
 
@@ -82,5 +83,27 @@ public class SharedTaskHub(Server server, Apps apps) : InProcessScenarios(server
         Assert.Equal(3, (await app.Run<string[]>("Cities")).Length);
         Assert.Equal("OK", await app.Run<string>("Request", new Uri(Server.Address, "healthz")));
         await sdk.StopAsync();
+    }
+
+    [Fact]
+    public async Task An_app_with_filters_calls_the_activity_of_another_app()
+    {
+        const string Section = "AzureWebJobs:extensions:durableTask";
+        var filters = ($"{Section}:storageProvider:workItemFilteringEnabled", "true");
+        await using var app = await Longhaul.Support.App.Start(
+            Server, "dotnet", "Longhaul.InProcess", extendedSessions: false, filters);
+        await using var other = await Longhaul.Support.App.Start(
+            Server, "dotnet", "Longhaul.Letters", extendedSessions: false, filters, ($"{Section}:hubName", app.Hub));
+
+        Assert.Equal("Dear Bob", await app.Run<string>("Outsource", "Address"));
+    }
+
+    [Fact]
+    public async Task An_app_without_filters_fails_for_an_activity_that_it_does_not_have()
+    {
+        var app = await App();
+        var id = await app.Client.StartNewAsync<object>("Outsource", "Address");
+
+        Assert.Contains("'Address' doesn't exist", $"{(await app.Ended(id, Failed)).Output}");
     }
 }

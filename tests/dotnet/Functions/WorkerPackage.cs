@@ -21,4 +21,15 @@ public class WorkerPackage
         Assert.True(attribute.EnableImplicitRegistration);
         Assert.NotNull(extension.GetCustomAttribute<WebJobsStartupAttribute>());
     }
+
+    /// <summary>The build of an app fails if its packages name an older extension for Durable Functions than ours needs.</summary>
+    [Fact]
+    public void It_brings_a_package_that_names_the_needed_extension_for_Durable_Functions()
+    {
+        var named = Assembly.Load("Microsoft.Azure.Functions.Worker.Extensions.DurableTask")
+            .GetCustomAttribute<ExtensionInformationAttribute>()!;
+        var needed = typeof(DurableTaskExtension).Assembly;
+        var version = needed.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
+        Assert.Equal((needed.GetName().Name, version.Split('+')[0]), (named.ExtensionPackage, named.ExtensionVersion));
+    }
 }

@@ -72,10 +72,10 @@ public sealed class Connections
     [Fact]
     public async Task A_program_signs_in_with_a_key()
     {
-        using var settings = new Settings();
-        await using var server = await settings.Start();
+        await using var secured = new SecuredServer();
+        await secured.InitializeAsync();
 
-        var (output, errors) = await Greet(server, settings.Key);
+        var (output, errors) = await Greet(secured.Server, secured.Key);
 
         Assert.True(output == "Hello Ada!", $"{output}\n{errors}");
     }
@@ -83,10 +83,10 @@ public sealed class Connections
     [Fact]
     public async Task A_program_learns_that_its_key_is_wrong()
     {
-        using var settings = new Settings();
-        await using var server = await settings.Start();
+        await using var secured = new SecuredServer();
+        await secured.InitializeAsync();
 
-        var (output, errors) = await Greet(server, settings.Key[..^8] + "AAAAAAAA");
+        var (output, errors) = await Greet(secured.Server, secured.Key[..^8] + "AAAAAAAA");
 
         Assert.Equal("", output);
         Assert.Contains("this key is not known", errors);
@@ -108,12 +108,12 @@ public sealed class Connections
     [Fact]
     public async Task A_program_supplies_access_tokens_itself()
     {
-        using var settings = new Settings();
-        await using var server = await settings.Start();
-        var credential = new Key(settings.Key);
+        await using var secured = new SecuredServer();
+        await secured.InitializeAsync();
+        var credential = new Key(secured.Key);
         using var service = new LonghaulOrchestrationService(new LonghaulOptions
         {
-            ConnectionString = $"Endpoint={server.Address}",
+            ConnectionString = $"Endpoint={secured.Server.Address}",
             Credential = credential,
         });
 
@@ -137,25 +137,5 @@ public sealed class Connections
 
         public override AccessToken GetToken(TokenRequestContext context, CancellationToken cancellation) =>
             throw new NotSupportedException();
-    }
-
-    /// <summary>Settings with which a server does nothing for callers without a key.</summary>
-    sealed class Settings : IDisposable
-    {
-        readonly DirectoryInfo directory = Directory.CreateTempSubdirectory("longhaul-settings-");
-
-        public string Key { get; private set; } = "";
-
-        public async Task<Server> Start()
-        {
-            Key = await Server.Run("key", "create", "admin", "--role", "admin", "--offline");
-            var file = Path.Combine(directory.FullName, "admin.key");
-            await File.WriteAllTextAsync(file, Key);
-            var configuration = Path.Combine(directory.FullName, "longhaul.toml");
-            await File.WriteAllTextAsync(configuration, $"[auth]\nanonymous = \"none\"\nadmin_key_file = \"{file}\"\n");
-            return await Server.Start("--tls", "--config", configuration);
-        }
-
-        public void Dispose() => directory.Delete(recursive: true);
     }
 }

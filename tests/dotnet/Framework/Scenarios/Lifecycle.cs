@@ -30,6 +30,29 @@ public sealed class Lifecycle(Server server)
         Assert.Equal("book approved", await hub.Output<string>(id));
     }
 
+    [Fact]
+    public async Task The_reason_of_a_suspension_is_the_output_once_a_worker_has_processed_it()
+    {
+        await using var hub = new Hub(server);
+        var worker = await hub.Worker(Waiting_for_approval);
+        var id = await hub.Start("order", "book");
+        var instance = new OrchestrationInstance { InstanceId = id };
+        Task Shows(string reason) => Waiting.Until($"{id} shows {reason}", async () => (await hub.State(id)).Output == reason);
+        await hub.Reports(id, "waits for approval");
+        await hub.Client.SuspendInstanceAsync(instance, "holidays");
+        await Shows("holidays");
+        await hub.Client.ResumeInstanceAsync(instance, "back at work");
+        await Waiting.Until("it is resumed", async () => (await hub.Service.GetHistoryAsync(id)).Any(e => e is ExecutionResumedEvent));
+        await worker.StopAsync(isForced: true);
+
+        await hub.Client.SuspendInstanceAsync(instance, "stocktaking");
+
+        var state = await hub.State(id);
+        Assert.Equal((OrchestrationStatus.Suspended, null), (state.OrchestrationStatus, state.Output));
+        await hub.Worker(Waiting_for_approval);
+        await Shows("stocktaking");
+    }
+
     static async Task<string> Approved(Hub hub, string item)
     {
         var id = await hub.Start("order", item);

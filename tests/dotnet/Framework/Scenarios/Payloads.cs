@@ -77,6 +77,49 @@ public sealed class Payloads(Server server)
         Assert.Contains("limit", await hub.Failure(await hub.Start("large", place)));
     }
 
+    /// <summary>Starts a server that receives no message over 5 MiB.</summary>
+    static async Task<Server> ServerForSmallMessages()
+    {
+        var configuration = Path.GetTempFileName();
+        try
+        {
+            await File.WriteAllTextAsync(configuration, "[limits]\nmessage = \"5MiB\"\n");
+            return await Server.Start("--config", configuration);
+        }
+        finally
+        {
+            File.Delete(configuration);
+        }
+    }
+
+    [Fact]
+    public async Task An_activity_fails_if_its_result_is_too_large_to_be_sent()
+    {
+        await using var small = await ServerForSmallMessages();
+        await using var hub = new Hub(small);
+        await hub.Worker(tasks => Texts(tasks)
+            .Orchestration<int, string>("large", (context, size) => context.ScheduleTask<string>("write", "", size)));
+
+        Assert.Contains("limit", await hub.Failure(await hub.Start("large", 6_000_000)));
+    }
+
+    [Fact]
+    public async Task An_entity_answers_callers_whose_results_do_not_fit_into_one_message()
+    {
+        await using var small = await ServerForSmallMessages();
+        await using var hub = new Hub(small);
+        await hub.Worker(tasks => tasks
+            .Entity<Account>("account")
+            .Orchestration<int, int>("fill", async (context, instance, callers) =>
+            {
+                var entities = new EntityCalls(context, instance);
+                var calls = Enumerable.Range(0, callers).Select(number => entities.Call(Account.Of("ada"), "fill", 900_000 + number));
+                return (await Task.WhenAll(calls)).Select((answer, number) => answer.Result!.Length - number).Sum();
+            }));
+
+        Assert.Equal(8 * 900_000, await hub.Run<int>("fill", 8));
+    }
+
     [Fact]
     public async Task A_client_learns_that_its_input_is_too_large()
     {

@@ -20,6 +20,25 @@ public class Lifecycle(Server server, Apps apps) : InProcessScenarios(server, ap
         Assert.Equal("approved by boss", await app.Output<string>(id));
     }
 
+    [Fact]
+    public async Task A_suspended_orchestration_has_the_reason_as_output()
+    {
+        var app = await App();
+        var id = await app.Client.StartNewAsync<object>("Approval", TimeSpan.FromDays(1));
+        await app.Reports(id, "waiting");
+        foreach (var reason in new[] { "holidays", "stocktaking" })
+        {
+            await app.Client.SuspendAsync(id, reason);
+            await Waiting.Until("it has the reason", async () => $"{(await app.Client.GetStatusAsync(id)).Output}" == reason);
+            var list = await app.Client.ListInstancesAsync(new() { InstanceIdPrefix = id, ShowInput = false }, default);
+            Assert.All([await app.Client.GetStatusAsync(id), list.DurableOrchestrationState.Single()], status =>
+                Assert.Equal((OrchestrationRuntimeStatus.Suspended, reason), (status.RuntimeStatus, $"{status.Output}")));
+
+            await app.Client.ResumeAsync(id, "back");
+            Assert.Equal("", $"{(await app.Client.GetStatusAsync(id)).Output}");
+        }
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

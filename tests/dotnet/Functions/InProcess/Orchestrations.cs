@@ -80,6 +80,11 @@ public static class OrchestrationFunctions
         return [first, .. await Task.WhenAll(others)];
     }
 
+    /// <summary>Calls an activity that this app does not have.</summary>
+    [FunctionName("Outsource")]
+    public static Task<string> Outsource([OrchestrationTrigger] IDurableOrchestrationContext context) =>
+        context.CallActivityAsync<string>(context.GetInput<string>(), "Bob");
+
     [FunctionName("Request")]
     public static async Task<string> Request([OrchestrationTrigger] IDurableOrchestrationContext context) =>
         $"{(await context.CallHttpAsync(HttpMethod.Get, context.GetInput<Uri>())).StatusCode}";

@@ -1,3 +1,5 @@
+using Newtonsoft.Json;
+
 namespace Longhaul.InProcess;
 
 public class Queries(Server server, Apps apps) : InProcessScenarios(server, apps)
@@ -30,6 +32,63 @@ public class Queries(Server server, Apps apps) : InProcessScenarios(server, apps
             new() { InstanceIdPrefix = prefix, CreatedTimeTo = DateTime.UtcNow.AddDays(-1) }, default)).DurableOrchestrationState);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_list_shows_the_same_payloads_as_the_status_of_one_instance(bool showInput)
+    {
+        const string Time = "2030-01-02T03:04:05.000+05:45";
+        var app = await App();
+        var id = await app.Client.StartNewAsync("Echo", $"{Guid.NewGuid()}", Time);
+        await app.Ended(id, OrchestrationRuntimeStatus.Completed);
+
+        var list = await app.Client.ListInstancesAsync(new() { InstanceIdPrefix = id, ShowInput = showInput }, default);
+
+        var one = await app.Client.GetStatusAsync(id, showInput: showInput);
+        string[] expected = [showInput ? $"\"{Time}\"" : "null", $"\"{Time}\"", "null"];
+        Assert.All([one, list.DurableOrchestrationState.Single()], status => Assert.Equal(
+            expected, new[] { status.Input, status.Output, status.CustomStatus }.Select(it => it.ToString(Formatting.None))));
+    }
+
+    [Fact]
+    public async Task A_prefix_with_an_at_sign_lists_entities()
+    {
+        var app = await App();
+        var key = $"{Guid.NewGuid()}";
+        var prefix = $"@account@{key}";
+        async Task<List<DurableOrchestrationStatus>> Find(OrchestrationStatusQueryCondition condition)
+        {
+            (condition.InstanceIdPrefix, condition.PageSize) = (prefix, 2);
+            var found = new List<DurableOrchestrationStatus>();
+            do
+            {
+                var page = await app.Client.ListInstancesAsync(condition, default);
+                Assert.InRange(page.DurableOrchestrationState.Count(), 0, 2);
+                found.AddRange(page.DurableOrchestrationState);
+                condition.ContinuationToken = page.ContinuationToken;
+            }
+            while (condition.ContinuationToken != null);
+            return found;
+        }
+        foreach (var account in new[] { $"{key}-a", $"{key}-b", $"{key}-c", $"other-{key}" }.Select(it => new EntityId("Account", it)))
+        {
+            await app.Client.SignalEntityAsync(account, "Add", 5);
+            await Waiting.Until($"{account} exists", async () =>
+                (await app.Client.ReadEntityStateAsync<Account>(account)).EntityExists);
+        }
+
+        var all = await Find(new() { RuntimeStatus = [OrchestrationRuntimeStatus.Running] });
+
+        Assert.Equal([$"{prefix}-a", $"{prefix}-b", $"{prefix}-c"], all.Select(status => status.InstanceId));
+        Assert.Equal(OrchestrationRuntimeStatus.Running, all[0].RuntimeStatus);
+        Assert.Equal("""{"entityExists":true}""", all[0].CustomStatus.ToString(Formatting.None));
+        Assert.Equal(5, JsonConvert.DeserializeObject<Account>($"{all[0].Input["state"]}")!.Balance);
+        Assert.Equal(["", "", ""], (await Find(new() { ShowInput = false })).Select(status => $"{status.Input}"));
+        Assert.Empty(await Find(new() { RuntimeStatus = [OrchestrationRuntimeStatus.Completed] }));
+        Assert.Empty(await Find(new() { CreatedTimeTo = DateTime.UtcNow.AddDays(-1) }));
+        Assert.Empty(await Find(new() { CreatedTimeFrom = DateTime.UtcNow.AddDays(1) }));
+    }
+
     [Fact]
     public async Task The_history_shows_each_step()
     {
@@ -40,6 +99,7 @@ public class Queries(Server server, Apps apps) : InProcessScenarios(server, apps
         Assert.Equal(
             ["ExecutionStarted", "TaskCompleted", "TaskCompleted", "TaskCompleted", "ExecutionCompleted"],
             status.History.Select(e => $"{e["EventType"]}"));
+        Assert.Equal(0, (int?)status.History[0]["Generation"]);
         Assert.Equal("Hello", status.History[1]["FunctionName"]);
         Assert.Equal("Hello Tokyo!", status.History[1]["Result"]);
     }
