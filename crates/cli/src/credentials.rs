@@ -35,7 +35,7 @@ pub struct SignInArgs {
 
 impl SignInArgs {
     /// Adds the credential and the authorities to an endpoint, which may have those of a context already.
-    pub(crate) fn apply(&self, endpoint: Endpoint) -> Result<Endpoint, Failure> {
+    pub fn apply(&self, endpoint: Endpoint) -> Result<Endpoint, Failure> {
         self.apply_with(endpoint, |name| std::env::var(name).ok())
     }
 

@@ -17,7 +17,7 @@ const GAP: usize = 2;
 
 /// A result for people.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Document(Vec<Part>);
+pub struct Document(Vec<Part>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Part {
@@ -47,7 +47,7 @@ impl Document {
     }
 
     /// Creates a list of labelled facts. Empty ones are left out.
-    pub(crate) fn facts<L: Into<String>>(facts: impl IntoIterator<Item = (L, String)>) -> Self {
+    pub fn facts<L: Into<String>>(facts: impl IntoIterator<Item = (L, String)>) -> Self {
         let facts = facts.into_iter().filter(|(_, said)| !said.is_empty());
         let facts = facts.map(|(label, said)| (label.into(), said));
         Self(vec![Part::Facts(facts.collect())])

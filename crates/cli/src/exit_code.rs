@@ -18,7 +18,7 @@ pub(crate) enum Outcome {
 /// Why a command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub(crate) struct Failure {
+pub struct Failure {
     pub(crate) kind: FailureKind,
     /// Empty if there is nothing to print, as after Ctrl-C.
     pub(crate) message: String,

@@ -3,7 +3,6 @@
 //! ```text
 //! arguments ─► target: the server's address ─┬─► operate     nodes, partitions, backups      over the Admin service
 //!              session: terminal and clock   ├─► manage      instances, task hubs, workers   over the HTTP API
-//!                                            ├─► bench       throughput, latency, cost       over the SDKs' protocol
 //!                                            ├─► kubernetes  hooks of pods                   over the API of Kubernetes
 //!                                            └─► probe       whether a node is ready         over HTTP
 //!                                                  └─► output: table, JSON, YAML …; exit_code
@@ -12,12 +11,11 @@
 //! Each of them has its clap arguments and a `run`, which the binary calls outside any async runtime. Results go
 //! to standard output, progress and errors to standard error.
 
-pub mod bench;
 mod clock;
 mod contexts;
 mod credentials;
-mod document;
-mod exit_code;
+pub mod document;
+pub mod exit_code;
 #[cfg(test)]
 mod golden;
 pub mod kubernetes;
@@ -25,9 +23,9 @@ pub mod manage;
 pub mod operate;
 mod output;
 pub mod probe;
-mod session;
+pub mod session;
 mod target;
-mod terminal;
+pub mod terminal;
 mod text;
 mod text_file;
 

@@ -26,7 +26,7 @@ const LINE_CLEARED: &str = "\r\x1b[K";
 const CLOCKS: [&str; 2] = ["asOf", "since_ms"];
 
 /// The environment of a command.
-pub(crate) struct Session<'a> {
+pub struct Session<'a> {
     results: Box<dyn Write + 'a>,
     progress: Box<dyn Write + 'a>,
     /// Whether standard output is a terminal.
@@ -57,7 +57,7 @@ pub(crate) struct Shown {
 
 impl Session<'_> {
     /// Returns the session of this process.
-    pub(crate) fn of_process() -> Self {
+    pub fn of_process() -> Self {
         Self {
             results: Box::new(io::stdout()),
             progress: Box::new(io::stderr()),
@@ -167,7 +167,7 @@ impl Session<'_> {
     }
 
     /// Shows how much is done: as a progress bar on a terminal, otherwise as a message like [`Self::tell`].
-    pub(crate) fn tell_share(&mut self, done: u64, all: u64, progress: impl Display) {
+    pub fn tell_share(&mut self, done: u64, all: u64, progress: impl Display) {
         if !self.draws {
             return self.tell(progress);
         }

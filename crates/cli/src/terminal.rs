@@ -6,7 +6,7 @@ use anstyle::Style;
 
 /// The terminal of a command, or the file to which its output goes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Terminal {
+pub struct Terminal {
     /// Number of columns; `None` if lines can have any length.
     pub(crate) width: Option<usize>,
     pub(crate) colours: bool,
@@ -14,7 +14,7 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     /// Returns the terminal to which standard output goes. Files and pipes have neither a width nor colours.
-    pub(crate) fn of_process() -> Self {
+    pub fn of_process() -> Self {
         if !io::stdout().is_terminal() {
             return Self::default();
         }

@@ -11,8 +11,8 @@ use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use longhaul_auth::Role;
+use longhaul_bench::BenchArgs;
 use longhaul_cli::WatchedHub;
-use longhaul_cli::bench::BenchArgs;
 use longhaul_cli::kubernetes;
 use longhaul_cli::manage::{
     AuthCommand, BatchCommand, ContextCommand, DebugCommand, EntityCommand, HubCommand,
@@ -20,15 +20,15 @@ use longhaul_cli::manage::{
 };
 use longhaul_cli::operate::{self, BackupCommand, NodeCommand, PartitionCommand};
 use longhaul_cli::probe::ProbeArgs;
+use longhaul_config::{Anonymous, Config, Loaded, LogFormat, LogLevel, Peer};
+use longhaul_gateway::auth::Gate;
+use longhaul_gateway::certificate_watch::CertificateWatch;
+use longhaul_gateway::tls::ClientTls;
+use longhaul_node::membership;
 use longhaul_partition::SystemClock;
 use longhaul_types::HubName;
 
-use crate::auth::Gate;
-use crate::certificate_watch::CertificateWatch;
-use crate::config::{Anonymous, Config, Loaded, LogFormat, LogLevel, Peer};
 use crate::kubernetes_credentials::CredentialsArgs;
-use crate::membership;
-use crate::tls::ClientTls;
 
 pub use reference::reference_page;
 
@@ -243,7 +243,7 @@ pub struct DevArgs {
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     /// Directory of the backup; with several backups of `backup create --keep`, the newest is restored
-    #[arg(value_name = "DIR", value_parser = longhaul_cli::operate::backup::parse_directory)]
+    #[arg(value_name = "DIR", value_parser = longhaul_backup::parse_directory)]
     pub backup: PathBuf,
 
     /// Do nothing if this node has data, if another node of `cluster.peers` restores the backup, or if one of them belongs
@@ -400,7 +400,7 @@ impl NodeArgs {
             format!("{host}:0")
         };
         let host = bracketed
-            .parse::<crate::config::ListenAddress>()
+            .parse::<longhaul_config::ListenAddress>()
             .context("--host")?
             .host;
         loaded.set("listen.grpc", "--host", |config| {
@@ -427,7 +427,7 @@ mod tests {
     use clap::CommandFactory;
 
     use super::*;
-    use crate::config::Origin;
+    use longhaul_config::Origin;
 
     /// Returns the configuration of `longhaul server` or `dev` with these flags, without reading the environment.
     fn load(flags: &[&str]) -> anyhow::Result<Loaded> {

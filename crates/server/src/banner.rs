@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use longhaul_dashboard::trust;
+use longhaul_http_api::trust;
 
 /// The values in the text.
 #[derive(Debug)]

@@ -19,15 +19,15 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use longhaul_auth::NewKey;
+use longhaul_config::{
+    Anonymous, Config, Label, Loaded, OptionalFile, OptionalTls, Peer, Tls, changes,
+};
+use longhaul_config::{ListenAddress, OptionalAddress};
 use longhaul_partition::{Randomness, SystemRandomness};
 use rcgen::KeyPair;
 
 use crate::args::InitArgs;
 use crate::certificates::{Authority, NODES_NAME, new_authority, of_node, write_key, write_secret};
-use crate::config::{
-    Anonymous, Config, Label, Loaded, OptionalFile, OptionalTls, Peer, Tls, changes,
-};
-use crate::config::{ListenAddress, OptionalAddress};
 
 /// The directory for the files of a node on its machine.
 const PLACE: &str = "/etc/longhaul";
@@ -183,7 +183,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::membership::security;
+    use longhaul_node::membership::security;
 
     const NODES: [&str; 3] = ["n1=host1", "n2=host2:9000", "n3=[2001:db8::3]"];
 

@@ -2,10 +2,9 @@
 
 use std::io::Write;
 
+use longhaul_config::ListenAddress;
+use longhaul_config::{Config, Loaded};
 use longhaul_types::HubName;
-
-use crate::config::ListenAddress;
-use crate::config::{Config, Loaded};
 
 /// Adds the task hub of the demo to those that the nodes create.
 pub(crate) fn add_hub(loaded: &mut Loaded) {

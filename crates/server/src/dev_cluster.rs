@@ -16,16 +16,16 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use longhaul_config::{ByteCount, Config, Label, Loaded, MEMORY_LIMIT_MIN, MemorySize, Peer};
+use longhaul_config::{ListenAddress, OptionalAddress};
+use longhaul_node::memory::Plan;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
 use crate::args::DevArgs;
-use crate::config::{ByteCount, Config, Label, Loaded, MEMORY_LIMIT_MIN, MemorySize, Peer};
-use crate::config::{ListenAddress, OptionalAddress};
 use crate::demo;
-use crate::memory::Plan;
 use crate::server::STOP_MARGIN;
 use crate::shutdown::StopSignals;
 
@@ -112,7 +112,7 @@ impl Node {
             .process_group(0)
             .kill_on_drop(true);
         for (variable, _) in std::env::vars_os() {
-            let ours = variable.to_str().is_some_and(crate::config::is_ours);
+            let ours = variable.to_str().is_some_and(longhaul_config::is_ours);
             if ours {
                 command.env_remove(variable);
             }

@@ -7,19 +7,19 @@ use std::path::Path;
 #[test]
 fn generated_files_are_up_to_date() {
     for (path, content) in [
-        ("config/default.toml", crate::config::default_file()),
+        ("config/default.toml", longhaul_config::default_file()),
         (
             "docs/reference/configuration.md",
-            crate::config::reference_page(),
+            longhaul_config::reference_page(),
         ),
         ("docs/reference/cli.md", crate::args::reference_page()),
         (
             "docs/reference/metrics.md",
-            crate::telemetry::metric_table::reference_page(),
+            longhaul_telemetry::metric_table::reference_page(),
         ),
         (
             "docs/reference/openapi.json",
-            longhaul_dashboard::openapi() + "\n",
+            longhaul_http_api::openapi() + "\n",
         ),
     ] {
         let file = Path::new(env!("CARGO_MANIFEST_DIR"))

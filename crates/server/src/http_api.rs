@@ -4,23 +4,23 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use longhaul_admin::Admin;
 use longhaul_api as api;
-use longhaul_dashboard::{Api, Calls, Diagnose, HubRefusal, LateApi, OwnSettings, Settings, Setup};
+use longhaul_config::{ByteCount, Config, Loaded};
+use longhaul_gateway::Gateway;
+use longhaul_gateway::auth::NodeAccounts;
+use longhaul_gateway::sdk_service::SdkService;
+use longhaul_http_api::{Api, Calls, Diagnose, HubRefusal, LateApi, OwnSettings, Settings, Setup};
+use longhaul_node::Node;
+use longhaul_node::data_dir::hex;
+use longhaul_node::hubs::{HubError, HubRegistry};
 use longhaul_partition::RetentionAges;
+use longhaul_telemetry::logs;
 use longhaul_types::{HubId, HubName};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::admin::Admin;
-use crate::auth::NodeAccounts;
-use crate::config::{ByteCount, Config, Loaded};
-use crate::data_dir::hex;
-use crate::gateway::Gateway;
 use crate::hub_change;
-use crate::hubs::{HubError, HubRegistry};
-use crate::node::Node;
-use crate::sdk_service::SdkService;
-use crate::telemetry::logs;
 
 /// The running API of a node.
 pub(crate) struct ServedApi {
@@ -71,7 +71,7 @@ impl ServedApi {
         Self {
             late: gateway.api.clone(),
             stopping,
-            working: AbortOnDropHandle::new(tokio::spawn(longhaul_dashboard::run_jobs(api))),
+            working: AbortOnDropHandle::new(tokio::spawn(longhaul_http_api::run_jobs(api))),
         }
     }
 
@@ -130,7 +130,7 @@ struct ShownHubs {
     message_max: ByteCount,
 }
 
-impl longhaul_dashboard::Hubs for ShownHubs {
+impl longhaul_http_api::Hubs for ShownHubs {
     fn list(&self) -> Vec<(HubId, HubName)> {
         let hubs = self.registry.list().into_iter();
         hubs.filter(|(_, name)| is_shown(name)).collect()

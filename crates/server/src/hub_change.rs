@@ -2,9 +2,8 @@
 
 use longhaul_api::HubChange;
 use longhaul_cluster::catalog::{HubSetting, Keep};
-use longhaul_dashboard::HubRefusal;
-
-use crate::config::{AGE_MAX, Age, ByteCount, Value};
+use longhaul_config::{AGE_MAX, Age, ByteCount, Value};
+use longhaul_http_api::HubRefusal;
 
 /// The value by which a setting follows the configuration of the nodes again.
 const DEFAULT: &str = "default";

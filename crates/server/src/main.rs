@@ -17,7 +17,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     let executed = execute(Cli::parse().command);
-    longhaul_server::telemetry::log_queue::flush();
+    longhaul_telemetry::log_queue::flush();
     match executed {
         Ok(code) => code,
         Err(error) => {
@@ -58,7 +58,7 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
             return kubernetes::run(command);
         }
         Command::Probe(args) => return probe::run(args),
-        Command::Bench(args) => return longhaul_cli::bench::run(args),
+        Command::Bench(args) => return longhaul_bench::run(args),
         Command::Config { command } => match command {
             ConfigCommand::Check(config) => {
                 let problems = config.check()?;
@@ -74,7 +74,7 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
             ConfigCommand::Show { origin, config } => {
                 print(&config.load()?.without_secrets().show(origin))?;
             }
-            ConfigCommand::Schema => print(&longhaul_server::config::schema())?,
+            ConfigCommand::Schema => print(&longhaul_config::schema())?,
         },
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -3,13 +3,13 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use longhaul_cli::operate::backup;
+use longhaul_backup as backup;
 use longhaul_cluster::catalog::Command;
+use longhaul_config::Config;
+use longhaul_node::Machine;
+use longhaul_node::restore::{Backup, if_new, restore};
 
 use crate::args::RestoreArgs;
-use crate::config::Config;
-use crate::machine::Machine;
-use crate::restore::{Backup, if_new, restore};
 
 /// Runs `longhaul restore`. Must be called outside of any async runtime.
 ///

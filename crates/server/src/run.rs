@@ -7,24 +7,24 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use longhaul_config::{Config, Loaded};
+use longhaul_gateway::ports::PlainGrpc;
+use longhaul_node::DataPlace;
+use longhaul_node::descriptors;
+use longhaul_node::memory::arenas;
+use longhaul_telemetry::logs;
+use longhaul_telemetry::metrics::MetricsPage;
+use longhaul_telemetry::traces::{self, Exporter, Traces};
 use tokio::time::timeout;
 
 use crate::args::{DevArgs, NodeArgs};
 use crate::banner::Banner;
 use crate::certificates;
-use crate::config::{Config, Loaded};
 use crate::demo;
-use crate::descriptors;
 use crate::dev_cluster;
-use crate::files::DataPlace;
-use crate::memory::arenas;
-use crate::ports::PlainGrpc;
 use crate::server::{LINGER, STOP_MARGIN, Server, ServerSetup};
 use crate::service_manager::ServiceManager;
 use crate::shutdown::StopSignals;
-use crate::telemetry::logs;
-use crate::telemetry::metrics::MetricsPage;
-use crate::telemetry::traces::{self, Exporter, Traces};
 
 /// How long the collector may take to accept the last traces.
 const TRACES_TIMEOUT: Duration = Duration::from_secs(2);
@@ -187,7 +187,7 @@ fn run(
             signal = signals.next() => {
                 if !rejoins {
                     tracing::warn!(signal, "second signal; exiting without a clean stop");
-                    crate::telemetry::log_queue::flush();
+                    longhaul_telemetry::log_queue::flush();
                     std::process::exit(1);
                 }
                 stopping.await;
@@ -225,7 +225,7 @@ fn banner(node: &Server, config: &Config, authority: Option<PathBuf>) -> Banner 
         data_dir: about.data_dir.clone(),
         hubs: node.hubs().iter().map(ToString::to_string).collect(),
         any_hub: config.hubs.dynamic,
-        has_pages: longhaul_dashboard::has_pages(),
+        has_pages: longhaul_http_api::has_pages(),
         dashboard: ports.dashboard.as_ref().map(|address| {
             let scheme = if authority.is_some() { "https" } else { "http" };
             format!("{scheme}://{}:{}", address.client_host(), address.port)

@@ -9,20 +9,20 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use longhaul_admin::Admin;
+use longhaul_config::Loaded;
+use longhaul_gateway::http::About;
+use longhaul_gateway::ports::{PlainGrpc, Ports};
+use longhaul_gateway::{BoundGateway, GOAWAY_TIMEOUT, Gateway, GrpcPort};
+use longhaul_node::DataPlace;
+use longhaul_node::Machine;
+use longhaul_node::Node;
+use longhaul_node::data_dir::{DataDir, hex};
+use longhaul_node::formed_settings;
+use longhaul_telemetry::metrics::MetricsPage;
 use longhaul_types::HubName;
 
-use crate::admin::Admin;
-use crate::config::Loaded;
-use crate::data_dir::{DataDir, hex};
-use crate::files::DataPlace;
-use crate::formed_settings;
-use crate::gateway::{BoundGateway, GOAWAY_TIMEOUT, Gateway, GrpcPort};
-use crate::http::About;
 use crate::http_api::{self, ServedApi};
-use crate::machine::Machine;
-use crate::node::Node;
-use crate::ports::{PlainGrpc, Ports};
-use crate::telemetry::metrics::MetricsPage;
 
 /// [`ServerSetup::linger`] of a server that runs as a process of its own.
 pub(crate) const LINGER: Duration = Duration::from_secs(3);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use longhaul_server::config::{Config, ConfigError, Loaded};
+use longhaul_config::{Config, ConfigError, Loaded};
 
 use crate::input::Input;
 

@@ -22,7 +22,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 const REASON_MAX: usize = 200;
 
 /// A client of the HTTP API for one command.
-pub(crate) struct Api {
+pub struct Api {
     client: HttpClient,
     url: String,
     credential: Option<String>,
@@ -39,7 +39,7 @@ impl Api {
     }
 
     /// Creates a client for the API at `endpoint`, which the server offers on the port for SDKs.
-    pub(crate) fn of(endpoint: &Endpoint) -> Result<Self, Failure> {
+    pub fn of(endpoint: &Endpoint) -> Result<Self, Failure> {
         let client = Trust::for_url(endpoint.url(), endpoint.authorities())
             .and_then(|trust| HttpClient::new(trust, Route::Direct));
         let client = client.map_err(|error| {
@@ -63,7 +63,7 @@ impl Api {
     }
 
     /// Returns the API path of a resource in the selected task hub.
-    pub(crate) fn in_hub(&self, parts: &[&str]) -> String {
+    pub fn in_hub(&self, parts: &[&str]) -> String {
         let parts = parts.iter().map(|part| format!("/{}", encoded(part)));
         format!(
             "/api/v1/hubs/{}{}",
@@ -72,7 +72,8 @@ impl Api {
         )
     }
 
-    pub(crate) async fn get<T: DeserializeOwned>(
+    /// Sends `GET path`, and reads the JSON of the answer.
+    pub async fn get<T: DeserializeOwned>(
         &self,
         path: &str,
         parameters: Parameters<'_>,
@@ -93,7 +94,8 @@ impl Api {
         Ok(String::from_utf8_lossy(&answer).into_owned())
     }
 
-    pub(crate) async fn post<T: DeserializeOwned>(
+    /// Sends `POST path` with JSON, and reads the JSON of the answer.
+    pub async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
         body: &impl Serialize,
@@ -101,7 +103,8 @@ impl Api {
         self.call(Method::POST, path, Some(json(body))).await
     }
 
-    pub(crate) async fn delete(&self, path: &str, body: &impl Serialize) -> Result<(), Failure> {
+    /// Sends `DELETE path` with JSON.
+    pub async fn delete(&self, path: &str, body: &impl Serialize) -> Result<(), Failure> {
         let answer = self.send(Method::DELETE, path, Some(json(body))).await?;
         drop(answer);
         Ok(())

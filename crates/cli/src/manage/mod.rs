@@ -42,7 +42,7 @@ pub use schedule::ScheduleCommand;
 pub use tail::TailArgs;
 pub use work::WorkerCommand;
 
-pub(crate) use self::http::Api;
+pub use self::http::Api;
 use crate::document::Document;
 use crate::exit_code::{self, Failure, Outcome};
 use crate::session::{Session, Shown};

@@ -24,7 +24,7 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// A connection to one node.
 #[derive(Clone)]
-pub(crate) struct Connection {
+pub struct Connection {
     client: AdminClient<InterceptedService<Channel, SignedIn>>,
     url: String,
 }
@@ -44,7 +44,8 @@ impl Interceptor for SignedIn {
 }
 
 impl Connection {
-    pub(crate) async fn open(endpoint: &Endpoint) -> Result<Self, Failure> {
+    /// Connects, with the credential and the TLS settings of the endpoint.
+    pub async fn open(endpoint: &Endpoint) -> Result<Self, Failure> {
         let url = endpoint.url().to_owned();
         let failed = |error: tonic::transport::Error| unreachable(&url, &innermost(&error));
         let credential = endpoint
@@ -74,7 +75,8 @@ impl Connection {
         &self.url
     }
 
-    pub(crate) async fn cluster(&mut self) -> Result<wire::Cluster, Failure> {
+    /// Reads the nodes and partitions.
+    pub async fn cluster(&mut self) -> Result<wire::Cluster, Failure> {
         let call = self.client.get_cluster(wire::GetClusterRequest {});
         answer(&self.url, call).await
     }
@@ -84,7 +86,8 @@ impl Connection {
         answer(&self.url, call).await
     }
 
-    pub(crate) async fn set_node_state(
+    /// Changes the state of a node in the catalog.
+    pub async fn set_node_state(
         &mut self,
         request: wire::SetNodeStateRequest,
     ) -> Result<wire::SetNodeStateResponse, Failure> {
@@ -92,7 +95,8 @@ impl Connection {
         answer(&self.url, call).await
     }
 
-    pub(crate) async fn transfer_leader(
+    /// Asks for the leadership of partitions to move.
+    pub async fn transfer_leader(
         &mut self,
         request: wire::TransferLeaderRequest,
     ) -> Result<wire::TransferLeaderResponse, Failure> {

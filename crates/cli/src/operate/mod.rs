@@ -8,7 +8,7 @@
 //! All of them call the Admin service of any node (`proto/longhaul/admin/v1/admin.proto`), which replies for the whole
 //! cluster. Results go to standard output, progress and errors to standard error.
 
-pub mod backup;
+mod backup;
 mod cluster;
 mod connection;
 mod json;
@@ -32,7 +32,7 @@ use crate::exit_code::{self, Failure, FailureKind, Outcome};
 use crate::output::Output;
 use crate::session::{Session, Shown};
 use crate::target::{Target, WatchedTarget};
-pub(crate) use connection::Connection;
+pub use connection::Connection;
 
 /// Runs a subcommand on its own runtime. Must be called outside any async runtime.
 ///

@@ -28,7 +28,7 @@ pub enum Output {
 
 impl Output {
     /// Returns the result in this format. The text ends with a line break unless it is empty.
-    pub(crate) fn text(
+    pub fn text(
         self,
         terminal: Terminal,
         table: impl FnOnce() -> Document,

@@ -3,6 +3,7 @@
 use std::pin::pin;
 
 use futures::poll;
+use longhaul_config::Config;
 use longhaul_proto::backend::v1::CompleteOrchestrationWorkItemRequest;
 use longhaul_proto::backend::v1::backend_service_client::BackendServiceClient;
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
@@ -11,7 +12,6 @@ use longhaul_proto::sidecar::{
     CreateInstanceRequest, CreateTaskHubRequest, DeleteTaskHubRequest, GetInstanceRequest,
     GetWorkItemsRequest, OrchestrationStatus,
 };
-use longhaul_server::config::Config;
 use longhaul_server::server::Server;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use futures::future::join_all;
 use longhaul_client::Detail;
+use longhaul_config::{Label, Peer};
 use longhaul_proto::admin::v1::GetClusterRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
-use longhaul_server::config::{Label, Peer};
 use longhaul_server::server::Server;
 use tempfile::TempDir;
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use longhaul_client::Client;
+use longhaul_config::{Config, Label, Peer};
+use longhaul_config::{ListenAddress, OptionalAddress};
 use longhaul_proto::keda::external_scaler_client::ExternalScalerClient;
 use longhaul_proto::keda::{GetMetricsRequest, IsActiveResponse, ScaledObjectRef};
 use longhaul_proto::sidecar::{CreateInstanceRequest, GetWorkItemsRequest};
-use longhaul_server::config::{Config, Label, Peer};
-use longhaul_server::config::{ListenAddress, OptionalAddress};
 use longhaul_server::server::Server;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};

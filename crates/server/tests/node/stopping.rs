@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use futures::poll;
 use http::StatusCode;
+use longhaul_config::Config;
+use longhaul_node::data_dir::{DataDir, Fresh};
 use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType;
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient as Stub;
 use longhaul_proto::sidecar::work_item::Request;
@@ -13,8 +15,6 @@ use longhaul_proto::sidecar::{
     CompleteOrchestrationAction, CreateInstanceRequest, GetInstanceRequest, GetWorkItemsRequest,
     OrchestrationStatus, OrchestratorAction, OrchestratorResponse, WorkItem,
 };
-use longhaul_server::config::Config;
-use longhaul_server::data_dir::{DataDir, Fresh};
 use longhaul_server::server::Server;
 use tokio::net::TcpListener;
 use tonic::transport::Channel;

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use longhaul_config::default_file;
 use longhaul_engine::history::event;
 use longhaul_engine::{InstanceKey, Status};
-use longhaul_server::config::default_file;
 use longhaul_storage::keys::history::RunKey;
 use longhaul_storage::keys::{Kind, index, instance, outbox};
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionId, Timestamp};

@@ -5,6 +5,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use longhaul_backup::directory::{claim, create_file};
+use longhaul_backup::manifest::{self, Manifest, checksum_text};
+use longhaul_backup::{consistency, keys_and_settings};
 use longhaul_proto::admin::v1 as wire;
 use serde_json::json;
 use wire::backup_part::Part;
@@ -12,9 +15,6 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::super::connection::refused;
 use super::super::{Failure, Outcome, Session, Target, cluster::open};
-use super::directory::{claim, create_file};
-use super::manifest::{self, Manifest, checksum_text};
-use super::{consistency, keys_and_settings};
 
 pub(super) async fn execute(
     dir: &Path,

@@ -1,35 +1,15 @@
 //! `longhaul backup`: copies a running cluster into a directory, and verifies such a backup.
-//!
-//! ```text
-//! DIR/partition-00000.rows …   the rows of each partition, in order of keys, as `rows` reads and writes them
-//! DIR/keys-and-settings        the hashes of keys, the lock-outs, and the settings of task hubs
-//! DIR/manifest.json            lists the files with their checksums; written last, so a backup without it is incomplete
-//! ```
-//!
-//! The copies of the partitions form a consistent cut ([`consistency`]): a message that one partition has sent was
-//! received by the other one or will be sent again, and none was received that was not sent. The server's part is in
-//! `server/src/admin/backup`.
 
-pub mod consistency;
 mod create;
-mod directory;
-pub mod keys_and_settings;
-pub mod manifest;
-mod problems;
-pub mod rows;
-mod series;
 mod verify;
 
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use longhaul_backup::{parse_directory, series};
 
 use super::{Failure, Outcome, Session, Target};
-
-pub use directory::parse_directory;
-pub use problems::{Problem, find_problems, problems};
-pub use series::chosen;
 
 /// Subcommands of `longhaul backup`.
 #[derive(Debug, Subcommand)]

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use longhaul_backup::manifest::{Manifest, ManifestError};
+use longhaul_backup::{find_problems, keys_and_settings, series};
 use serde_json::json;
 
 use super::super::{Failure, Outcome, Output, Session};
-use super::manifest::{Manifest, ManifestError};
-use super::{find_problems, keys_and_settings, series};
 
 pub(super) fn execute(
     dir: &Path,

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use longhaul_backup::manifest::Manifest;
+use longhaul_backup::rows;
 use longhaul_proto::admin::v1 as wire;
 use wire::backup_part::Part;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::server::{FakeCluster, cluster};
 use super::{against, typed};
-use crate::operate::backup::manifest::Manifest;
-use crate::operate::backup::rows;
 
 fn bytes(partition: u8) -> Vec<u8> {
     let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! What operators see of a worker, and what a worker takes from them.
+//! A worker as operators see and control it.
 
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use http::Method;
 use longhaul_client::Reach;
+use longhaul_config::Anonymous;
 use longhaul_proto::sidecar::ExecutionTerminatedEvent;
 use longhaul_proto::sidecar::history_event::EventType;
-use longhaul_server::config::Anonymous;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

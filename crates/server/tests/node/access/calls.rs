@@ -215,7 +215,7 @@ fn every_call_is_in_the_table() {
     let listed: BTreeSet<String> = listed.filter(|it| !it.starts_with("grpc.")).collect();
     assert_eq!(served, listed);
 
-    let described: Value = serde_json::from_str(&longhaul_dashboard::openapi()).expect("JSON");
+    let described: Value = serde_json::from_str(&longhaul_http_api::openapi()).expect("JSON");
     let paths = described["paths"].as_object().expect("paths");
     let described = paths.iter().flat_map(|(path, methods)| {
         let methods = methods.as_object().expect("methods").keys();

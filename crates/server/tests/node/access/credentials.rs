@@ -2,7 +2,7 @@
 
 use http::{HeaderMap, Method, StatusCode};
 use longhaul_client::Code;
-use longhaul_server::config::Anonymous;
+use longhaul_config::Anonymous;
 use serde_json::json;
 
 use super::issuer::{Issuer, claims};

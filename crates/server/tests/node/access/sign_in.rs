@@ -1,7 +1,7 @@
 //! People sign in to the dashboard with an issuer.
 
 use http::{Method, StatusCode, header};
-use longhaul_server::config::SignIn;
+use longhaul_config::SignIn;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

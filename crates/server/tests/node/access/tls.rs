@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use http::{Method, StatusCode};
 use longhaul_client::{Client, Code, Endpoint};
+use longhaul_config::{Anonymous, ClientTls, Config};
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
-use longhaul_server::config::{Anonymous, ClientTls, Config};
 use longhaul_server::server::Server;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,

@@ -1,0 +1,362 @@
+//! Finds problems that need an operator's attention, from the state of the cluster and the reports of its nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use longhaul_api::shell_word;
+use longhaul_node::findings::finding;
+use longhaul_proto::admin::v1 as wire;
+use wire::{MovePhase, NodeState, Severity};
+
+/// Free disk space in percent below which there is a warning, and below which it is critical.
+const DISK_LOW_PERCENT: u64 = 15;
+const DISK_VERY_LOW_PERCENT: u64 = 5;
+
+/// Maximum difference between the clocks of two nodes. A node does not use a clock that differs by more from those of
+/// the majority.
+pub(super) const CLOCKS_APART: Duration = Duration::from_secs(1);
+
+/// The report of a node about itself.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Report {
+    pub(super) message: wire::NodeReport,
+    /// How far its clock is ahead of that of the requesting node, at least; negative if it is behind.
+    pub(super) ahead_ms: i64,
+}
+
+/// Returns the findings about nodes and partitions, the most severe first.
+pub(super) fn findings(
+    cluster: &wire::Cluster,
+    reports: &BTreeMap<u64, Report>,
+) -> Vec<wire::Finding> {
+    let observed = Observed { cluster, reports };
+    let mut findings = Vec::new();
+    findings.extend(observed.majority());
+    findings.extend(observed.partitions());
+    findings.extend(observed.down());
+    findings.extend(observed.moves());
+    findings.extend(observed.disks());
+    findings.extend(observed.clocks());
+    findings.extend(observed.releases());
+    findings.extend(observed.few_nodes());
+    findings.extend(observed.drained());
+    findings.extend(observed.of_nodes());
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    findings
+}
+
+struct Observed<'a> {
+    cluster: &'a wire::Cluster,
+    reports: &'a BTreeMap<u64, Report>,
+}
+
+impl Observed<'_> {
+    fn members(&self) -> impl Iterator<Item = &wire::Node> {
+        self.cluster
+            .nodes
+            .iter()
+            .filter(|node| node.state() != NodeState::Gone)
+    }
+
+    fn name(&self, id: u64) -> &str {
+        let node = self.cluster.nodes.iter().find(|node| node.id == id);
+        node.map_or("?", |node| &node.name)
+    }
+
+    fn is_down(&self, id: u64) -> bool {
+        let node = self.members().find(|node| node.id == id);
+        node.and_then(|node| node.contact)
+            .is_some_and(|contact| !contact.up)
+    }
+
+    /// Returns the findings that nodes have reported themselves, each once with the nodes that have it.
+    fn of_nodes(&self) -> Vec<wire::Finding> {
+        let mut by_text: BTreeMap<&str, (&wire::Finding, Vec<&str>)> = BTreeMap::new();
+        for (node, report) in self.reports {
+            for finding in &report.message.findings {
+                let (_, nodes) = by_text
+                    .entry(&finding.what)
+                    .or_insert((finding, Vec::new()));
+                nodes.push(self.name(*node));
+            }
+        }
+        let with_nodes = |(finding, nodes): (&wire::Finding, Vec<&str>)| wire::Finding {
+            what: format!("on {}, {}", nodes.join(", "), finding.what),
+            ..finding.clone()
+        };
+        by_text.into_values().map(with_nodes).collect()
+    }
+
+    fn majority(&self) -> Option<wire::Finding> {
+        self.cluster.maybe_old.then(|| {
+            finding(
+                Severity::Critical,
+                "no-majority",
+                "the meta group has no majority: the cluster's members and task hubs cannot be changed, and this report \
+                 may be old"
+                    .to_owned(),
+                "start the nodes that are down, or repair the network between them",
+            )
+        })
+    }
+
+    fn partitions(&self) -> Vec<wire::Finding> {
+        let lost = self.numbers(|it| it.lost && it.leader.is_none());
+        let stalled =
+            |it: &wire::Partition| !it.lost && self.voters_down(it) * 2 >= it.voters.len().max(1);
+        let leaderless = self.numbers(|it| it.leader.is_none() && !it.lost && !stalled(it));
+        let without_majority = self.numbers(stalled);
+        let at_risk =
+            self.numbers(|it| it.leader.is_some() && self.voters_down(it) > 0 && !stalled(it));
+        // The controller wants replicas on a node only a moment after it has joined.
+        let hosts = self
+            .members()
+            .filter(|node| node.state() != NodeState::Leaving && !self.is_down(node.id));
+        let possible = hosts.count().min(self.cluster.replicas as usize);
+        let lacking = self.numbers(|it| {
+            it.leader.is_some()
+                && self.voters_down(it) == 0
+                && it.voters.len() < it.wanted.len().max(possible)
+        });
+        let findings = [
+            lost.map(|(partitions, are)| {
+                finding(
+                    Severity::Critical,
+                    "partition-lost",
+                    format!(
+                        "{partitions} {are} lost: a majority of the replicas has lost its data, and calls to its \
+                         instances fail with DATA_LOSS"
+                    ),
+                    "restore the newest backup into a new cluster (`longhaul restore`)",
+                )
+            }),
+            without_majority.map(|(partitions, are)| {
+                finding(
+                    Severity::Critical,
+                    "partition-without-majority",
+                    format!(
+                        "{partitions} {are} without a majority of the replicas: calls to its instances wait or fail"
+                    ),
+                    format!("start {}, which have the other replicas", self.missing(stalled)),
+                )
+            }),
+            leaderless.map(|(partitions, are)| {
+                finding(
+                    Severity::Critical,
+                    "partition-without-leader",
+                    format!("{partitions} {are} without a known leader: calls to its instances wait or fail"),
+                    "start the nodes that are down; a majority of the replicas of a partition is needed",
+                )
+            }),
+            at_risk.map(|(partitions, are)| {
+                finding(
+                    Severity::Warning,
+                    "replica-down",
+                    format!("{partitions} {are} served, but with a replica on a node that is down"),
+                    "start that node again; the findings about nodes say how to replace it",
+                )
+            }),
+            lacking.map(|(partitions, are)| {
+                finding(
+                    Severity::Warning,
+                    "under-replicated",
+                    format!("{partitions} {are} served, but with fewer replicas than wanted"),
+                    "wait until the replicas are created; `longhaul partition list` shows their progress",
+                )
+            }),
+        ];
+        findings.into_iter().flatten().collect()
+    }
+
+    fn voters_down(&self, partition: &wire::Partition) -> usize {
+        let voters = partition.voters.iter();
+        voters.filter(|node| self.is_down(**node)).count()
+    }
+
+    /// Returns the names of the nodes that are down and have replicas of the partitions that `of` selects.
+    fn missing(&self, of: impl Fn(&wire::Partition) -> bool) -> String {
+        let partitions = self.cluster.partitions.iter().filter(|it| of(it));
+        let voters = partitions.flat_map(|partition| &partition.voters);
+        let down: BTreeSet<u64> = voters.copied().filter(|node| self.is_down(*node)).collect();
+        let names: Vec<&str> = down.into_iter().map(|node| self.name(node)).collect();
+        names.join(" and ")
+    }
+
+    /// Returns the ids of the partitions that `of` selects as text, with the verb "is" or "are"; `None` if there are
+    /// none.
+    fn numbers(&self, of: impl Fn(&wire::Partition) -> bool) -> Option<(String, &'static str)> {
+        let partitions = self.cluster.partitions.iter().filter(|it| of(it));
+        let numbers: Vec<String> = partitions.map(|it| it.id.to_string()).collect();
+        match &numbers[..] {
+            [] => None,
+            [one] => Some((format!("partition {one}"), "is")),
+            several => Some((format!("partitions {}", several.join(", ")), "are")),
+        }
+    }
+
+    fn down(&self) -> impl Iterator<Item = wire::Finding> {
+        let down = self.members().filter_map(|node| {
+            let contact = node.contact.filter(|contact| !contact.up)?;
+            Some((node, Duration::from_secs(contact.milliseconds / 1_000)))
+        });
+        down.map(|(node, since)| {
+            let advice = match node.state() {
+                NodeState::Leaving => {
+                    "nothing to do: other nodes take over its replicas, and then it is removed"
+                        .to_owned()
+                }
+                _ if self.can_spare(node.id) => format!(
+                    "start it again, or run `longhaul node replace {}` if it will not come back",
+                    shell_word(&node.name)
+                ),
+                _ => format!(
+                    "start it again; if it will not come back, start a new node, and then run `longhaul node replace {}`",
+                    shell_word(&node.name)
+                ),
+            };
+            finding(
+                Severity::Warning,
+                "node-down",
+                format!(
+                    "{} has been down for {}",
+                    node.name,
+                    humantime::format_duration(since)
+                ),
+                advice,
+            )
+        })
+    }
+
+    /// Returns whether enough other nodes are up to hold all replicas. Otherwise the node cannot leave yet.
+    fn can_spare(&self, node: u64) -> bool {
+        let partitions = self.cluster.partitions.iter();
+        let needed = partitions.map(|partition| partition.wanted.len()).max();
+        let others = self.members().filter(|other| {
+            other.id != node && !self.is_down(other.id) && other.state() != NodeState::Leaving
+        });
+        others.count() >= needed.unwrap_or_default()
+    }
+
+    fn moves(&self) -> impl Iterator<Item = wire::Finding> {
+        let partitions = self.cluster.partitions.iter();
+        let moving = partitions.filter_map(|partition| Some((partition, partition.r#move?)));
+        moving.filter_map(|(partition, change)| {
+            let add = change.add.filter(|node| self.is_down(*node));
+            let waits_for = match (add, partition.leader) {
+                (Some(node), _) => format!("{}, which is down", self.name(node)),
+                (None, None) => "a leader".to_owned(),
+                (None, Some(_)) => return None,
+            };
+            let doing = match change.phase() {
+                MovePhase::Switching => "a change of voters",
+                MovePhase::CatchingUp | MovePhase::Unspecified => "a new replica",
+            };
+            Some(finding(
+                Severity::Warning,
+                "move-stuck",
+                format!(
+                    "{doing} of partition {} waits for {waits_for}",
+                    partition.id
+                ),
+                "start the nodes that are down",
+            ))
+        })
+    }
+
+    fn disks(&self) -> impl Iterator<Item = wire::Finding> {
+        self.reports
+            .iter()
+            .filter_map(|(node, Report { message, .. })| {
+                let free = message.disk_free_bytes.saturating_mul(100) / message.disk_bytes.max(1);
+                let severity = match free {
+                    _ if message.disk_bytes == 0 => return None,
+                    0..DISK_VERY_LOW_PERCENT => Severity::Critical,
+                    DISK_VERY_LOW_PERCENT..DISK_LOW_PERCENT => Severity::Warning,
+                    _ => return None,
+                };
+                let mebibytes = message.disk_free_bytes >> 20;
+                Some(finding(
+                    severity,
+                    "disk-nearly-full",
+                    format!(
+                        "the disk of {} has {free} % ({mebibytes} MiB) left",
+                        self.name(*node)
+                    ),
+                    "use a larger disk, delete ended instances sooner (`retention`), or add nodes",
+                ))
+            })
+    }
+
+    fn clocks(&self) -> impl Iterator<Item = wire::Finding> {
+        let caller = self.name(self.cluster.answered_by);
+        self.reports.iter().filter_map(move |(node, report)| {
+            let apart = Duration::from_millis(report.ahead_ms.unsigned_abs());
+            let way = if report.ahead_ms > 0 {
+                "ahead of"
+            } else {
+                "behind"
+            };
+            (apart > CLOCKS_APART).then(|| {
+                finding(
+                    Severity::Warning,
+                    "clocks-apart",
+                    format!(
+                        "the clock of {} is {} {way} that of {caller}",
+                        self.name(*node),
+                        humantime::format_duration(apart)
+                    ),
+                    "synchronise the clocks of all nodes (NTP)",
+                )
+            })
+        })
+    }
+
+    fn releases(&self) -> Option<wire::Finding> {
+        let mut releases: Vec<&str> = self
+            .reports
+            .values()
+            .map(|it| &*it.message.version)
+            .collect();
+        releases.sort_unstable();
+        releases.dedup();
+        (releases.len() > 1).then(|| {
+            finding(
+                Severity::Note,
+                "several-releases",
+                format!("nodes run releases {}", releases.join(", ")),
+                "finish the upgrade",
+            )
+        })
+    }
+
+    /// Reports a cluster with fewer nodes than replicas. A single node is not reported, because it is a common choice.
+    fn few_nodes(&self) -> Option<wire::Finding> {
+        let count = self.members().count();
+        let wanted = self.cluster.replicas as usize;
+        (1 < count && count < wanted).then(|| {
+            finding(
+                Severity::Note,
+                "few-nodes",
+                format!("{count} nodes cannot hold {wanted} replicas of each partition"),
+                "start more nodes; they join the cluster and get replicas automatically",
+            )
+        })
+    }
+
+    fn drained(&self) -> impl Iterator<Item = wire::Finding> {
+        let drained = self
+            .members()
+            .filter(|node| node.state() == NodeState::Draining);
+        drained.map(|node| {
+            finding(
+                Severity::Note,
+                "node-drained",
+                format!("{} is drained and leads no partitions", node.name),
+                format!(
+                    "after its maintenance, run `longhaul node resume {}`",
+                    shell_word(&node.name)
+                ),
+            )
+        })
+    }
+}

@@ -1,0 +1,219 @@
+//! The Admin service, with which operators inspect and change the cluster: `proto/longhaul/admin/v1/admin.proto`. It is
+//! served on the gRPC port.
+//!
+//! ```text
+//! service ─┬─ view, health           the state of the cluster, and problems with it
+//!          ├─ cluster_work, work     connected workers, and waiting work items; also for autoscalers
+//!          ├─ preconditions          whether a requested change is allowed
+//!          ├─ backup                 backups of the whole cluster
+//!          └─ nodes ═ local_node     requests to the nodes, and their handler
+//! node_poller                        compares clocks and learns of backups, every 15 s
+//! external_scaler                    the service that KEDA calls
+//! recent_stats                       the figures of the last hours
+//! cluster_source                     interface to the meta group
+//! ```
+//!
+//! Allowed changes become commands of the meta group, and the controller carries them out.
+
+mod backup;
+mod cluster_source;
+mod cluster_work;
+mod external_scaler;
+mod health;
+mod local_node;
+mod missing_nodes;
+mod node_poller;
+mod nodes;
+mod preconditions;
+mod recent_stats;
+mod service;
+#[cfg(test)]
+mod tests;
+mod view;
+mod work;
+mod work_findings;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::Router;
+use longhaul_config::Config;
+use longhaul_gateway::sdk_service::{ShutdownSignals, hubs_over_rpc};
+use longhaul_node::Node;
+use longhaul_node::data_dir::DataDir;
+use longhaul_partition::{Clock, Partitions, Randomness};
+use longhaul_proto::admin::v1::admin_server::AdminServer;
+use longhaul_replication::NodeId;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::server::NamedService;
+
+use self::backup::{Coordinator, LastBackup};
+use self::local_node::LocalNode;
+use self::nodes::Nodes;
+use self::service::Service;
+use crate::external_scaler::ScalerSetup;
+use crate::recent_stats::RecentStats;
+
+pub(crate) use cluster_source::{Cluster, Leaders};
+pub(crate) use cluster_work::ClusterWork;
+pub(crate) use nodes::OthersSetup;
+
+/// Returns the problems that only this node sees.
+pub(crate) type LocalFindings =
+    Arc<dyn Fn() -> Vec<longhaul_proto::admin::v1::Finding> + Send + Sync>;
+
+/// The dependencies of the Admin service.
+pub(crate) struct AdminSetup {
+    /// This node.
+    pub(crate) node: NodeId,
+    /// The meta group.
+    pub(crate) cluster: Arc<dyn Cluster>,
+    /// Returns the leader of each partition.
+    pub(crate) leaders: Leaders,
+    /// The replicas on this node.
+    pub(crate) partitions: Partitions,
+    /// Connections to other nodes, of class `Admin`; `None` on a node that runs alone.
+    pub(crate) others: Option<OthersSetup>,
+    /// The names in `cluster.peers`.
+    pub(crate) first_nodes: Arc<[String]>,
+    /// The data directory of this node.
+    pub(crate) data: PathBuf,
+    /// The statistics of the last hours on this node.
+    pub(crate) series: RecentStats,
+    pub(crate) findings: LocalFindings,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) randomness: Arc<dyn Randomness>,
+}
+
+/// The running services for operators and autoscalers.
+pub struct Admin {
+    routes: Router,
+    work: ClusterWork,
+    /// Records the recent statistics.
+    recording: AbortOnDropHandle<()>,
+}
+
+impl Admin {
+    /// Begins to handle requests of other nodes, and to record statistics. Must be called within a tokio runtime.
+    pub fn start(config: &Config, node: &Node, data: &DataDir, findings: LocalFindings) -> Self {
+        let (stats, router) = (RecentStats::new(), node.router.clone());
+        let service = service(AdminSetup {
+            node: node.id(),
+            cluster: Arc::new(node.meta.clone()),
+            leaders: Arc::new(move || router.leaders()),
+            partitions: node.partitions.clone(),
+            others: Some(OthersSetup {
+                links: node.links.clone(),
+                members: node.members(),
+            }),
+            first_nodes: config
+                .cluster
+                .peers
+                .iter()
+                .map(|peer| peer.name.clone())
+                .collect(),
+            data: data.path().to_owned(),
+            series: stats.clone(),
+            findings,
+            clock: node.machine.clock.clone(),
+            randomness: node.machine.randomness.clone(),
+        });
+        let recording = recent_stats::run(
+            stats,
+            node.partitions.clone(),
+            node.machine.clock.clone(),
+            node.hub_names(),
+        );
+        let path = format!(
+            "/{}/{{*method}}",
+            <AdminServer<Service> as NamedService>::NAME
+        );
+        Self {
+            work: service.work.clone(),
+            routes: Router::new().route_service(&path, AdminServer::new(service)),
+            recording: AbortOnDropHandle::new(tokio::spawn(recording)),
+        }
+    }
+
+    /// Returns the routes of the Admin service.
+    pub fn routes(&self) -> Router {
+        self.routes.clone()
+    }
+
+    /// Returns the routes of the service for KEDA.
+    pub fn scaler_routes(&self, config: &Config, node: &Node, stopping: ShutdownSignals) -> Router {
+        external_scaler::routes(ScalerSetup {
+            work: self.work.clone(),
+            partitions: node.spec().partitions.get(),
+            clock: node.machine.clock.clone(),
+            hubs: Arc::new(hubs_over_rpc(config, node.hubs.clone())),
+            registry: node.hubs.clone(),
+            stopping,
+        })
+    }
+
+    /// Stops, and returns when the statistics no longer use the partitions.
+    pub async fn stop(self) {
+        self.recording.abort();
+        let _ = self.recording.await;
+    }
+}
+
+fn service(setup: AdminSetup) -> Service {
+    let AdminSetup {
+        node,
+        cluster,
+        leaders,
+        partitions,
+        others,
+        first_nodes,
+        data,
+        series,
+        findings,
+        clock,
+        randomness,
+    } = setup;
+    let last_backup = Arc::new(LastBackup::read(&data));
+    let here = LocalNode::new(
+        node,
+        partitions,
+        clock,
+        data,
+        series,
+        findings,
+        last_backup.clone(),
+    );
+    let here = Arc::new(here);
+    let changes = others.as_ref().map(|others| others.members.clone());
+    let nodes = Nodes::start(here.clone(), others);
+    let work = ClusterWork {
+        node,
+        cluster: cluster.clone(),
+        nodes: nodes.clone(),
+        changes,
+    };
+    let poller = node_poller::run(
+        nodes.clone(),
+        cluster.clone(),
+        first_nodes.clone(),
+        last_backup.clone(),
+    );
+    let backups = Coordinator {
+        cluster: cluster.clone(),
+        leaders: leaders.clone(),
+        nodes: nodes.clone(),
+        randomness,
+        clock_ms: Arc::new(move || here.clock_ms()),
+        last_backup,
+    };
+    Service {
+        node,
+        cluster,
+        leaders,
+        nodes,
+        first_nodes,
+        work,
+        backups,
+        _poller: AbortOnDropHandle::new(tokio::spawn(poller)),
+    }
+}

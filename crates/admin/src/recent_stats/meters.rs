@@ -1,0 +1,171 @@
+//! Counters and histograms of instances and work items, by task hub.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use longhaul_node::gauges::LABELLED_HUBS_MAX;
+use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, WorkKind};
+use longhaul_telemetry::hub_metrics;
+use longhaul_types::{HubId, HubName};
+use metrics::{counter, histogram};
+
+const CREATED: &str = "longhaul_instances_created_total";
+const ENDED: &str = "longhaul_instances_ended_total";
+const COMPLETED: &str = "longhaul_work_items_completed_total";
+const RETURNED: &str = "longhaul_work_items_returned_total";
+const STALE: &str = "longhaul_stale_completions_total";
+const ACTIVITY_RUNS: &str = "longhaul_activity_runs_total";
+const ACTIVITY_FAILURES: &str = "longhaul_activity_failures_total";
+const DISPATCH: &str = "longhaul_work_item_dispatch_latency_seconds";
+const TURNAROUND: &str = "longhaul_work_item_turnaround_seconds";
+const LATENESS: &str = "longhaul_timer_lateness_seconds";
+
+/// Common label of all hubs beyond [`LABELLED_HUBS_MAX`]. It limits the number of series, whose memory clients could
+/// otherwise fill by creating hubs.
+const OTHERS: &str = "_other";
+
+/// Maximum number of activities whose names are used as labels. Further ones have the label [`OTHERS`].
+const LABELLED_ACTIVITIES_MAX: usize = 500;
+
+/// Records the metrics, and remembers which activities have a label of their own.
+pub(super) struct Meters {
+    labelled_activities: HashSet<(HubId, Arc<str>)>,
+    /// The task hubs that had a label in the last call.
+    labelled_hubs: HashMap<HubId, HubName>,
+}
+
+impl Meters {
+    pub(super) fn register() -> Self {
+        Self {
+            labelled_activities: HashSet::new(),
+            labelled_hubs: HashMap::new(),
+        }
+    }
+
+    pub(super) fn record(&mut self, stats: &DispatchStats, hubs: &[(HubId, HubName)]) {
+        let names: HashMap<HubId, &HubName> = hubs
+            .iter()
+            .take(LABELLED_HUBS_MAX)
+            .map(|(id, name)| (*id, name))
+            .collect();
+        self.forget_all_but(&names);
+        let label = |hub| {
+            names
+                .get(hub)
+                .map_or(OTHERS, |name| name.as_str())
+                .to_owned()
+        };
+        let runs = stats.activities.iter();
+        let runs = runs.map(|((hub, name), runs)| (ACTIVITY_RUNS, hub, name, *runs));
+        let failures = stats
+            .failing
+            .iter()
+            .filter(|((_, kind, _), _)| *kind == WorkKind::Activity);
+        let failures =
+            failures.map(|((hub, _, name), it)| (ACTIVITY_FAILURES, hub, name, it.count));
+        for (metric, hub, name, number) in runs.chain(failures) {
+            let activity = match names.contains_key(hub) {
+                true => self.label_of_activity(*hub, name),
+                false => OTHERS.to_owned(),
+            };
+            let hub = label(hub);
+            hub_metrics::record(&hub, || {
+                count(
+                    metric,
+                    &[("hub", hub.clone()), ("activity", activity)],
+                    number,
+                )
+            });
+        }
+        for (hub, stats) in &stats.hubs {
+            let name = label(hub);
+            hub_metrics::record(&name, || record_hub(name.clone(), stats));
+        }
+    }
+
+    /// Removes the series of task hubs that were deleted.
+    fn forget_all_but(&mut self, hubs: &HashMap<HubId, &HubName>) {
+        for (_, name) in self
+            .labelled_hubs
+            .extract_if(|hub, _| !hubs.contains_key(hub))
+        {
+            hub_metrics::forget(name.as_str());
+        }
+        self.labelled_activities
+            .retain(|(hub, _)| hubs.contains_key(hub));
+        self.labelled_hubs
+            .extend(hubs.iter().map(|(hub, name)| (*hub, (*name).clone())));
+    }
+
+    fn label_of_activity(&mut self, hub: HubId, name: &Arc<str>) -> String {
+        let activity = (hub, name.clone());
+        if self.labelled_activities.len() < LABELLED_ACTIVITIES_MAX {
+            self.labelled_activities.insert(activity);
+        } else if !self.labelled_activities.contains(&activity) {
+            return OTHERS.to_owned();
+        }
+        name.to_string()
+    }
+}
+
+fn record_hub(name: String, stats: &HubStats) {
+    count(CREATED, &[("hub", name.clone())], stats.created);
+    for (status, ended) in [
+        ("completed", stats.ended.completed),
+        ("failed", stats.ended.failed),
+        ("terminated", stats.ended.terminated),
+    ] {
+        let labels = [("hub", name.clone()), ("status", status.to_owned())];
+        count(ENDED, &labels, ended);
+    }
+    for (kind, work) in WorkKind::ALL.into_iter().zip(&stats.work) {
+        let labels = [("hub", name.clone()), ("kind", kind.name().to_owned())];
+        count(COMPLETED, &labels, work.answered.count());
+        count(STALE, &labels, work.stale);
+        for (reason, returned) in [("abandoned", work.abandoned), ("lost", work.lost)] {
+            let [hub, kind] = labels.clone();
+            count(
+                RETURNED,
+                &[hub, kind, ("reason", reason.to_owned())],
+                returned,
+            );
+        }
+        observe(DISPATCH, &labels, &work.dispatched);
+        observe(TURNAROUND, &labels, &work.answered);
+    }
+    observe(LATENESS, &[("hub", name)], &stats.timers);
+}
+
+/// Adds to a counter. A series exists only after its first event.
+fn count(name: &'static str, labels: &[(&'static str, String)], count: u64) {
+    if count > 0 {
+        counter!(name, labels).increment(count);
+    }
+}
+
+fn observe(name: &'static str, labels: &[(&'static str, String)], latencies: &LatencyHistogram) {
+    if latencies.count() == 0 {
+        return;
+    }
+    let histogram = histogram!(name, labels);
+    for (duration, count) in latencies.buckets() {
+        histogram.record_many(duration, count as usize);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_activities_get_labels_of_their_own() {
+        let mut meters = Meters::register();
+        let mut label =
+            |number: usize| meters.label_of_activity(HubId(1), &number.to_string().into());
+        for number in 0..LABELLED_ACTIVITIES_MAX {
+            assert_eq!(label(number), number.to_string());
+        }
+        assert_eq!(label(LABELLED_ACTIVITIES_MAX), OTHERS);
+        assert_eq!(label(7), "7");
+    }
+}

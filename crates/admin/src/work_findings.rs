@@ -1,0 +1,196 @@
+//! Finds problems of the applications on the cluster: work that waits for workers, work that workers give back, and
+//! activities that fail.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use longhaul_api::command_for;
+use longhaul_proto::admin::v1 as wire;
+use wire::Severity;
+
+/// How long work may wait while no worker is connected. Workers that restart take less time.
+const UNATTENDED_MAX: Duration = Duration::from_secs(60);
+
+/// How long work may wait while workers are connected.
+const QUEUED_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// The time in which failures of activities are counted.
+pub(super) const FAILING_WINDOW: Duration = Duration::from_secs(10 * 60);
+
+/// Number of failures below which an activity is not reported.
+const FAILURES_MIN: u64 = 10;
+
+/// The waiting work of one task hub.
+#[derive(Default)]
+struct OfHub<'a> {
+    queued: u64,
+    parked: u64,
+    repeated: u64,
+    /// The instance of an item that has come back several times in a row.
+    repeated_in: &'a str,
+    /// The work whose next item has waited for the longest time.
+    oldest: Option<&'a wire::WaitingWork>,
+    workers: usize,
+    /// Workers that hold items and answer no pings.
+    unresponsive: Vec<&'a wire::WorkerStream>,
+}
+
+/// Returns the findings about all task hubs. `names` has the name of each hub by its id, and `now_ms` is the time of the
+/// node's clock.
+pub(super) fn findings(
+    work: &wire::Work,
+    names: &BTreeMap<u32, String>,
+    now_ms: u64,
+) -> Vec<wire::Finding> {
+    let mut hubs: BTreeMap<u32, OfHub<'_>> = BTreeMap::new();
+    for row in &work.waiting {
+        let hub = hubs.entry(row.hub_id).or_default();
+        hub.queued += row.queued;
+        hub.parked += row.parked;
+        hub.repeated += row.repeated;
+        hub.repeated_in = hub.repeated_in.max(row.repeated_instance.as_str());
+        let waits = row.queued > 0 && row.oldest_ms > 0;
+        if waits && hub.oldest.is_none_or(|it| row.oldest_ms < it.oldest_ms) {
+            hub.oldest = Some(row);
+        }
+    }
+    for stream in work.streams.iter().filter(|stream| !stream.draining) {
+        hubs.entry(stream.hub_id).or_default().workers += 1;
+    }
+    for stream in work
+        .streams
+        .iter()
+        .filter(|it| it.unresponsive && it.used.iter().any(|used| *used > 0))
+    {
+        hubs.entry(stream.hub_id)
+            .or_default()
+            .unresponsive
+            .push(stream);
+    }
+    // Hubs that are being deleted have no name.
+    let named = hubs
+        .iter()
+        .filter_map(|(id, hub)| Some((names.get(id)?, hub)));
+    let found = named.flat_map(|(name, hub)| {
+        [
+            waiting(name, hub, now_ms),
+            parked(name, hub),
+            repeated(name, hub),
+            unresponsive(name, hub),
+        ]
+    });
+    found.flatten().collect()
+}
+
+/// Returns the findings about activities that fail more often than not. `failing` has the failures in [`FAILING_WINDOW`].
+pub(super) fn failing(
+    failing: &[wire::FailingWork],
+    names: &BTreeMap<u32, String>,
+) -> Vec<wire::Finding> {
+    let often = failing
+        .iter()
+        .filter(|work| work.count >= FAILURES_MIN && 2 * work.count > work.runs && work.runs > 0);
+    let found = often.filter_map(|work| {
+        let hub = names.get(&work.hub_id)?;
+        let (name, count, runs) = (&work.name, work.count, work.runs);
+        Some(warning(hub,
+            "activity-failing",
+            format!(
+                "activity {name} of task hub {hub} has failed {count} of {runs} times in the last minutes"
+            ),
+            format!("`longhaul instance causes --hub {hub} -q 'ended>-1h'` counts the causes"),
+        ))
+    });
+    found.collect()
+}
+
+fn waiting(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding> {
+    let oldest = hub.oldest?;
+    let age = Duration::from_secs(now_ms.saturating_sub(oldest.oldest_ms) / 1_000);
+    let shown = humantime::format_duration(age);
+    if hub.workers == 0 && age > UNATTENDED_MAX {
+        let items = items(hub.queued);
+        return Some(warning(
+            name,
+            "work-without-worker",
+            format!(
+                "{items} of task hub {name} wait, the oldest for {shown}, and no worker is connected to it"
+            ),
+            format!("start a worker for task hub {name}"),
+        ));
+    }
+    (hub.workers > 0 && age > QUEUED_MAX).then(|| {
+        let (work, instance) = (&oldest.name, &oldest.oldest_instance);
+        warning(name,
+            "work-delayed",
+            format!(
+                "{work} of instance {instance} in task hub {name} has waited for a worker for {shown}"
+            ),
+            format!("`{}` says what it waits for", command_for("instance why", instance, name)),
+        )
+    })
+}
+
+fn parked(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+    (hub.parked > 0).then(|| {
+        let items = items(hub.parked);
+        warning(name,
+            "work-parked",
+            format!(
+                "{items} of task hub {name} came back from workers too often; further attempts are seldom"
+            ),
+            format!(
+                "`longhaul backlog --hub {name}` lists them, and `longhaul instance why` gives the cause for each"
+            ),
+        )
+    })
+}
+
+fn repeated(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+    (hub.repeated > 0).then(|| {
+        let items = items(hub.repeated);
+        warning(
+            name,
+            "work-given-back",
+            format!("{items} of task hub {name} came back from workers several times in a row, without a result"),
+            format!("`{}` says why for one of them", command_for("instance why", hub.repeated_in, name)),
+        )
+    })
+}
+
+fn unresponsive(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+    let workers = match hub.unresponsive[..] {
+        [] => return None,
+        [one] if one.worker_id.is_empty() => format!("the worker at {} answers", one.address),
+        [one] => format!("worker {} answers", one.worker_id),
+        ref several => format!("{} workers answer", several.len()),
+    };
+    let held = items(
+        hub.unresponsive
+            .iter()
+            .flat_map(|it| &it.used)
+            .map(|used| u64::from(*used))
+            .sum(),
+    );
+    Some(warning(
+        name,
+        "worker-unresponsive",
+        format!("in task hub {name}, {workers} no pings, with {held} in progress"),
+        "if its process is frozen, end it, and other workers get its items at once; otherwise they do after grpc.busy_timeout"
+            .to_owned(),
+    ))
+}
+
+fn warning(hub: &str, kind: &str, what: String, advice: String) -> wire::Finding {
+    wire::Finding {
+        hub: hub.to_owned(),
+        ..longhaul_node::findings::finding(Severity::Warning, kind, what, advice)
+    }
+}
+
+fn items(count: u64) -> String {
+    match count {
+        1 => "1 work item".to_owned(),
+        _ => format!("{count} work items"),
+    }
+}

@@ -1,0 +1,196 @@
+//! `longhaul bench cluster`: compares throughput and cost of three nodes with those of one.
+//!
+//! | part | measures | compared with |
+//! |---|---|---|
+//! | `hello5` | throughput and CPU time under full load | a single node |
+//! | `idle` | CPU usage of all nodes without clients | one core |
+//! | `moves` | latency while leadership is transferred between nodes | latency without transfers |
+//! | `capacity` | CPU time of the busiest node while one, two or all nodes lead partitions | a node that leads all partitions |
+//! | `catch-up` | how long a node needs to catch up after a downtime, and latency meanwhile | latency before |
+//!
+//! Every round measures both sides of a ratio one after the other, and the next round does so in the opposite order, so
+//! that changes of the machine's speed affect both sides. The report shows the median round and the ratios of all
+//! rounds. Clients and workers are connected to all nodes, as behind a load balancer; for `capacity`, only to the nodes
+//! that lead partitions.
+
+mod capacity;
+mod catch_up;
+mod hello5;
+mod idle;
+mod leaders;
+mod moves;
+mod nodes;
+mod progress;
+mod report;
+mod rounds;
+mod traffic;
+
+use std::{
+    num::{NonZeroU64, NonZeroUsize},
+    process::ExitCode,
+    time::Duration,
+};
+
+use clap::{Args, ValueEnum};
+
+use super::{
+    load::{positive_rate, threads_default},
+    output::Output,
+    target::ScratchArgs,
+};
+use nodes::Nodes;
+pub use report::Report;
+use rounds::Rounds;
+
+/// Arguments of `longhaul bench cluster`.
+#[derive(Debug, Args)]
+pub struct ClusterArgs {
+    /// Parts to measure [default: all]
+    #[arg(value_enum, ignore_case = true, value_name = "PART")]
+    parts: Vec<Part>,
+
+    /// Length of each measurement; there is one for each side of a ratio
+    #[arg(short, long, default_value = "20s", value_parser = humantime::parse_duration)]
+    duration: Duration,
+
+    /// Number of times that each part is measured
+    #[arg(long, default_value = "3")]
+    rounds: NonZeroUsize,
+
+    /// Time before each measurement, under load or idle as during the measurement
+    #[arg(short, long, default_value = "5s", value_parser = humantime::parse_duration)]
+    warmup: Duration,
+
+    /// Number of hello5 orchestrations in flight in the parts that measure throughput
+    #[arg(short, long, default_value = "256")]
+    concurrency: NonZeroUsize,
+
+    /// Number of hello5 orchestrations started per second in the parts that measure latency
+    #[arg(short, long, default_value = "200", value_name = "PER_SECOND", value_parser = positive_rate)]
+    rate: f64,
+
+    /// Interval between transfers of leadership in the part `moves`
+    #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
+    move_every: Duration,
+
+    /// Number of log entries that are written while a node is down, in the part `catch-up`
+    #[arg(long, default_value = "100000", value_name = "N")]
+    entries: NonZeroU64,
+
+    /// Maximum time for one orchestration; a longer one counts as an error
+    #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
+    timeout: Duration,
+
+    /// Number of threads of this process [default: one per two cores, because the servers need the others]
+    #[arg(long)]
+    threads: Option<NonZeroUsize>,
+
+    #[command(flatten)]
+    scratch: ScratchArgs,
+
+    /// Output format
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+    output: Output,
+}
+
+/// A part of the report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Part {
+    /// Throughput and CPU time of three nodes, compared with one
+    Hello5,
+    /// CPU usage of three idle nodes
+    Idle,
+    /// Latency and errors while leadership is transferred
+    Moves,
+    /// CPU time of the busiest node while one, two or three nodes lead partitions
+    Capacity,
+    /// How long a node needs to catch up after a downtime, and the latency meanwhile
+    CatchUp,
+}
+
+impl ClusterArgs {
+    /// Returns the number of threads for clients and workers together.
+    pub(super) fn threads(&self) -> NonZeroUsize {
+        self.threads.unwrap_or_else(threads_default)
+    }
+
+    fn asks_for(&self, part: Part) -> bool {
+        self.parts.is_empty() || self.parts.contains(&part)
+    }
+}
+
+pub(super) async fn run(args: ClusterArgs) -> anyhow::Result<ExitCode> {
+    eprintln!("starting three nodes");
+    let mut cluster = Nodes::cluster(&args.scratch).await?;
+    let mut report = Report::of(&args);
+    // Measure this first, before any load whose background work would still use CPU.
+    if args.asks_for(Part::Idle) {
+        let round = async |_| idle::round(&args, &cluster).await;
+        report.idle = Some(Rounds::measure("idle", &args, round).await?);
+    }
+    if args.asks_for(Part::Hello5) {
+        let mut single = Nodes::single(&args.scratch).await?;
+        let round = async |order| hello5::round(&args, [&single, &cluster], order).await;
+        report.hello5 = Some(Rounds::measure("hello5", &args, round).await?);
+        single.stop().await?;
+    }
+    if args.asks_for(Part::Moves) {
+        let round = async |_| moves::round(&args, &cluster).await;
+        report.moves = Some(Rounds::measure("moves", &args, round).await?);
+    }
+    if args.asks_for(Part::Capacity) {
+        let round = async |order| capacity::round(&args, &cluster, order).await;
+        report.capacity = Some(Rounds::measure("capacity", &args, round).await?);
+    }
+    if args.asks_for(Part::CatchUp) {
+        let round = async |_| catch_up::round(&args, &mut cluster).await;
+        report.catch_up = Some(Rounds::measure("catch-up", &args, round).await?);
+    }
+    cluster.stop().await?;
+    crate::output::print(args.output, &report, Report::rows)?;
+    Ok(match report.is_clean() {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: ClusterArgs,
+    }
+
+    fn parse(line: &str) -> Result<ClusterArgs, String> {
+        Cli::try_parse_from(line.split(' '))
+            .map(|cli| cli.args)
+            .map_err(|refusal| refusal.to_string())
+    }
+
+    #[test]
+    fn parts_are_named_or_all() {
+        let some = parse("cluster idle catch-up --rounds 1 --duration 2s").expect("well-formed");
+        let asked = |args: &ClusterArgs| {
+            Part::value_variants()
+                .iter()
+                .filter(|part| args.asks_for(**part))
+                .count()
+        };
+        assert!(some.asks_for(Part::Idle) && some.asks_for(Part::CatchUp));
+        assert_eq!(asked(&some), 2);
+        assert_eq!(asked(&parse("cluster").expect("well-formed")), 5);
+        for (line, says) in [
+            ("cluster speed", "possible values"),
+            ("cluster --entries 0", "entries"),
+            ("cluster --rate=-1", "rate"),
+        ] {
+            let refusal = parse(line).expect_err(line);
+            assert!(refusal.contains(says), "{line}: {refusal}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The servers that are compared: a cluster of three nodes, and a single node. Each node is a process.
+
+use anyhow::Context;
+use futures::future::try_join_all;
+use longhaul_cli::operate::Connection;
+
+use super::leaders::{self, Lead};
+use crate::{
+    process::Process,
+    target::{ScratchArgs, ScratchServer, Stop, free_ports},
+};
+
+/// The number of partitions of the cluster and of the single node, the default of `longhaul server`.
+const PARTITIONS: u32 = 8;
+const NODES: usize = 3;
+
+/// The running nodes of one cluster.
+#[derive(Debug)]
+pub(super) struct Nodes(Vec<ScratchServer>);
+
+impl Nodes {
+    /// Starts a single node.
+    pub(super) async fn single(args: &ScratchArgs) -> anyhow::Result<Self> {
+        let mut server = ScratchServer::with_settings(args, settings([]))?;
+        server.start().await?;
+        Ok(Self(vec![server]))
+    }
+
+    /// Starts three nodes and waits until they have formed a cluster in which every partition has its preferred leader.
+    pub(super) async fn cluster(args: &ScratchArgs) -> anyhow::Result<Self> {
+        let ports: [u16; NODES] = free_ports()?;
+        let peers = ports.iter().enumerate();
+        let peers = peers.map(|(nth, port)| format!("{}=127.0.0.1:{port}", name(nth)));
+        let peers = peers.collect::<Vec<_>>().join(",");
+        let server = |nth| {
+            let membership = [
+                ("LONGHAUL_CLUSTER__NAME", name(nth)),
+                ("LONGHAUL_CLUSTER__PEERS", peers.clone()),
+            ];
+            ScratchServer::with_settings(args, settings(membership))
+        };
+        let mut servers: Vec<_> = (0..NODES).map(server).collect::<Result<_, _>>()?;
+        // Start them concurrently, because no node serves calls before the cluster is formed.
+        try_join_all(servers.iter_mut().map(ScratchServer::start)).await?;
+        let nodes = Self(servers);
+        leaders::arrange(&mut nodes.admin().await?, Lead::All).await?;
+        Ok(nodes)
+    }
+
+    pub(super) fn servers(&self) -> &[ScratchServer] {
+        &self.0
+    }
+
+    /// Returns the nodes with these names.
+    pub(super) fn named(&self, names: &[String]) -> Vec<&ScratchServer> {
+        let servers = self.0.iter().enumerate();
+        servers
+            .filter(|(nth, _)| names.contains(&name(*nth)))
+            .map(|(_, server)| server)
+            .collect()
+    }
+
+    /// Returns the last node, so that the caller can stop and start it.
+    pub(super) fn last(&mut self) -> anyhow::Result<&mut ScratchServer> {
+        self.0.last_mut().context("there is no node")
+    }
+
+    pub(super) fn processes(&self) -> Vec<Option<Process>> {
+        self.0.iter().map(ScratchServer::process).collect()
+    }
+
+    /// Opens a connection to the Admin service of the first node. Do not keep it open while idle nodes are measured.
+    pub(super) async fn admin(&self) -> anyhow::Result<Connection> {
+        let first = self.0.first().context("there is no node")?;
+        Ok(Connection::open(&first.endpoint()?).await?)
+    }
+
+    pub(super) async fn stop(&mut self) -> anyhow::Result<()> {
+        // Stop them concurrently, because a node without a majority cannot hand over its leadership and would wait for
+        // it.
+        let stops = self
+            .0
+            .iter_mut()
+            .map(|server| server.stop(Stop::Gracefully));
+        try_join_all(stops).await?;
+        Ok(())
+    }
+}
+
+/// Returns the name of the cluster's node number `nth`.
+pub(super) fn name(nth: usize) -> String {
+    format!("n{}", nth + 1)
+}
+
+/// Returns the name of the node that [`Nodes::last`] returns.
+pub(super) fn last_name() -> String {
+    name(NODES - 1)
+}
+
+fn settings<const COUNT: usize>(
+    more: [(&'static str, String); COUNT],
+) -> Vec<(&'static str, String)> {
+    let partitions = ("LONGHAUL_CLUSTER__PARTITIONS", PARTITIONS.to_string());
+    std::iter::once(partitions).chain(more).collect()
+}

@@ -1,0 +1,187 @@
+//! The server to measure: one that is already running, or a scratch server that the benchmark starts.
+
+mod own_hub;
+mod scratch;
+
+use std::{net::TcpStream, time::Duration};
+
+use anyhow::Context;
+use clap::Args;
+use longhaul_client::{Client, Endpoint};
+use tokio::time::timeout;
+
+use own_hub::OwnHub;
+pub(super) use scratch::{ScratchArgs, ScratchServer, Stop, free_ports};
+
+use longhaul_cli::SignInArgs;
+
+use super::process::{Process, listening_on};
+
+const DEFAULT_ENDPOINT: &str = "http://localhost:8080";
+const HELLO_MAX: Duration = Duration::from_secs(10);
+
+/// Arguments that select the server to measure.
+#[derive(Debug, Args)]
+pub(super) struct TargetArgs {
+    /// URL or connection string of a running server [default: http://localhost:8080 or, if nothing listens there, a
+    /// scratch server: a temporary `longhaul dev` that the command starts and stops]
+    #[arg(short, long, conflicts_with = "spawn")]
+    endpoint: Option<Endpoint>,
+
+    /// Task hub [default: the one in the connection string, or one that is deleted at the end; with --no-worker and
+    /// --worker-only `default`]
+    #[arg(long)]
+    task_hub: Option<String>,
+
+    /// Start a scratch server even if a server is running at the default endpoint
+    #[arg(long)]
+    spawn: bool,
+
+    /// Id of the server process, whose CPU and memory are measured [default: the local process that listens on the
+    /// endpoint's port]
+    #[arg(long, value_name = "PID")]
+    server_pid: Option<u32>,
+
+    #[command(flatten)]
+    sign_in: SignInArgs,
+
+    #[command(flatten)]
+    scratch: ScratchArgs,
+}
+
+/// A server that is running and has responded.
+pub(super) struct Target {
+    pub(super) endpoint: Endpoint,
+    /// `None` for a server on another machine or of another user.
+    pub(super) process: Option<Process>,
+    scratch: Option<ScratchServer>,
+    own_hub: Option<OwnHub>,
+}
+
+impl Target {
+    /// Connects to the server that the arguments select, or starts a scratch server.
+    pub(super) async fn find(args: &TargetArgs) -> anyhow::Result<Self> {
+        let endpoint = args.running_endpoint()?;
+        if args.spawn || (args.endpoint.is_none() && !is_listening(&endpoint)) {
+            let mut scratch = ScratchServer::create(&args.scratch)?;
+            scratch.start().await?;
+            let endpoint = args.in_task_hub(scratch.endpoint()?);
+            return Ok(Self {
+                endpoint,
+                process: scratch.process(),
+                scratch: Some(scratch),
+                own_hub: None,
+            });
+        }
+        Self::attach(args).await
+    }
+
+    /// Lets the benchmark use a task hub of its own, unless the arguments name one. If the server refuses to create it, the
+    /// benchmark uses the hub `default`.
+    pub(super) async fn with_own_hub(mut self, args: &TargetArgs) -> Self {
+        let is_named = args.task_hub.is_some() || self.endpoint.names_task_hub();
+        if self.is_scratch() || is_named {
+            return self;
+        }
+        match OwnHub::create(&self.endpoint).await {
+            Ok(hub) => {
+                self.endpoint = self.endpoint.with_task_hub(hub.name.clone());
+                self.own_hub = Some(hub);
+            }
+            Err(failure) => eprintln!(
+                "using the task hub {}, because none can be created: {failure}",
+                self.endpoint.task_hub()
+            ),
+        }
+        self
+    }
+
+    /// Connects to the server that the arguments select, which must be running.
+    pub(super) async fn attach(args: &TargetArgs) -> anyhow::Result<Self> {
+        let endpoint = args.running_endpoint()?;
+        let client = Client::connect(&endpoint).await?;
+        timeout(HELLO_MAX, client.hello())
+            .await
+            .map_err(anyhow::Error::from)
+            .and_then(|answer| answer.map_err(anyhow::Error::from))
+            .with_context(|| format!("{} does not respond to Hello", endpoint.url()))?;
+        eprintln!("using the server at {}", endpoint.url());
+        let process = match args.server_pid {
+            Some(pid) => Some(Process { pid }),
+            None => local_port(endpoint.url()).and_then(listening_on),
+        };
+        Ok(Self {
+            endpoint,
+            process,
+            scratch: None,
+            own_hub: None,
+        })
+    }
+
+    pub(super) fn is_scratch(&self) -> bool {
+        self.scratch.is_some()
+    }
+
+    /// Deletes what the benchmark has created: its task hub, or the scratch server.
+    pub(super) async fn release(self) -> anyhow::Result<()> {
+        if let Some(hub) = self.own_hub {
+            let name = hub.name.clone();
+            let deleted = hub.delete().await;
+            deleted.map_err(|failure| {
+                anyhow::anyhow!("the task hub {name} is still there: {failure}; delete it with `longhaul hub delete {name}`")
+            })?;
+        }
+        match self.scratch {
+            Some(mut scratch) => scratch.stop(Stop::Gracefully).await,
+            None => Ok(()),
+        }
+    }
+}
+
+impl TargetArgs {
+    fn running_endpoint(&self) -> anyhow::Result<Endpoint> {
+        let endpoint = match &self.endpoint {
+            Some(endpoint) => endpoint.clone(),
+            None => Endpoint::new(DEFAULT_ENDPOINT)?,
+        };
+        Ok(self.sign_in.apply(self.in_task_hub(endpoint))?)
+    }
+
+    fn in_task_hub(&self, endpoint: Endpoint) -> Endpoint {
+        let endpoint =
+            endpoint.with_user_agent(concat!("longhaul-bench/", env!("CARGO_PKG_VERSION")));
+        match &self.task_hub {
+            Some(task_hub) => endpoint.with_task_hub(task_hub.clone()),
+            None => endpoint,
+        }
+    }
+}
+
+fn is_listening(endpoint: &Endpoint) -> bool {
+    local_port(endpoint.url()).is_some_and(|port| TcpStream::connect(("localhost", port)).is_ok())
+}
+
+/// Returns the port of a URL, or `None` if its host is not this machine.
+fn local_port(url: &str) -> Option<u16> {
+    let (host, port) = url.split_once("://")?.1.rsplit_once(':')?;
+    let local = host == "localhost" || host == "[::1]" || host.starts_with("127.");
+    local.then(|| port.parse().ok())?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn local_ports() {
+        for (url, port) in [
+            ("http://localhost:8080", Some(8080)),
+            ("http://127.0.0.1:1", Some(1)),
+            ("http://[::1]:2", Some(2)),
+            ("http://example.com:8080", None),
+            ("http://localhost", None),
+        ] {
+            assert_eq!(local_port(url), port, "{url}");
+        }
+    }
+}

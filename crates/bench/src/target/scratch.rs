@@ -1,0 +1,262 @@
+//! A scratch server: `longhaul dev` as a child process, with a temporary directory and free ports.
+
+use std::{
+    fs::{self, File},
+    net::TcpListener,
+    path::{Path, PathBuf},
+    process::{ExitStatus, Stdio},
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use longhaul_client::{Client, Endpoint};
+use rustix::{
+    fs::{FsWord, statfs},
+    process::{Pid, Signal, kill_process},
+};
+use tempfile::TempDir;
+use tokio::{
+    process::{Child, Command},
+    time::{sleep, timeout},
+};
+
+use crate::process::Process;
+
+/// The interval between checks whether the server responds, and thus the precision of the startup time.
+const READY_POLL: Duration = Duration::from_millis(2);
+const HELLO_MAX: Duration = Duration::from_secs(1);
+const READY_MAX: Duration = Duration::from_secs(120);
+const STOP_MAX: Duration = Duration::from_secs(15);
+const LOG_LINES_SHOWN: usize = 20;
+/// The type of a tmpfs file system, see statfs(2).
+const TMPFS_MAGIC: FsWord = 0x0102_1994;
+
+/// Arguments for scratch servers.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ScratchArgs {
+    /// Directory in which the scratch server's data directory is created; use a disk like the one in production
+    /// [default: the system's temporary directory]
+    #[arg(long, value_name = "DIR")]
+    scratch_dir: Option<PathBuf>,
+
+    /// Additional argument for the scratch server; may be repeated
+    #[arg(long = "server-arg", value_name = "ARG", allow_hyphen_values = true)]
+    server_args: Vec<String>,
+}
+
+/// The way to stop a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// SIGTERM: the server shuts down gracefully.
+    Gracefully,
+    /// SIGKILL: the server ends at once, as in a crash.
+    AtOnce,
+}
+
+/// A client of a server that has responded, the time of its start, and how long the start took.
+#[derive(Debug)]
+pub(crate) struct Ready {
+    pub(crate) client: Client,
+    pub(crate) started: Instant,
+    pub(crate) after: Duration,
+}
+
+/// A scratch server with its directory and ports. Dropping it kills the process and deletes the directory.
+#[derive(Debug)]
+pub(crate) struct ScratchServer {
+    child: Option<Child>,
+    dir: TempDir,
+    port: u16,
+    dashboard_port: u16,
+    server_args: Vec<String>,
+    settings: Vec<(&'static str, String)>,
+}
+
+impl ScratchServer {
+    /// Creates an empty directory and chooses two free ports. Does not start the server.
+    pub(crate) fn create(args: &ScratchArgs) -> anyhow::Result<Self> {
+        Self::with_settings(args, Vec::new())
+    }
+
+    /// Creates a scratch server like [`Self::create`], with additional environment variables that configure it.
+    pub(crate) fn with_settings(
+        args: &ScratchArgs,
+        settings: Vec<(&'static str, String)>,
+    ) -> anyhow::Result<Self> {
+        let parent = args.scratch_dir.clone().unwrap_or_else(std::env::temp_dir);
+        let dir = tempfile::Builder::new()
+            .prefix("longhaul-bench-")
+            .tempdir_in(&parent)
+            .with_context(|| format!("cannot make a directory in {}", parent.display()))?;
+        if statfs(dir.path()).is_ok_and(|file_system| file_system.f_type == TMPFS_MAGIC) {
+            eprintln!(
+                "{} is in memory, where fsync is free; choose a disk with --scratch-dir",
+                parent.display()
+            );
+        }
+        let [port, dashboard_port] = free_ports()?;
+        Ok(Self {
+            child: None,
+            dir,
+            port,
+            dashboard_port,
+            server_args: args.server_args.clone(),
+            settings,
+        })
+    }
+
+    pub(crate) fn endpoint(&self) -> anyhow::Result<Endpoint> {
+        Ok(Endpoint::new(&format!("http://127.0.0.1:{}", self.port))?)
+    }
+
+    /// Returns the port of the dashboard and the metrics on 127.0.0.1.
+    pub(crate) fn dashboard_port(&self) -> u16 {
+        self.dashboard_port
+    }
+
+    pub(crate) fn process(&self) -> Option<Process> {
+        self.child
+            .as_ref()
+            .and_then(Child::id)
+            .map(|pid| Process { pid })
+    }
+
+    /// Returns the size of the data directory.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        bytes_below(&self.data_dir())
+    }
+
+    /// Starts the server, with the same directory and ports each time, and waits until it responds.
+    pub(crate) async fn start(&mut self) -> anyhow::Result<Ready> {
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.log_path())?;
+        let started = Instant::now();
+        let child = Command::new(std::env::current_exe()?)
+            .arg("dev")
+            .arg("--data")
+            .arg(self.data_dir())
+            .args(["--port", &self.port.to_string()])
+            .args(["--dashboard-port", &self.dashboard_port.to_string()])
+            .args(&self.server_args)
+            .envs(self.settings.iter().map(|(name, value)| (name, value)))
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            // Ctrl-C in a terminal signals the whole process group. Only this process should stop the child.
+            .process_group(0)
+            .kill_on_drop(true)
+            .spawn()
+            .context("cannot start a scratch server")?;
+        self.child = Some(child);
+        let endpoint = self.endpoint()?;
+        while started.elapsed() < READY_MAX {
+            if let Ok(client) = Client::connect(&endpoint).await
+                && timeout(HELLO_MAX, client.hello())
+                    .await
+                    .is_ok_and(|answer| answer.is_ok())
+            {
+                return Ok(Ready {
+                    client,
+                    started,
+                    after: started.elapsed(),
+                });
+            }
+            if let Some(status) = self.exit_status()? {
+                bail!(
+                    "the scratch server ended with {status}:\n{}",
+                    self.last_log_lines()
+                );
+            }
+            sleep(READY_POLL).await;
+        }
+        bail!(
+            "the scratch server does not answer after {READY_MAX:?}:\n{}",
+            self.last_log_lines()
+        )
+    }
+
+    /// Stops the server and waits until its process has ended.
+    ///
+    /// # Errors
+    /// Fails if the server had already ended by itself. The error contains the last lines of its log.
+    pub(crate) async fn stop(&mut self, how: Stop) -> anyhow::Result<()> {
+        if let Some(status) = self.exit_status()? {
+            bail!(
+                "the scratch server ended with {status}:\n{}",
+                self.last_log_lines()
+            );
+        }
+        let Some(mut child) = self.child.take() else {
+            return Ok(());
+        };
+        let pid = child
+            .id()
+            .and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
+        if let (Stop::Gracefully, Some(pid)) = (how, pid) {
+            kill_process(pid, Signal::TERM).context("cannot signal the scratch server")?;
+            if let Ok(status) = timeout(STOP_MAX, child.wait()).await {
+                let status = status?;
+                if !status.success() {
+                    eprintln!("the scratch server ended with {status}");
+                }
+                return Ok(());
+            }
+            eprintln!("the scratch server ignored SIGTERM for {STOP_MAX:?}; killing it");
+        }
+        child.kill().await.context("cannot kill the scratch server")
+    }
+
+    fn exit_status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
+        Ok(self
+            .child
+            .as_mut()
+            .map(Child::try_wait)
+            .transpose()?
+            .flatten())
+    }
+
+    fn data_dir(&self) -> PathBuf {
+        self.dir.path().join("data")
+    }
+
+    fn log_path(&self) -> PathBuf {
+        self.dir.path().join("server.log")
+    }
+
+    fn last_log_lines(&self) -> String {
+        let log = fs::read_to_string(self.log_path()).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n")
+    }
+}
+
+/// Returns ports that nothing listens on. If another process takes one of them before the server does, the server fails
+/// to start and reports it.
+pub(crate) fn free_ports<const COUNT: usize>() -> anyhow::Result<[u16; COUNT]> {
+    // Keep the listeners until all ports are known, so that no port is returned twice.
+    let mut held = Vec::with_capacity(COUNT);
+    let mut ports = [0; COUNT];
+    for port in &mut ports {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        *port = listener.local_addr()?.port();
+        held.push(listener);
+    }
+    Ok(ports)
+}
+
+fn bytes_below(path: &Path) -> u64 {
+    let Ok(entries) = fs::read_dir(path) else {
+        return 0;
+    };
+    entries
+        .flatten()
+        .map(|entry| match entry.metadata() {
+            Ok(metadata) if metadata.is_dir() => bytes_below(&entry.path()),
+            Ok(metadata) => metadata.len(),
+            Err(_) => 0,
+        })
+        .sum()
+}

@@ -1,0 +1,354 @@
+//! Settings of sign-in: who may do what, and by which credentials callers are known.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use longhaul_auth::{Grant, Role};
+use serde::{Deserialize, Serialize};
+use toml::de::DeValue;
+
+use super::tables::{self, OptionalTable, Table};
+use super::value::{Value, quoted};
+
+/// The section `[auth]`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Auth {
+    /// Rights of callers without a credential.
+    pub anonymous: Anonymous,
+    /// File with a key that has all rights.
+    pub admin_key_file: OptionalFile,
+    /// File with further keys.
+    pub keys_file: OptionalFile,
+    /// PEM file with the authorities that issue the certificates of clients.
+    pub authorities: OptionalFile,
+    /// The issuers whose tokens are accepted.
+    pub issuers: Issuers,
+    /// The roles of those who sign in with tokens and certificates.
+    pub grants: Grants,
+    /// How people sign in to the dashboard with an issuer.
+    pub sign_in: OptionalTable<SignIn>,
+    /// Scope of the audit log.
+    pub audit: Audit,
+    /// File of the audit log, instead of the node's log.
+    pub audit_file: OptionalFile,
+    /// Maximum number of calls per second of one caller in one task hub; 0 for no limit.
+    pub calls_per_second: u32,
+    /// How long a worker whose token has expired may take to complete its work items.
+    pub expired_stream_max: Duration,
+}
+
+impl Default for Auth {
+    fn default() -> Self {
+        Self {
+            anonymous: Anonymous::Auto,
+            admin_key_file: OptionalFile(None),
+            keys_file: OptionalFile(None),
+            authorities: OptionalFile(None),
+            issuers: Issuers::default(),
+            grants: Grants::default(),
+            sign_in: OptionalTable(None),
+            audit: Audit::Changes,
+            audit_file: OptionalFile(None),
+            calls_per_second: 0,
+            expired_stream_max: Duration::from_secs(24 * 3600),
+        }
+    }
+}
+
+impl Auth {
+    /// Returns the settings that work, but probably let in more callers than they should.
+    pub(super) fn risks(&self) -> Vec<String> {
+        let mut risks = Vec::new();
+        for grant in &self.grants.0 {
+            let Grant { role, issuer, .. } = grant;
+            risks.extend(grant.risk().map(|risk| {
+                format!("auth.grants: a grant of the role {role} for the issuer {issuer} {risk}")
+            }));
+        }
+        for (name, issuer) in &self.issuers.0 {
+            let url = issuer.keys.as_ref().unwrap_or(&issuer.issuer);
+            if is_unprotected(url) {
+                risks.push(format!("auth.issuers: the keys of {name} are fetched from {url} without TLS, so the network can replace them; use https://"));
+            }
+            if self
+                .sign_in
+                .0
+                .as_ref()
+                .is_some_and(|it| it.issuer == *name && issuer.audience.contains(&it.client_id))
+            {
+                risks.push(format!("auth.issuers: the audience of {name} has the client id of auth.sign_in, so tokens for the dashboard may count as access tokens; give the API an audience of its own"));
+            }
+        }
+        risks
+    }
+}
+
+/// Returns whether a URL leads to another machine without TLS.
+fn is_unprotected(url: &str) -> bool {
+    url::Url::parse(url).is_ok_and(|url| {
+        let is_local = match url.host() {
+            Some(url::Host::Ipv4(address)) => address.is_loopback(),
+            Some(url::Host::Ipv6(address)) => address.is_loopback(),
+            host => host == Some(url::Host::Domain("localhost")),
+        };
+        url.scheme() == "http" && !is_local
+    })
+}
+
+/// Rights of callers without a credential.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Anonymous {
+    /// Everything, if only this machine reaches the node. Otherwise the node does not start.
+    Auto,
+    /// Nothing.
+    Nothing,
+    /// Those of this role, in all task hubs.
+    As(Role),
+}
+
+impl Anonymous {
+    /// Parses the value of a flag.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        Self::from_text(text).ok_or_else(|| format!("it is not {}", Self::EXPECTED))
+    }
+}
+
+impl Value for Anonymous {
+    const EXPECTED: &'static str =
+        "auto, none, reader, worker, client, contributor, operator or admin";
+
+    fn from_text(text: &str) -> Option<Self> {
+        match text.to_ascii_lowercase().as_str() {
+            "auto" => Some(Self::Auto),
+            "none" => Some(Self::Nothing),
+            role => role.parse().ok().map(Self::As),
+        }
+    }
+
+    fn to_toml(&self) -> String {
+        quoted(match self {
+            Self::Auto => "auto",
+            Self::Nothing => "none",
+            Self::As(role) => role.name(),
+        })
+    }
+}
+
+/// The path of a file, or nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OptionalFile(pub Option<PathBuf>);
+
+impl Value for OptionalFile {
+    const EXPECTED: &'static str = "the path of a file, or nothing";
+
+    fn from_text(text: &str) -> Option<Self> {
+        Some(Self((!text.is_empty()).then(|| text.into())))
+    }
+
+    fn to_toml(&self) -> String {
+        match &self.0 {
+            Some(path) => quoted(path.display()),
+            None => quoted(""),
+        }
+    }
+}
+
+/// The issuers whose tokens are accepted, by the names that grants use.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Issuers(pub BTreeMap<String, Issuer>);
+
+/// An issuer whose tokens are accepted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Issuer {
+    /// The exact claim `iss` of its tokens.
+    pub issuer: String,
+    /// Accepted audiences.
+    pub audience: Vec<String>,
+    /// URL or file of its public keys; if absent, its discovery document names the URL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<String>,
+    /// PEM file with the authorities of its HTTPS server; if absent, those of the machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authorities: Option<PathBuf>,
+    /// File with the token with which this server fetches the keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token_file: Option<PathBuf>,
+}
+
+impl Value for Issuers {
+    const EXPECTED: &'static str = "a table of issuers; write each as corp = { issuer = \"https://…\", audience = [\"longhaul\"] }, with keys, authorities and token_file if needed";
+
+    fn from_text(text: &str) -> Option<Self> {
+        match text.is_empty() {
+            true => Some(Self::default()),
+            false => tables::parse(text),
+        }
+    }
+
+    fn from_toml(value: &DeValue<'_>) -> Option<Self> {
+        tables::read(value)
+    }
+
+    fn to_toml(&self) -> String {
+        tables::write(self)
+    }
+}
+
+/// The roles of those who sign in with tokens and certificates.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Grants(pub Vec<Grant>);
+
+impl Value for Grants {
+    const EXPECTED: &'static str = "a list of grants; write each as { role = \"worker\", hubs = [\"orders*\"], issuer = \"corp\" }, with subject, or claim and has, if needed";
+
+    fn from_text(text: &str) -> Option<Self> {
+        match text.is_empty() {
+            true => Some(Self::default()),
+            false => tables::parse(text),
+        }
+    }
+
+    fn from_toml(value: &DeValue<'_>) -> Option<Self> {
+        tables::read(value)
+    }
+
+    fn to_toml(&self) -> String {
+        tables::write(self)
+    }
+}
+
+/// How people sign in to the dashboard with an issuer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignIn {
+    /// Name of the issuer in `auth.issuers`.
+    pub issuer: String,
+    /// The id under which this server is registered there.
+    pub client_id: String,
+    /// File with the secret for this id; absent for a public client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_secret_file: Option<PathBuf>,
+    /// Scopes to request in addition to `openid`, such as the one with which the token gets groups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scopes: Vec<String>,
+}
+
+impl Table for SignIn {
+    const EXPECTED: &'static str = "off, or a table as { issuer = \"corp\", client_id = \"…\" }, with client_secret_file and scopes if needed";
+}
+
+/// Scope of the audit log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Audit {
+    /// Changes by operators and people, and refusals.
+    Changes,
+    /// Every call.
+    All,
+    /// Nothing.
+    Off,
+}
+
+impl Value for Audit {
+    const EXPECTED: &'static str = "changes, all or off";
+
+    fn from_text(text: &str) -> Option<Self> {
+        match text.to_ascii_lowercase().as_str() {
+            "changes" => Some(Self::Changes),
+            "all" => Some(Self::All),
+            "off" => Some(Self::Off),
+            _ => None,
+        }
+    }
+
+    fn to_toml(&self) -> String {
+        quoted(match self {
+            Self::Changes => "changes",
+            Self::All => "all",
+            Self::Off => "off",
+        })
+    }
+}
+
+/// The certificate for TLS with clients.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ClientTls {
+    /// PEM file with the certificate and any intermediate ones.
+    pub certificate: PathBuf,
+    /// PEM file with its private key.
+    pub key: PathBuf,
+    /// Whether connections without TLS are accepted on the same ports.
+    #[serde(default)]
+    pub plaintext: bool,
+}
+
+impl Table for ClientTls {
+    const EXPECTED: &'static str =
+        "off, or a table as { certificate = \"…\", key = \"…\" }, with plaintext = true if needed";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reread<V: Value + PartialEq + std::fmt::Debug>(value: &V) {
+        let shown = format!("it = {}", value.to_toml());
+        assert_eq!(shown.lines().count(), 1, "{shown}");
+        let table = toml::de::DeTable::parse(&shown).expect("TOML");
+        let read = V::from_toml(table.get_ref().get("it").expect("there").get_ref());
+        assert_eq!(read.as_ref(), Some(value), "{shown}");
+    }
+
+    #[test]
+    fn tables_are_read_as_they_are_shown() {
+        let issuers = Issuers::from_text(
+            "{ k8s = { issuer = \"https://k8s\", audience = [\"longhaul\"], keys = \"/a.json\" } }",
+        );
+        let issuers = issuers.expect("valid");
+        assert_eq!(issuers.0["k8s"].keys.as_deref(), Some("/a.json"));
+        reread(&issuers);
+        reread(&Issuers::default());
+        let grants = "[{ role = \"worker\", hubs = [\"a*\"], issuer = \"k8s\", subject = \"b*\" }]";
+        let grants = Grants::from_text(grants).expect("valid");
+        assert_eq!(grants.0[0].role, Role::Worker);
+        reread(&grants);
+        let sign_in =
+            OptionalTable::<SignIn>::from_text("{ issuer = \"corp\", client_id = \"a\" }");
+        reread(&sign_in.expect("valid"));
+        let tls = OptionalTable::<ClientTls>::from_text("{ certificate = \"a\", key = \"b\" }");
+        let tls = tls.expect("valid");
+        assert!(!tls.0.as_ref().expect("on").plaintext);
+        reread(&tls);
+        reread(&OptionalTable::<ClientTls>(None));
+    }
+
+    #[test]
+    fn unknown_fields_are_refused() {
+        assert_eq!(
+            Grants::from_text("[{ role = \"admin\", issuer = \"a\", hub = \"b\" }]"),
+            None
+        );
+        assert_eq!(
+            Grants::from_text("[{ role = \"root\", issuer = \"a\" }]"),
+            None
+        );
+        assert_eq!(
+            OptionalTable::<ClientTls>::from_text("{ certificate = \"a\" }"),
+            None
+        );
+        assert_eq!(Issuers::from_text("{ a = { issuer = \"b\" } }"), None);
+    }
+
+    #[test]
+    fn roles_are_known_by_name() {
+        for text in ["auto", "none", "reader", "admin"] {
+            let read = Anonymous::from_text(&text.to_uppercase()).expect("valid");
+            assert_eq!(read.to_toml(), quoted(text));
+        }
+        assert_eq!(Anonymous::from_text("yes"), None);
+    }
+}

@@ -1,0 +1,343 @@
+//! Reads values from a file, the environment and flags, and records the origin of each.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use toml::de::{DeTable, DeValue};
+
+use super::keys::{self, Key};
+use super::problem::{Problem, did_you_mean, none_of};
+use super::value::{LogLevel, Value};
+use super::{Config, ConfigError, misspelt, otel};
+
+/// A configuration, with the origin of each value that is not a default.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loaded {
+    /// The values.
+    pub config: Config,
+    /// Messages about environment variables that are ignored. They are no errors, because the variables may be meant
+    /// for other programs.
+    pub warnings: Vec<Problem>,
+    origins: BTreeMap<&'static str, Origin>,
+}
+
+/// Where a value was set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Origin {
+    /// It was not set.
+    Default,
+    /// A line of the file.
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The number of the line, from 1.
+        line: usize,
+    },
+    /// An environment variable.
+    Variable(String),
+    /// A flag, including its dashes.
+    Flag(&'static str),
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Default => f.write_str("default"),
+            Self::File { path, line } => write!(f, "{}, line {line}", path.display()),
+            Self::Variable(name) => f.write_str(name),
+            Self::Flag(flag) => f.write_str(flag),
+        }
+    }
+}
+
+impl Loaded {
+    /// Creates a configuration whose values all count as defaults.
+    #[must_use]
+    pub fn of(config: Config) -> Self {
+        Self {
+            config,
+            warnings: Vec::new(),
+            origins: BTreeMap::new(),
+        }
+    }
+
+    /// Overrides `defaults` with the values of `file`, and these with the environment. The caller then applies flags
+    /// with [`Loaded::set`], and calls [`Loaded::validate`].
+    ///
+    /// # Errors
+    /// The file cannot be read, or there are unknown keys or invalid values. The error lists all of them.
+    pub fn read(
+        defaults: Config,
+        file: Option<&Path>,
+        environment: impl Iterator<Item = (String, String)>,
+    ) -> Result<Self, ConfigError> {
+        match file.map(|path| (path, crate::text_file::decoded(path))) {
+            None => Self::of(defaults).with(None, environment, Vec::new()),
+            Some((path, Ok(text))) => Self::parse(defaults, path, &text, environment),
+            Some((path, Err(error))) => {
+                let unread = Problem(format!(
+                    "cannot read the configuration file {}: {error}",
+                    path.display()
+                ));
+                Self::of(defaults).with(None, environment, vec![unread])
+            }
+        }
+    }
+
+    /// Does the same with the text of a file; `path` is its name in messages.
+    ///
+    /// # Errors
+    /// There are unknown keys or invalid values. The error lists all of them.
+    pub fn parse(
+        defaults: Config,
+        path: &Path,
+        text: &str,
+        environment: impl Iterator<Item = (String, String)>,
+    ) -> Result<Self, ConfigError> {
+        Self::of(defaults).with(Some((path, text)), environment, Vec::new())
+    }
+
+    fn with(
+        mut self,
+        file: Option<(&Path, &str)>,
+        environment: impl Iterator<Item = (String, String)>,
+        mut problems: Vec<Problem>,
+    ) -> Result<Self, ConfigError> {
+        if let Some((path, text)) = file {
+            self.read_file(path, text, &mut problems);
+        }
+        self.read_environment(environment, &mut problems);
+        none_of(problems)?;
+        self.warnings
+            .extend(self.config.auth.risks().into_iter().map(Problem));
+        Ok(self)
+    }
+
+    /// Sets one value from a flag.
+    ///
+    /// # Panics
+    /// There is no such key.
+    pub fn set(&mut self, path: &str, flag: &'static str, change: impl FnOnce(&mut Config)) {
+        let key = keys::find(path).expect("flags set keys that exist");
+        change(&mut self.config);
+        self.origins.insert(key.path, Origin::Flag(flag));
+    }
+
+    /// Returns where the value of a key was set.
+    #[must_use]
+    pub fn origin(&self, path: &str) -> &Origin {
+        self.origins.get(path).unwrap_or(&Origin::Default)
+    }
+
+    /// Checks the limits of all values, and the relations between them.
+    ///
+    /// # Errors
+    /// Some are violated. The error lists all of them, with the keys and where their values were set.
+    pub fn validate(&self) -> Result<(), ConfigError> {
+        none_of(super::validate::problems(&self.config, |path| {
+            self.origin(path)
+        }))
+    }
+
+    /// Prints the warnings to standard error, for commands that write no logs.
+    pub fn print_warnings(&self) {
+        for warning in &self.warnings {
+            eprintln!("longhaul: warning: {warning}");
+        }
+    }
+
+    /// Returns the same without passwords.
+    #[must_use]
+    pub fn without_secrets(mut self) -> Self {
+        self.config = self.config.without_secrets();
+        self
+    }
+
+    /// Returns the configuration as a file, with the origin of each value if `with_origins` is set.
+    #[must_use]
+    pub fn show(&self, with_origins: bool) -> String {
+        super::document::file(&self.config, |key| {
+            let comment = with_origins.then(|| format!("# {}", self.origin(key.path)));
+            comment.unwrap_or_default()
+        })
+    }
+
+    fn read_file(&mut self, path: &Path, text: &str, problems: &mut Vec<Problem>) {
+        let document = match DeTable::parse(text) {
+            Ok(document) => document,
+            Err(error) => {
+                let error = error.to_string();
+                let error = error.trim_end();
+                return problems.push(Problem(format!("{}: {error}", path.display())));
+            }
+        };
+        let place = |span: Range<usize>| Origin::File {
+            path: path.to_owned(),
+            line: text[..span.start].matches('\n').count() + 1,
+        };
+        for (section, values) in document.get_ref() {
+            let Some(values) = values.get_ref().as_table() else {
+                let keys = keys::all().map(|key| key.path.to_owned());
+                problems.push(unknown(&place(section.span()), section.get_ref(), keys));
+                continue;
+            };
+            if !keys::SECTIONS
+                .iter()
+                .any(|known| known.name == section.get_ref())
+            {
+                let names = keys::SECTIONS
+                    .iter()
+                    .map(|known| format!("[{}]", known.name));
+                let found = format!("[{}]", section.get_ref());
+                problems.push(unknown(&place(section.span()), &found, names));
+                continue;
+            }
+            for (name, value) in values {
+                let name_path = format!("{}.{}", section.get_ref(), name.get_ref());
+                let origin = place(name.span());
+                match keys::find(&name_path) {
+                    Some(key) => {
+                        let set = (key.set_toml)(&mut self.config, value.get_ref());
+                        self.settle(key, set, origin, &shown(value.get_ref()), problems);
+                    }
+                    None => {
+                        let keys = keys::all().map(|key| key.path.to_owned());
+                        problems.push(unknown(&origin, &name_path, keys));
+                    }
+                }
+            }
+        }
+    }
+
+    fn read_environment(
+        &mut self,
+        environment: impl Iterator<Item = (String, String)>,
+        problems: &mut Vec<Problem>,
+    ) {
+        let environment: BTreeMap<String, String> = environment.collect();
+        for (variable, path) in keys::ALIASES {
+            let value = environment.get(variable).filter(|value| !value.is_empty());
+            if let (Some(value), Some(key)) = (value, keys::find(path)) {
+                self.set_variable(key, variable, value, problems);
+            }
+        }
+        self.read_rust_log(&environment);
+        self.read_otel(&environment);
+        for (variable, value) in &environment {
+            // Variables without `__` are usually not settings: Kubernetes sets some that are named after a service.
+            if !variable.starts_with(keys::VARIABLE_PREFIX) || !variable.contains("__") {
+                let meant = misspelt::meant(variable);
+                self.warnings.extend(meant.map(|meant| {
+                    Problem(format!(
+                        "the environment variable {variable} sets nothing; did you mean {meant}?"
+                    ))
+                }));
+                continue;
+            }
+            match keys::all().find(|key| key.variable() == *variable) {
+                Some(key) => self.set_variable(key, variable, value, problems),
+                None => problems.push(Problem(format!(
+                    "the environment variable {variable} sets nothing{}",
+                    did_you_mean(variable, keys::all().map(Key::variable))
+                ))),
+            }
+        }
+    }
+
+    fn read_rust_log(&mut self, environment: &BTreeMap<String, String>) {
+        let Some(levels) = environment.get(keys::RUST_LOG).filter(|it| !it.is_empty()) else {
+            return;
+        };
+        match LogLevel::from_text(levels) {
+            Some(levels) => self.set_shared("telemetry.log_level", keys::RUST_LOG, |config| {
+                config.telemetry.log_level = levels;
+            }),
+            None => self.warnings.push(Problem(format!(
+                "{}: {levels:?} is not {}, so it is ignored",
+                keys::RUST_LOG,
+                LogLevel::EXPECTED
+            ))),
+        }
+    }
+
+    fn read_otel(&mut self, environment: &BTreeMap<String, String>) {
+        let found = otel::collector(environment);
+        if let Some((variable, endpoint)) = found.endpoint {
+            self.set_shared("telemetry.otlp_endpoint", variable, |config| {
+                config.telemetry.otlp_endpoint = endpoint;
+            });
+        }
+        if let Some((variable, percent)) = found.percent {
+            self.set_shared("telemetry.trace_percent", variable, |config| {
+                config.telemetry.trace_percent = percent;
+            });
+        }
+        if let Some((variable, protocol)) = found.protocol {
+            self.set_shared("telemetry.otlp_protocol", variable, |config| {
+                config.telemetry.otlp_protocol = protocol;
+            });
+        }
+        self.warnings
+            .extend(found.warnings.into_iter().map(Problem));
+    }
+
+    /// Sets a value from a variable that other programs read too.
+    fn set_shared(&mut self, path: &'static str, variable: &str, change: impl FnOnce(&mut Config)) {
+        change(&mut self.config);
+        self.origins
+            .insert(path, Origin::Variable(variable.to_owned()));
+    }
+
+    fn set_variable(
+        &mut self,
+        key: &'static Key,
+        variable: &str,
+        value: &str,
+        problems: &mut Vec<Problem>,
+    ) {
+        let set = (key.set_text)(&mut self.config, value);
+        let origin = Origin::Variable(variable.to_owned());
+        self.settle(key, set, origin, &format!("{value:?}"), problems);
+    }
+
+    fn settle(
+        &mut self,
+        key: &'static Key,
+        set: Option<()>,
+        origin: Origin,
+        value: &str,
+        problems: &mut Vec<Problem>,
+    ) {
+        match set {
+            Some(()) => {
+                self.origins.insert(key.path, origin);
+            }
+            None => problems.push(Problem(format!(
+                "{origin}: {}: {value} is not {}",
+                key.path, key.expected
+            ))),
+        }
+    }
+}
+
+fn unknown(place: &Origin, name: &str, known: impl Iterator<Item = String>) -> Problem {
+    Problem(format!(
+        "{place}: there is no {name}{}",
+        did_you_mean(name, known)
+    ))
+}
+
+/// Returns a value as it is shown in messages.
+fn shown(value: &DeValue<'_>) -> String {
+    match value {
+        DeValue::String(text) => format!("{text:?}"),
+        DeValue::Integer(number) => number.as_str().to_owned(),
+        DeValue::Float(number) => number.as_str().to_owned(),
+        DeValue::Boolean(value) => value.to_string(),
+        DeValue::Datetime(_) => "a date".to_owned(),
+        DeValue::Array(_) => "this list".to_owned(),
+        DeValue::Table(_) => "a section".to_owned(),
+    }
+}

@@ -1,0 +1,193 @@
+//! Ends work streams and waiting calls whose credential is no longer valid.
+//!
+//! ```text
+//!   revoked, locked out, signed out ─► the call ends at once; its work items are offered to others
+//!   expired ─► a work stream gets no new items ─┬─► renewed: its worker has made a call with a newer token
+//!                                               └─► none is leased any more: it ends, and the worker connects again
+//! ```
+//!
+//! A work stream must not end when its token expires, because its leases end with it: every activity that is longer than the
+//! life of a token would run again. A waiting call is answered, unless it waits for longer than `auth.expired_stream_max`.
+
+use std::collections::HashMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderValue};
+use longhaul_auth::{Caller, Needs, Principal};
+use longhaul_partition::WorkerStreams;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tonic::Status;
+
+use super::Gate;
+use super::requests::Origin;
+use crate::tls::ClientCertificate;
+
+/// How often a stream with an expired token is checked for leased work items.
+const IDLE_CHECK: Duration = Duration::from_millis(200);
+
+/// The credential of a long call. It is an extension of the request.
+#[derive(Clone)]
+pub struct LongCallCredential {
+    pub(super) gate: Gate,
+    /// Notified of each change since the credential was checked.
+    pub(super) changes: watch::Receiver<u64>,
+    pub(super) caller: Arc<Caller>,
+    /// The certificate, if it is the credential.
+    pub(super) certificate: Option<Arc<ClientCertificate>>,
+    pub(super) needs: Needs,
+    pub(super) hub: String,
+    /// Number of the call within this process.
+    pub(super) call: u64,
+    pub(super) worker: Option<Worker>,
+}
+
+impl LongCallCredential {
+    /// Resolves when a waiting call has to end.
+    pub(crate) async fn of_wait(self) -> Status {
+        let grace = self.gate.settings().expired_stream_max;
+        self.until_expired_for(grace).await
+    }
+
+    /// Resolves when a stream has to end that no work items depend on: also when its credential expires.
+    pub async fn of_watch(self) -> Status {
+        self.until_expired_for(Duration::ZERO).await
+    }
+
+    async fn until_expired_for(mut self, grace: Duration) -> Status {
+        loop {
+            let (gate, end) = (self.gate.clone(), self.expires_after(grace));
+            tokio::select! {
+                checked = self.check_after_change() => if let Err(status) = checked {
+                    return status;
+                },
+                () = gate.expiry(end) => return Status::unauthenticated("the credential has expired"),
+            }
+        }
+    }
+
+    /// Resolves when a work stream has to end. While its token is expired, it gets no new work items.
+    pub(crate) async fn of_stream(mut self, streams: WorkerStreams) -> Status {
+        let gate = self.gate.clone();
+        let mut renewals = gate.renewals().watch(self.worker.clone());
+        loop {
+            let has_expired = self.caller.has_expired(gate.now());
+            streams.set_expired(self.call, has_expired);
+            if has_expired && streams.leased_to(self.call) == 0 {
+                // Workers connect again at once after this status, with a new token.
+                return Status::ok("the token has expired");
+            }
+            let expires = self.caller.credential.expires;
+            let latest = self.expires_after(gate.settings().expired_stream_max);
+            let checked = tokio::select! {
+                checked = self.check_after_change() => checked,
+                Ok(()) = renewals.changed() => {
+                    let newer = renewals.borrow_and_update().clone();
+                    newer.into_iter().for_each(|newer| self.renew(&newer));
+                    Ok(())
+                }
+                () = gate.expiry(expires), if !has_expired => Ok(()),
+                () = tokio::time::sleep(IDLE_CHECK), if has_expired => Ok(()),
+                () = gate.expiry(latest), if has_expired => Err(Status::unauthenticated(
+                    "the token has expired, and the worker has not completed its work items in time",
+                )),
+            };
+            if let Err(status) = checked {
+                return status;
+            }
+        }
+    }
+
+    fn expires_after(&self, grace: Duration) -> Option<u64> {
+        let expires = self.caller.credential.expires;
+        expires.map(|expires| expires.saturating_add(grace.as_secs()))
+    }
+
+    /// Lets the stream rest on a newer credential of its worker, if that would allow the call too.
+    fn renew(&mut self, newer: &Caller) {
+        let ends = |caller: &Caller| caller.credential.expires.unwrap_or(u64::MAX);
+        if let Ok(newer) = self.allowed(newer)
+            && ends(&newer) > ends(&self.caller)
+        {
+            self.caller = newer;
+        }
+    }
+
+    /// Waits until keys or revocations change, and checks the credential again. It may expire earlier then.
+    async fn check_after_change(&mut self) -> Result<(), Status> {
+        if self.changes.changed().await.is_err() {
+            return pending().await;
+        }
+        if self
+            .certificate
+            .as_ref()
+            .is_some_and(|certificate| certificate.is_revoked())
+        {
+            return Err(Status::permission_denied(ClientCertificate::REVOKED));
+        }
+        self.caller = self.allowed(&self.caller)?;
+        Ok(())
+    }
+
+    fn allowed(&self, caller: &Caller) -> Result<Arc<Caller>, Status> {
+        let caller = self.gate.rules().policy.caller(caller.credential.clone());
+        let caller = caller.map_err(|ended| Status::permission_denied(ended.0))?;
+        let checked = caller.check(self.needs, &self.hub);
+        checked.map_err(|forbidden| Status::permission_denied(forbidden.0))?;
+        Ok(Arc::new(caller))
+    }
+}
+
+/// Identifies the process behind calls, as far as the server can. Only its own newer token renews a stream: neither the
+/// successor of a rotated key does, nor the owner of a stolen token.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Worker {
+    principal: Principal,
+    origin: Origin,
+    id: Option<HeaderValue>,
+}
+
+impl Worker {
+    /// Returns the process that makes a call; `None` if it has no credential.
+    pub(super) fn of(caller: &Caller, origin: &Origin, headers: &HeaderMap) -> Option<Self> {
+        Some(Self {
+            principal: caller.identity().principal()?,
+            origin: origin.clone(),
+            id: headers.get("workerid").cloned(),
+        })
+    }
+}
+
+/// The newest credential with which each worker that has an open stream has made a call.
+#[derive(Default)]
+pub(super) struct Renewals(Mutex<HashMap<Option<Worker>, NewestCaller>>);
+
+type NewestCaller = watch::Sender<Option<Arc<Caller>>>;
+
+impl Renewals {
+    fn watch(&self, worker: Option<Worker>) -> watch::Receiver<Option<Arc<Caller>>> {
+        let mut workers = self.0.lock();
+        workers.retain(|_, newest| newest.receiver_count() > 0);
+        workers
+            .entry(worker)
+            .or_insert_with(|| watch::Sender::new(None))
+            .subscribe()
+    }
+
+    /// Records that a process has signed in.
+    pub(super) fn seen(&self, worker: Worker, caller: &Arc<Caller>) {
+        if let Some(newest) = self.0.lock().get(&Some(worker)) {
+            newest.send_if_modified(|newest| {
+                let is_later = newest
+                    .as_ref()
+                    .is_none_or(|newest| caller.credential.expires > newest.credential.expires);
+                if is_later {
+                    *newest = Some(caller.clone());
+                }
+                is_later
+            });
+        }
+    }
+}

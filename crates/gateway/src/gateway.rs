@@ -1,0 +1,362 @@
+//! The ports for clients, through the life of a node.
+//!
+//! ```text
+//! BoundGateway ─ open ─► Gateway: probes answer ─ attach, serve ─► GrpcPort: calls are accepted ─ drain ─► only probes answer
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use axum::Router;
+use longhaul_config::Config;
+use longhaul_http_api::{Connecting, LateApi};
+use longhaul_node::Machine;
+use longhaul_node::data_dir::{DataDir, hex};
+use longhaul_node::membership::Place;
+use longhaul_node::readiness::{NotReady, Readiness, ReadinessProbe};
+use longhaul_node::{Node, RETRY_TIMEOUT};
+use longhaul_partition::{Clock, WorkerStreams};
+use longhaul_proto::admin::v1::Finding;
+use longhaul_telemetry::metrics::MetricsPage;
+use longhaul_types::HubName;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+use tonic_health::pb::health_server::HealthServer;
+use tonic_health::server::{HealthReporter, HealthService};
+
+use crate::auth::{self, Gate, Guard};
+use crate::certificate_watch::CertificateWatch;
+use crate::grpc::{GrpcServer, OnResponsiveness, Responsiveness, Services, Serving, side_routes};
+use crate::http::{self, About, Formed, Metrics, Pages};
+use crate::listen::Reserved;
+use crate::ports::{Bound, HttpServers, PlainGrpc, Ports, Served, exposure};
+use crate::sdk_service::{self, SdkService, ShutdownSignals};
+use crate::tls::ClientTls;
+
+/// How long clients may take to go away after GOAWAY.
+pub const GOAWAY_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the transfer of leadership to other nodes may take.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a start waits for leaders of its partitions.
+const LEADERS_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a stopping node checks whether workers have finished.
+const GRACE_POLL: Duration = Duration::from_millis(10);
+
+/// The bound ports and their certificates, before anything is served.
+pub struct BoundGateway {
+    sockets: Bound,
+    tls: Option<ClientTls>,
+    certificates: CertificateWatch,
+}
+
+/// The ports of a node whose probes, metrics and pages are served.
+pub struct Gateway {
+    /// The addresses.
+    pub ports: Ports,
+    /// The content of the status page.
+    pub about: About,
+    /// The state that probes report.
+    pub readiness: Readiness,
+    /// Signs callers in.
+    pub gate: Gate,
+    /// The sources of `/metrics`.
+    pub metrics: Metrics,
+    /// The HTTP API, which answers once it is opened.
+    pub api: LateApi,
+    /// The settings that programs need to connect.
+    pub connecting: Connecting,
+    /// Ends long calls.
+    pub stopping: ShutdownSignals,
+    tls: Option<ClientTls>,
+    certificates: CertificateWatch,
+    health: HealthReporter,
+    sign_in: Router,
+    /// The sockets for gRPC, until they are served.
+    reserved: Vec<Reserved>,
+    http: HttpServers,
+    /// Follow changes of keys and certificates.
+    jobs: Vec<AbortOnDropHandle<()>>,
+}
+
+/// The gRPC port while it accepts calls.
+pub struct GrpcPort {
+    server: GrpcServer,
+    /// Keeps the readiness up to date.
+    probe: AbortOnDropHandle<()>,
+    readiness: Readiness,
+    stopping: ShutdownSignals,
+}
+
+impl BoundGateway {
+    /// Binds all ports, and reads the certificates. Creates no file.
+    ///
+    /// # Errors
+    /// A port is taken, or a certificate cannot be used.
+    pub async fn bind(config: &Config, plain_grpc: PlainGrpc) -> anyhow::Result<Self> {
+        Ok(Self {
+            sockets: Bound::bind(config, plain_grpc).await?,
+            tls: ClientTls::load(config).context("listen.tls")?,
+            certificates: CertificateWatch::load(config)?,
+        })
+    }
+
+    /// Serves the HTTP ports from now on. Returns the addresses for the node, too.
+    ///
+    /// # Errors
+    /// The settings of sign-in cannot be used.
+    pub async fn open(
+        self,
+        config: &Config,
+        data: &DataDir,
+        machine: &Machine,
+        page: MetricsPage,
+    ) -> anyhow::Result<(Gateway, Place)> {
+        let Self {
+            sockets,
+            tls,
+            certificates,
+        } = self;
+        let ports = sockets.ports();
+        let mut settings = config.auth.clone();
+        settings.anonymous = auth::decide(config, &ports, data)?;
+        let gate = Gate::new(settings, machine.clock.clone()).context("auth")?;
+        let connecting = Connecting {
+            tls: tls.as_ref().map(ClientTls::described),
+            needs_sign_in: !gate.lets_everyone_work(),
+        };
+        let health = HealthReporter::new();
+        let pages = Pages {
+            readiness: Readiness::new(health.clone()).await,
+            metrics: Metrics {
+                page,
+                gauges: Arc::default(),
+            },
+            about: about(&ports, data, config, connecting),
+            api: LateApi::default(),
+            sign_in: auth::routes(&gate, machine.randomness.clone(), tls.clone()),
+            gate,
+        };
+        let Served { grpc, peers, http } = sockets.serve_http(pages.clone(), tls.clone());
+        let place = Place {
+            // A node has only one address for other nodes.
+            peers: peers.and_then(|it| Some((it.sockets.into_iter().next()?, it.address))),
+            clients: ports.grpc.clone(),
+        };
+        let Pages {
+            readiness,
+            metrics,
+            about,
+            api,
+            gate,
+            sign_in,
+        } = pages;
+        let gateway = Gateway {
+            ports,
+            about,
+            readiness,
+            gate,
+            metrics,
+            api,
+            connecting,
+            stopping: ShutdownSignals::default(),
+            tls,
+            jobs: vec![certificates.clone().start(machine.clock.clone())],
+            certificates,
+            health,
+            sign_in,
+            reserved: grpc,
+            http,
+        };
+        Ok((gateway, place))
+    }
+}
+
+impl Gateway {
+    /// Takes keys and metrics from a node that has started, and returns the service for SDKs.
+    ///
+    /// # Errors
+    /// The limits in the configuration contradict each other.
+    pub fn attach(
+        &mut self,
+        config: &Config,
+        node: &Node,
+        data: &DataDir,
+    ) -> anyhow::Result<SdkService> {
+        let spec = node.spec();
+        self.about.formed.get_or_init(|| Formed {
+            cluster: hex(&spec.cluster_id),
+            partitions: spec.partitions.get(),
+        });
+        self.jobs
+            .push(self.gate.follow(node.catalog.clone(), data.path()));
+        self.metrics.gauges.get_or_init(|| node.gauges(data));
+        sdk_service::service(config, node, self.stopping.clone())
+    }
+
+    /// Returns a function that finds the problems with issuers and certificates.
+    pub fn findings(
+        &self,
+        clock: Arc<dyn Clock>,
+    ) -> impl Fn() -> Vec<Finding> + Send + Sync + use<> {
+        let (gate, certificates) = (self.gate.clone(), self.certificates.clone());
+        move || [gate.findings(), certificates.findings(&*clock)].concat()
+    }
+
+    /// Serves the SDKs and `routes` on the gRPC port. Returns when the node is ready, or has had its time to become so.
+    ///
+    /// # Errors
+    /// Another process has taken the port.
+    pub async fn serve(
+        &mut self,
+        config: &Config,
+        node: &Node,
+        service: SdkService,
+        routes: Router,
+    ) -> anyhow::Result<GrpcPort> {
+        let routes = http::probes(self.readiness.clone())
+            .merge(routes)
+            .merge(self.api.routes(exposure(&self.ports.grpc)))
+            .merge(self.sign_in.clone());
+        let health = HealthServer::new(HealthService::from_health_reporter(self.health.clone()));
+        let services = Services::new(
+            service,
+            &longhaul_frontend::SERVICES,
+            side_routes(health, routes)?,
+        );
+        // A single node leads its partitions after a moment. Clients that connect before would be refused, so it
+        // accepts none until then.
+        drop(timeout(RETRY_TIMEOUT, node.wait_for_leaders()).await);
+        let mut sockets = Vec::new();
+        for reserved in self.reserved.drain(..) {
+            sockets.extend(reserved.listen()?.sockets);
+        }
+        let (gate, guard) = (
+            self.gate.clone(),
+            Guard::new(self.gate.clone(), &sdk_service::default_hub(config)),
+        );
+        self.jobs.extend(
+            self.tls
+                .as_ref()
+                .map(|tls| tls.follow_files(move || gate.refresh())),
+        );
+        let serving = Serving {
+            service: move |peer| guard.service(services.clone(), peer),
+            tls: self.tls.clone(),
+            on_responsiveness: on_responsiveness(node.router.worker_streams().clone()),
+        };
+        let server = GrpcServer::start(sockets, &serving, &config.grpc);
+        // Calls are accepted from now on, and retried while their partition has no leader.
+        drop(timeout(LEADERS_TIMEOUT, node.wait_for_leaders()).await);
+        Ok(GrpcPort {
+            probe: self.start_probe(node, &server).await,
+            server,
+            readiness: self.readiness.clone(),
+            stopping: self.stopping.clone(),
+        })
+    }
+
+    async fn start_probe(&self, node: &Node, server: &GrpcServer) -> AbortOnDropHandle<()> {
+        // Clients that stay connected would wait until this node is back, although other nodes could serve them.
+        let (clients, isolated) = (server.send_away(), self.stopping.isolated.clone());
+        let on_isolation = move || {
+            clients.send();
+            isolated.send_replace(());
+        };
+        let mut probe = ReadinessProbe::new(
+            self.readiness.clone(),
+            node.router.clone(),
+            node.lacks_room(),
+            on_isolation,
+        );
+        probe.settle().await;
+        AbortOnDropHandle::new(tokio::spawn(probe.run()))
+    }
+
+    /// Closes the HTTP ports.
+    pub async fn close(self) {
+        self.http.stop().await;
+    }
+}
+
+impl GrpcPort {
+    /// Reports the node as not ready, and refuses new streams of workers.
+    pub async fn announce_stop(&mut self) {
+        self.probe.abort();
+        // Wait, so that the probe cannot set the node ready again.
+        let _ = (&mut self.probe).await;
+        self.readiness.set(Some(NotReady::Stopping)).await;
+        self.stopping.draining.cancel();
+    }
+
+    /// Lets workers finish their work items for up to `grace` while the leaders move, and closes the port. If the cluster has
+    /// other nodes, connections are still accepted for `linger`.
+    pub async fn drain(self, node: &Node, grace: Duration, linger: Duration) {
+        let streams = node.partitions.worker_streams();
+        streams.drain();
+        let has_others = node.router.has_links();
+        if has_others {
+            // Some workers end their stream at GOAWAY although they are still running items.
+            node.router.announce_stop().await;
+            self.server.send_away().send();
+        }
+        let finished = async {
+            if has_others {
+                tokio::time::sleep(linger).await;
+            }
+            while streams.out() > 0 {
+                tokio::time::sleep(GRACE_POLL).await;
+            }
+            // Other nodes continue the orchestrations meanwhile. Not every SDK repeats a wait that fails.
+            if has_others {
+                self.server.close();
+                while !self.stopping.waits.is_empty() {
+                    tokio::time::sleep(GRACE_POLL).await;
+                }
+            }
+        };
+        // Partitions that other nodes lead by then stay available when this node ends.
+        let (handed_over, finished) = tokio::join!(
+            timeout(HANDOVER_TIMEOUT, node.hand_over()),
+            timeout(grace, finished)
+        );
+        if handed_over.is_err() {
+            tracing::info!(
+                "could not hand over all partitions in time; this node leads the rest until it ends"
+            );
+        }
+        if finished.is_err() {
+            tracing::info!(
+                work_items = streams.out(),
+                "workers and clients have not finished in time; work items are offered again, and waits end with UNAVAILABLE"
+            );
+        }
+        // Again: leaders have changed, and work items were leased and finished.
+        node.router.announce_stop().await;
+        self.stopping.grace_over.cancel();
+        // The controller may have moved leaderships back to this node meanwhile.
+        let given_back = timeout(GOAWAY_TIMEOUT, node.hand_over());
+        let ((), _) = tokio::join!(self.server.stop(GOAWAY_TIMEOUT), given_back);
+    }
+}
+
+fn about(ports: &Ports, data: &DataDir, config: &Config, connecting: Connecting) -> About {
+    let hub = config
+        .hubs
+        .create
+        .first()
+        .map_or("default", HubName::as_str);
+    let endpoint = connecting.endpoint(&ports.grpc.client_host(), ports.grpc.port);
+    About {
+        connection_string: connecting.connection_string(&endpoint, hub),
+        data_dir: (!data.is_ephemeral()).then(|| data.path().to_owned()),
+        formed: Arc::default(),
+    }
+}
+
+/// Returns a callback by which workers that answer no pings get no new work items until they answer again.
+fn on_responsiveness(streams: WorkerStreams) -> OnResponsiveness {
+    Arc::new(move |connection, responsiveness| {
+        streams.set_responsive(connection, responsiveness == Responsiveness::Responsive);
+    })
+}

@@ -1,0 +1,418 @@
+//! Shared state of the routes: connections to the services of the node, and caches.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all, try_join_all};
+use http::{Request, Response};
+use longhaul_api::{
+    About, BatchOutcome, Breakdown, Cause, Diagnostics, ErrorCode, Orchestrations, Overview,
+    OverviewPoint, Severity, StatusCounts, Time,
+};
+use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_partition::{Clock, RetentionAges};
+use longhaul_proto::admin::v1 as admin;
+use longhaul_proto::admin::v1::admin_client::AdminClient;
+use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
+use longhaul_routing::{ReadError, Router};
+use longhaul_types::{HubId, HubName, InstanceId};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tower::util::BoxCloneSyncService;
+
+use crate::access::AllowedHosts;
+use crate::accounts::Accounts;
+use crate::budget::Budget;
+use crate::cache::Cache;
+use crate::connecting::Connecting;
+use crate::refusal::Refusal;
+use crate::routes;
+
+/// The gRPC service of the SDKs, called within the process.
+pub type Calls = BoxCloneSyncService<Request<Body>, Response<Body>, std::convert::Infallible>;
+
+/// Sets the log level of the process. Returns an error if the level is invalid.
+pub type SetLogLevel = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
+
+/// Collects diagnostic data of the node.
+pub type Diagnose = Arc<dyn Fn() -> Diagnostics + Send + Sync>;
+
+/// The services and settings from which the API is created.
+pub struct Setup {
+    /// Access to all partitions.
+    pub router: Router,
+    /// The gRPC service of the SDKs. All changes of instances go through it, so its checks apply.
+    pub calls: Calls,
+    /// The admin service.
+    pub admin: axum::Router,
+    /// The task hubs.
+    pub hubs: Arc<dyn Hubs>,
+    /// Sign-in and keys.
+    pub accounts: Arc<dyn Accounts>,
+    /// Clock of the node.
+    pub clock: Arc<dyn Clock>,
+    /// Information about the server.
+    pub about: About,
+    /// How programs connect to the gRPC port.
+    pub connecting: Connecting,
+    /// Limits and host names.
+    pub settings: Settings,
+    /// Collects diagnostic data.
+    pub diagnose: Diagnose,
+    /// Sets the log level.
+    pub set_log_level: SetLogLevel,
+    /// Cancelled when the server stops, which ends event streams and batch jobs.
+    pub stopping: CancellationToken,
+}
+
+/// Limits and host names of the API.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Maximum number of searches per second on this node, because dashboards must not slow down orchestrations.
+    pub searches_per_second: u32,
+    /// Host names of this server, in addition to the names of this machine. If empty, ports on the network accept any
+    /// name.
+    pub hosts: Vec<String>,
+}
+
+/// The task hubs that users see.
+pub trait Hubs: Send + Sync + 'static {
+    /// Returns all task hubs in order of names.
+    fn list(&self) -> Vec<(HubId, HubName)>;
+
+    /// Returns the id of a task hub.
+    fn resolve(&self, name: &HubName) -> Option<HubId>;
+
+    /// Returns how long ended instances of a task hub are kept.
+    fn retention(&self, hub: HubId) -> RetentionAges;
+
+    /// Whether task hubs are created on first use.
+    fn is_dynamic(&self) -> bool;
+
+    /// Whether clients may create and delete task hubs.
+    fn is_managed(&self) -> bool;
+
+    /// Returns the settings that apply in a task hub.
+    fn settings(&self, name: &HubName) -> OwnSettings;
+
+    /// Creates a task hub if it does not exist, even if clients may not create any.
+    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubRefusal>>;
+
+    /// Changes the settings of a task hub.
+    fn change(
+        &self,
+        name: HubName,
+        change: &longhaul_api::HubChange,
+    ) -> BoxFuture<'static, Result<(), HubRefusal>>;
+
+    /// Deletes a task hub, even if clients may not delete any.
+    fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubRefusal>>;
+}
+
+/// The settings that a task hub can have of its own.
+#[derive(Debug, Clone, Copy)]
+pub struct OwnSettings {
+    /// The limit for payloads that applies in it.
+    pub payload_bytes: u64,
+    /// Whether its retention was set for it, and does not come from the configuration.
+    pub has_own_retention: bool,
+}
+
+/// The reason why a task hub was not created, changed or deleted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HubRefusal {
+    /// A value is invalid. Nothing has changed.
+    #[error("{reason}")]
+    Invalid {
+        /// The field of the request.
+        field: &'static str,
+        /// The mistake, and the right form.
+        reason: String,
+    },
+    /// The state of the cluster does not allow it. Nothing has changed.
+    #[error("{0}")]
+    NotNow(String),
+    /// The cluster has not confirmed the change. It may still take effect.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl From<HubRefusal> for Refusal {
+    fn from(refusal: HubRefusal) -> Self {
+        match refusal {
+            HubRefusal::Invalid { field, reason } => Self::invalid(reason).about(field),
+            HubRefusal::NotNow(reason) => Self::new(ErrorCode::FailedPrecondition, reason),
+            HubRefusal::Unavailable(reason) => Self::new(ErrorCode::Unavailable, reason),
+        }
+    }
+}
+
+/// The task hub of a request.
+#[derive(Debug, Clone)]
+pub(crate) struct Hub {
+    pub(crate) id: HubId,
+    pub(crate) name: String,
+}
+
+/// Shared state of the routes. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Dashboard(Arc<Inner>);
+
+struct Inner {
+    setup: Setup,
+    budget: Budget,
+    allowed_hosts: AllowedHosts,
+    work: Cache<Option<HubId>, Arc<admin::Work>>,
+    counts: Cache<HubId, StatusCounts>,
+    lists: Cache<(HubId, Option<String>), Orchestrations>,
+    breakdowns: Cache<(HubId, Option<String>), Breakdown>,
+    outcomes: Cache<InstanceId, BatchOutcome>,
+    recent_causes: Cache<(HubId, u32), Vec<Cause>>,
+    overviews: Cache<(Option<HubId>, u32), Overview>,
+    pulse: Cache<(), (OverviewPoint, Severity)>,
+    listeners: Arc<Semaphore>,
+}
+
+/// Maximum age of cached data about workers and backlog.
+const WORK_AGE: Duration = Duration::from_millis(500);
+/// Maximum number of task hubs whose instances are counted for a list of hubs. Each count calls every partition.
+const HUBS_COUNTED_MAX: usize = 50;
+/// Maximum time that a list of hubs waits for the counts.
+const COUNTS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum age of cached data that changes with every step of the time series.
+const PULSE_AGE: Duration = Duration::from_secs(4);
+
+impl Dashboard {
+    pub(crate) fn new(setup: Setup) -> Self {
+        Self(Arc::new(Inner {
+            budget: Budget::new(setup.settings.searches_per_second),
+            allowed_hosts: AllowedHosts::new(&setup.settings, &setup.about),
+            work: Cache::default(),
+            counts: Cache::default(),
+            lists: Cache::default(),
+            breakdowns: Cache::default(),
+            outcomes: Cache::default(),
+            recent_causes: Cache::default(),
+            overviews: Cache::default(),
+            pulse: Cache::default(),
+            listeners: Arc::new(Semaphore::new(routes::LISTENERS_MAX)),
+            setup,
+        }))
+    }
+
+    pub(crate) fn router(&self) -> &Router {
+        &self.0.setup.router
+    }
+
+    pub(crate) fn about(&self) -> &About {
+        &self.0.setup.about
+    }
+
+    pub(crate) fn connecting(&self) -> Connecting {
+        self.0.setup.connecting
+    }
+
+    pub(crate) fn budget(&self) -> &Budget {
+        &self.0.budget
+    }
+
+    pub(crate) fn allowed_hosts(&self) -> &AllowedHosts {
+        &self.0.allowed_hosts
+    }
+
+    /// Returns the task hub for batch jobs, if it exists.
+    pub(crate) fn jobs_hub(&self) -> Option<HubId> {
+        self.hubs().resolve(&jobs_hub_name())
+    }
+
+    /// Returns the task hub for batch jobs. Creates it for the first job.
+    pub(crate) async fn make_jobs_hub(&self) -> Result<HubId, Refusal> {
+        if let Some(hub) = self.jobs_hub() {
+            return Ok(hub);
+        }
+        Ok(self.hubs().make(jobs_hub_name()).await?)
+    }
+
+    pub(crate) fn hubs(&self) -> &dyn Hubs {
+        &*self.0.setup.hubs
+    }
+
+    pub(crate) fn accounts(&self) -> &dyn Accounts {
+        &*self.0.setup.accounts
+    }
+
+    pub(crate) fn stopping(&self) -> &CancellationToken {
+        &self.0.setup.stopping
+    }
+
+    /// Permits for open event streams.
+    pub(crate) fn listeners(&self) -> &Arc<Semaphore> {
+        &self.0.listeners
+    }
+
+    /// Returns the newest figures and the health of the cluster, cached for all event streams.
+    pub(crate) async fn pulse(&self) -> Result<(OverviewPoint, Severity), Refusal> {
+        let find = routes::pulse(self);
+        self.0.pulse.get((), PULSE_AGE, find).await
+    }
+
+    /// Cached pages of instances, by task hub and query string.
+    pub(crate) fn lists(&self) -> &Cache<(HubId, Option<String>), Orchestrations> {
+        &self.0.lists
+    }
+
+    /// Cached counts of matching instances, by task hub and query string.
+    pub(crate) fn breakdowns(&self) -> &Cache<(HubId, Option<String>), Breakdown> {
+        &self.0.breakdowns
+    }
+
+    /// Cached causes of recent failures, by task hub and length of the period in minutes.
+    pub(crate) fn recent_causes(&self) -> &Cache<(HubId, u32), Vec<Cause>> {
+        &self.0.recent_causes
+    }
+
+    /// Cached outcomes of batch jobs, by the id of the job.
+    pub(crate) fn outcomes(&self) -> &Cache<InstanceId, BatchOutcome> {
+        &self.0.outcomes
+    }
+
+    /// Cached overviews, by task hub and length of the period in minutes.
+    pub(crate) fn overviews(&self) -> &Cache<(Option<HubId>, u32), Overview> {
+        &self.0.overviews
+    }
+
+    pub(crate) fn diagnose(&self) -> Diagnostics {
+        (self.0.setup.diagnose)()
+    }
+
+    pub(crate) fn set_log_level(&self, level: &str) -> Result<(), String> {
+        (self.0.setup.set_log_level)(level)
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        crate::render::time(self.0.setup.clock.now())
+    }
+
+    /// Resolves the name of a task hub. Unlike calls of SDKs, this never creates one.
+    ///
+    /// # Errors
+    /// `not_found`, if there is no task hub of this name.
+    pub(crate) fn hub(&self, name: &str) -> Result<Hub, Refusal> {
+        let parsed = HubName::parse(name)
+            .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("hub"))?;
+        let id = self.hubs().resolve(&parsed);
+        let Some(id) = id.filter(|_| !longhaul_auth::is_internal_hub(name)) else {
+            return Err(self.no_hub(name));
+        };
+        let name = name.to_owned();
+        Ok(Hub { id, name })
+    }
+
+    fn no_hub(&self, name: &str) -> Refusal {
+        let hint = match self.hubs().is_dynamic() {
+            true => "it is created when a program first uses it",
+            false => "create it with `longhaul hub create`, or add it to hubs.create",
+        };
+        Refusal::not_found(format!("there is no task hub named {name}"))
+            .about("hub")
+            .hint(format!("{hint}; `longhaul hub list` shows yours"))
+    }
+
+    /// Reads an instance from the leader of its partition.
+    pub(crate) async fn look_up(
+        &self,
+        key: &InstanceKey,
+    ) -> Result<Option<InstanceView>, ReadError> {
+        self.router().client(key).view(key).await
+    }
+
+    pub(crate) fn no_instance(&self, hub: &Hub, id: &InstanceId) -> Refusal {
+        Refusal::not_found(format!(
+            "there is no instance {id} in task hub {}",
+            hub.name
+        ))
+        .about("id")
+        .hint("it was never started, or has been purged")
+    }
+
+    /// Returns the SDK service.
+    pub(crate) fn service(&self) -> Calls {
+        self.0.setup.calls.clone()
+    }
+
+    /// Returns a client of the SDK service.
+    pub(crate) fn calls(&self) -> TaskHubSidecarServiceClient<Calls> {
+        TaskHubSidecarServiceClient::new(self.0.setup.calls.clone())
+            .max_decoding_message_size(usize::MAX)
+            .max_encoding_message_size(usize::MAX)
+    }
+
+    /// Returns a client of the admin service.
+    pub(crate) fn admin(&self) -> AdminClient<axum::Router> {
+        AdminClient::new(self.0.setup.admin.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    /// Returns workers and backlog of one task hub or of all. The data is at most 500 ms old.
+    pub(crate) async fn work(&self, hub: Option<HubId>) -> Result<Arc<admin::Work>, Refusal> {
+        let ask = async {
+            let request = admin::GetWorkRequest {
+                hub_id: hub.map_or(0, |hub| hub.0),
+            };
+            let work = self.admin().get_work(request).await?;
+            Ok(Arc::new(work.into_inner()))
+        };
+        self.0.work.get(hub, WORK_AGE, ask).await
+    }
+
+    /// Returns the number of instances of a task hub by status, cached for one second. If the count takes longer than
+    /// usual, it is cached for 50 times its duration, because nodes of earlier releases search all instances for it.
+    pub(crate) async fn counts(&self, hub: HubId) -> Result<StatusCounts, Refusal> {
+        let count = async {
+            let as_of = self.now();
+            let homes = self.router().all();
+            let counted = homes.iter().map(|client| client.count(hub));
+            let mut counts = StatusCounts {
+                as_of,
+                total: 0,
+                by_status: Default::default(),
+            };
+            for of_partition in try_join_all(counted).await? {
+                for (status, count) in of_partition {
+                    let status = crate::render::status(status);
+                    *counts.by_status.entry(status).or_default() += count;
+                    counts.total += count;
+                }
+            }
+            Ok(counts)
+        };
+        self.0.counts.get_sparingly(hub, count).await
+    }
+
+    /// Returns the counts of several task hubs. If a partition does not respond in time, or if there are too many hubs,
+    /// the last counts are returned, if there are any. So a list of hubs can be shown while a partition has no leader.
+    pub(crate) async fn counts_of(&self, hubs: &[HubId]) -> BTreeMap<HubId, StatusCounts> {
+        let counted = hubs.iter().take(HUBS_COUNTED_MAX);
+        let counted = join_all(counted.map(|hub| self.counts(*hub)));
+        // The counts are in the cache then.
+        _ = tokio::time::timeout(COUNTS_TIMEOUT, counted).await;
+        let known = |hub: &HubId| Some((*hub, self.0.counts.peek(hub)?));
+        hubs.iter().filter_map(known).collect()
+    }
+}
+
+fn jobs_hub_name() -> HubName {
+    HubName::parse(longhaul_auth::JOBS_HUB).expect("the name of the internal task hub is valid")
+}
+
+/// Creates a gRPC request with the header that names the task hub.
+pub(crate) fn to_hub<M>(hub: &str, message: M) -> Result<tonic::Request<M>, Refusal> {
+    let mut request = tonic::Request::new(message);
+    let name = hub
+        .parse()
+        .map_err(|_| Refusal::invalid("the name of the task hub is not valid in a header"))?;
+    request.metadata_mut().insert("taskhub", name);
+    request.extensions_mut().insert(crate::audit::notes());
+    Ok(request)
+}

@@ -1,0 +1,66 @@
+//! The jobs that run for as long as a node: deleting the content of removed hubs, retention, removing purged data
+//! from the disk, and the disk reserve for the next start.
+
+use longhaul_config::Config;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::data_dir::DataDir;
+use crate::full_disk;
+use crate::hubs::{deletion, retention};
+use crate::node::Node;
+use crate::reclaim::Files;
+
+/// The running jobs. They end when this is dropped.
+#[derive(Default)]
+pub(crate) struct Background {
+    jobs: Vec<AbortOnDropHandle<()>>,
+}
+
+impl Background {
+    /// Starts the jobs. Must be called within a tokio runtime.
+    pub(crate) fn start(config: &Config, node: &Node, data: &DataDir) -> Self {
+        let (partitions, router) = (node.partitions.clone(), node.router.clone());
+        let leadership = node.meta.leadership();
+        let deletion = deletion::run(
+            node.hubs.clone(),
+            move || leadership.borrow().is_leader,
+            move |hub| {
+                let router = router.clone();
+                async move { router.remove_hub(hub).await }
+            },
+        );
+        let retention = retention::run(node.hubs.clone(), move |hub, policy| {
+            let partitions = partitions.clone();
+            async move { partitions.purge_aged(hub, &policy).await }
+        });
+        let reserve =
+            full_disk::maintain_reserve(data.reserve(), node.partitions.clone(), node.lacks_room());
+        let files = Files {
+            partitions: node.partitions.clone(),
+            store: node.store.clone(),
+            wal: node.wal.clone(),
+        };
+        let erasing = files
+            .clone()
+            .erase_regularly(config.storage.erase_within, node.machine.clock.clone());
+        Self {
+            jobs: vec![
+                AbortOnDropHandle::new(tokio::spawn(deletion)),
+                AbortOnDropHandle::new(tokio::spawn(retention)),
+                AbortOnDropHandle::new(tokio::spawn(files.make_room())),
+                AbortOnDropHandle::new(tokio::spawn(erasing)),
+                reserve,
+            ],
+        }
+    }
+
+    /// Stops the jobs, and returns when none of them uses the partitions any more. The next start continues their work.
+    pub(crate) async fn stop(self) {
+        for job in &self.jobs {
+            job.abort();
+        }
+        for job in self.jobs {
+            let _ = job.await;
+        }
+    }
+}

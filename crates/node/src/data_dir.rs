@@ -1,0 +1,376 @@
+//! The data directory of a node. It is locked by one process, and belongs to one node of one cluster.
+//!
+//! ```text
+//! longhaul-data/
+//!   LOCK            held while a process uses the directory; its process id
+//!   identity.json   format, id of the directory, cluster and node, number of starts
+//!   founding.json   how this node joined or formed its cluster
+//!   catalog         this node's copy of the replicated catalog: members, placement, task hubs, key of tokens
+//!   wal/            the write-ahead log       wal.watermark   its minimum length, to detect truncation
+//!   state/          the state of instances, as of the last checkpoint
+//!   reserve/        disk space reserved for a start on a full disk; may be missing
+//!   last-backup     time of the last backup of the cluster, for metrics; may be missing
+//!   newest-protocol the newest protocol version that was used
+//!   .restoring/     the data while `longhaul restore` writes it
+//!   restored        marks such data until its first start
+//!   removed         marks the data of a node that was removed from its cluster
+//!   gone-*/         such data, after the node has joined as a new one; deleted after a day
+//! ```
+//!
+//! A node detects at its start if another part was lost. It does not repair anything.
+
+mod identity;
+mod lock;
+mod newest_protocol;
+mod removed;
+mod reserve;
+mod restoring;
+
+#[cfg(test)]
+mod tests;
+
+use std::fs;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use longhaul_types::NodeId;
+use tempfile::TempDir;
+
+pub use identity::{FORMAT, Identity, IdentityError, Membership, hex};
+pub use lock::LockError;
+pub use longhaul_cluster::durable_file::{FileError, Sync};
+pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve};
+pub(crate) use restoring::{Restoring, has_data};
+
+use lock::DirLock;
+use longhaul_cluster::durable_file::{failed, sync_directory_of};
+
+/// A data directory that this process has locked. Dropping it releases the lock, and deletes the directory if it is
+/// ephemeral.
+#[derive(Debug)]
+pub struct DataDir {
+    path: PathBuf,
+    identity: Identity,
+    sync: Sync,
+    /// Declared before the directory, so that it is dropped first.
+    _lock: DirLock,
+    ephemeral: Option<TempDir>,
+}
+
+/// The reason why a directory cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// A file operation failed.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// Another process uses it.
+    #[error(transparent)]
+    Lock(#[from] LockError),
+    /// Its identity cannot be read.
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    /// It has data, but no identity.
+    #[error(
+        "{dir} contains {found} but no identity.json, which says which node the data belongs to; restore the file, or choose another data directory with --data"
+    )]
+    Orphaned {
+        /// The directory.
+        dir: PathBuf,
+        /// The data that was found in it.
+        found: &'static str,
+    },
+    /// A restore into it has not ended.
+    #[error(
+        "the restore into {dir} was interrupted; run `longhaul restore` again, or empty the directory to start without the backup"
+    )]
+    HalfRestored {
+        /// The directory.
+        dir: PathBuf,
+    },
+    /// A backup cannot be restored into it, because it has data.
+    #[error(
+        "{dir} is not empty: it has the data of a node; move its content away, or choose another directory with --data"
+    )]
+    NotEmpty {
+        /// The directory.
+        dir: PathBuf,
+    },
+    /// Its node was removed from the cluster.
+    #[error(
+        "{dir} belongs to a node that was removed from its cluster; to join as a new node, set node.rejoin = true, or choose another data directory with --data"
+    )]
+    Removed {
+        /// The directory.
+        dir: PathBuf,
+    },
+    /// It already belongs to another node or cluster.
+    #[error(
+        "{dir} belongs to node {node} of cluster {cluster} and cannot be used for another node; choose another data directory with --data"
+    )]
+    Taken {
+        /// The directory.
+        dir: PathBuf,
+        /// The node that it belongs to.
+        node: NodeId,
+        /// The id of the cluster that it belongs to.
+        cluster: String,
+    },
+}
+
+/// Marks a directory that was created by a release that can ask callers to sign in. In an older one, a node stays open until
+/// the configuration says something else. It is not part of the identity, because older releases refuse unknown fields there.
+const ASKS_FOR_SIGN_IN: &str = "asks-for-sign-in";
+
+/// The entries that hold the data of a node.
+const DATA: [&str; 4] = ["wal", "wal.watermark", "state", "catalog"];
+
+/// The record of how the node joined or formed its cluster.
+const FORMATION_RECORD: &str = "founding.json";
+
+/// Values for the identity of a new directory.
+#[derive(Debug, Clone, Copy)]
+pub struct Fresh {
+    /// Its id.
+    pub directory: [u8; 16],
+    /// The current time.
+    pub now: SystemTime,
+    /// Whether to begin anew in the directory of a node that was removed from its cluster.
+    pub rejoin: bool,
+}
+
+impl DataDir {
+    /// Opens and locks `path`. Creates it if it does not exist, with the identity from `fresh`.
+    ///
+    /// # Errors
+    /// It is in use, has another format, or is damaged: see [`OpenError`].
+    pub fn open(path: &Path, fresh: Fresh) -> Result<Self, OpenError> {
+        create(path)?;
+        // An absolute path, because messages may be read in another working directory.
+        let path = path.canonicalize().map_err(failed("find", path))?;
+        Self::open_in(path, fresh, Sync::Always, None)
+    }
+
+    /// Creates a temporary directory, in which nothing is synced and which is deleted when it is dropped.
+    ///
+    /// # Errors
+    /// It cannot be created.
+    pub fn ephemeral(fresh: Fresh) -> Result<Self, OpenError> {
+        let dir = tempfile::Builder::new().prefix("longhaul-").tempdir();
+        let dir = dir.map_err(failed("create a directory in", &std::env::temp_dir()))?;
+        let path = dir.path().to_owned();
+        Self::open_in(path, fresh, Sync::Never, Some(dir))
+    }
+
+    fn open_in(
+        path: PathBuf,
+        fresh: Fresh,
+        sync: Sync,
+        ephemeral: Option<TempDir>,
+    ) -> Result<Self, OpenError> {
+        let lock = DirLock::take(&path)?;
+        if removed::is_marked(&path) {
+            if !fresh.rejoin {
+                return Err(OpenError::Removed { dir: path });
+            }
+            removed::set_aside(&path, fresh.now, sync)?;
+        }
+        removed::clean(&path, fresh.now)?;
+        let mut identity = match Identity::read(&path)? {
+            Some(identity) => identity,
+            None => {
+                check_empty(&path)?;
+                fs::write(path.join(ASKS_FOR_SIGN_IN), "").map_err(failed("write in", &path))?;
+                Identity::create(fresh.directory, fresh.now)
+            }
+        };
+        // Written before it is used, so that no two starts have the same incarnation.
+        identity.incarnation += 1;
+        identity.write(&path, sync)?;
+        Ok(Self {
+            path,
+            identity,
+            sync,
+            _lock: lock,
+            ephemeral,
+        })
+    }
+
+    /// Returns its identity.
+    #[must_use]
+    pub fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// Records permanently which node the directory belongs to. Does nothing if the same node is recorded already.
+    ///
+    /// # Errors
+    /// It belongs to another node, or the identity cannot be written.
+    pub fn become_member(&mut self, membership: Membership) -> Result<(), OpenError> {
+        match self.identity.membership {
+            Some(known) if known == membership => Ok(()),
+            Some(known) => Err(OpenError::Taken {
+                dir: self.path.clone(),
+                node: known.node,
+                cluster: hex(&known.cluster_id),
+            }),
+            None => Ok(self.change(|identity| identity.membership = Some(membership))?),
+        }
+    }
+
+    /// Records that the write-ahead log was created. If it is missing at a later start, the node does not start.
+    ///
+    /// # Errors
+    /// The identity cannot be written.
+    pub fn note_log(&mut self) -> Result<(), FileError> {
+        if self.identity.has_log {
+            return Ok(());
+        }
+        self.change(|identity| identity.has_log = true)
+    }
+
+    /// Returns a handle that raises the format. The identity must not change in other ways from now on.
+    pub(crate) fn format_raiser(&self) -> FormatRaiser {
+        FormatRaiser {
+            path: self.path.clone(),
+            identity: self.identity.clone(),
+            sync: self.sync,
+        }
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut Identity)) -> Result<(), FileError> {
+        let mut identity = self.identity.clone();
+        change(&mut identity);
+        identity.write(&self.path, self.sync)?;
+        self.identity = identity;
+        Ok(())
+    }
+
+    /// Returns whether the data was restored from a backup, and has not been served yet.
+    pub(crate) fn is_newly_restored(&self) -> bool {
+        restoring::is_marked(&self.path)
+    }
+
+    /// Records that the restored data is served from now on.
+    pub(crate) fn keep_restored(&self) -> Result<(), FileError> {
+        restoring::unmark(&self.path, self.sync)
+    }
+
+    /// Deletes the restored data, so that the directory is that of a new node. After a crash, it is still newly restored.
+    pub(crate) fn discard_restored(&mut self, fresh: Fresh) -> Result<(), FileError> {
+        restoring::remove_data(&self.path)?;
+        self.change(|identity| {
+            *identity = Identity {
+                incarnation: 1,
+                ..Identity::create(fresh.directory, fresh.now)
+            };
+        })?;
+        restoring::unmark(&self.path, self.sync)
+    }
+
+    /// Returns a function that records that this node was removed from its cluster. The next start does not use the data.
+    pub(crate) fn on_removal(&self) -> impl FnOnce() -> Result<(), FileError> + Send + 'static {
+        let (path, sync) = (self.path.clone(), self.sync);
+        move || removed::mark(&path, sync)
+    }
+
+    /// Returns whether it is deleted at the end.
+    #[must_use]
+    pub fn is_ephemeral(&self) -> bool {
+        self.ephemeral.is_some()
+    }
+
+    /// Returns whether its files are synced.
+    #[must_use]
+    pub fn sync(&self) -> Sync {
+        self.sync
+    }
+
+    /// Returns whether it was created by a release that let everyone do everything.
+    pub fn precedes_sign_in(&self) -> bool {
+        !self.path.join(ASKS_FOR_SIGN_IN).exists()
+    }
+
+    /// Returns its path.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the disk space that is reserved for a start on a full disk.
+    #[must_use]
+    pub(crate) fn reserve(&self) -> Reserve {
+        Reserve::of(&self.path)
+    }
+
+    /// Returns the path of the record of how this node joined or formed its cluster.
+    #[must_use]
+    pub fn formation_record(&self) -> PathBuf {
+        self.path.join(FORMATION_RECORD)
+    }
+
+    /// Returns the path of this node's copy of the catalog.
+    #[must_use]
+    pub fn catalog_file(&self) -> PathBuf {
+        self.path.join("catalog")
+    }
+
+    /// Returns the directory of the write-ahead log.
+    #[must_use]
+    pub fn wal_dir(&self) -> PathBuf {
+        self.path.join("wal")
+    }
+
+    /// Returns the directory of the state.
+    #[must_use]
+    pub fn state_dir(&self) -> PathBuf {
+        self.path.join("state")
+    }
+}
+
+/// Raises the format of a data directory to [`FORMAT`], after which earlier releases refuse it.
+#[derive(Clone)]
+pub(crate) struct FormatRaiser {
+    path: PathBuf,
+    identity: Identity,
+    sync: Sync,
+}
+
+impl FormatRaiser {
+    pub(crate) fn raise(mut self) -> Result<(), FileError> {
+        if std::mem::replace(&mut self.identity.format, FORMAT) == FORMAT {
+            return Ok(());
+        }
+        self.identity.write(&self.path, self.sync)
+    }
+}
+
+/// Creates a directory that only its owner can read, unless it exists.
+fn create(path: &Path) -> Result<(), FileError> {
+    if path.exists() {
+        return Ok(());
+    }
+    let created = fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path);
+    created.map_err(failed("create", path))?;
+    sync_directory_of(path, Sync::Always)
+}
+
+/// Checks that a directory without an identity has no data of a node. Other files are allowed, because volumes have
+/// directories of their own, such as `lost+found`.
+fn check_empty(dir: &Path) -> Result<(), OpenError> {
+    if restoring::was_interrupted(dir) {
+        return Err(OpenError::HalfRestored {
+            dir: dir.to_owned(),
+        });
+    }
+    match DATA.into_iter().find(|name| dir.join(name).exists()) {
+        Some(found) => Err(OpenError::Orphaned {
+            dir: dir.to_owned(),
+            found,
+        }),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,40 @@
+//! Compares the settings that are fixed when a cluster is formed with those that the configuration asks for.
+
+use longhaul_cluster::catalog::ClusterSpec;
+use longhaul_config::{Loaded, Origin};
+use longhaul_proto::admin::v1::{Finding, Severity};
+
+use crate::findings::finding;
+
+/// Returns a finding if another number of replicas is configured than the cluster has, and logs it. Defaults do not count.
+///
+/// # Errors
+/// Another number of partitions is configured.
+pub fn check(loaded: &Loaded, spec: &ClusterSpec) -> anyhow::Result<Option<Finding>> {
+    let source_of = |key| match loaded.origin(key) {
+        Origin::Default => None,
+        origin => Some(format!("{key} ({origin})")),
+    };
+    let (formed, asked) = (spec.partitions.get(), loaded.config.cluster.partitions);
+    if let Some(by) = source_of("cluster.partitions").filter(|_| u32::from(formed) != asked) {
+        anyhow::bail!(
+            "the cluster was formed with {formed} partitions, but {by} asks for {asked}; the number never changes, so \
+             drop the setting or choose another data directory with --data"
+        );
+    }
+    let (formed, asked) = (spec.replicas, loaded.config.cluster.replicas);
+    let Some(by) = source_of("cluster.replicas").filter(|_| u32::from(formed) != asked) else {
+        return Ok(None);
+    };
+    let what = format!(
+        "{by} is {asked}, which is ignored: the cluster was formed with {formed}, and that never changes"
+    );
+    tracing::warn!("{what}");
+    let advice = format!("set it to {formed}, or remove it");
+    Ok(Some(finding(
+        Severity::Note,
+        "setting-ignored",
+        what,
+        advice,
+    )))
+}

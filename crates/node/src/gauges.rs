@@ -1,0 +1,164 @@
+//! Gauges of a node, updated whenever the metrics page is rendered.
+
+mod memory;
+mod wal;
+mod work;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+
+use longhaul_partition::{Figures, Partition, Partitions, WorkKind};
+use longhaul_replication::Progress;
+use longhaul_types::PartitionId;
+use longhaul_wal::Wal;
+use metrics::{Gauge, gauge};
+
+pub(crate) use self::memory::MemoryGauges;
+pub(crate) use self::wal::WalMeters;
+pub use self::work::{HubNames, LABELLED_HUBS_MAX, WorkGauges};
+
+/// One gauge of each partition: its name, and the function that reads its value.
+type PartitionGauge = (&'static str, fn(&Replica) -> u64);
+
+/// Figures of the replica on this node; all zero if there is none.
+#[derive(Default)]
+struct Replica {
+    figures: Figures,
+    progress: Progress,
+}
+
+impl Replica {
+    fn of(partition: &Partition) -> Self {
+        Self {
+            figures: partition.figures(),
+            progress: partition.group().progress(),
+        }
+    }
+}
+
+const OF_PARTITIONS: [PartitionGauge; 8] = [
+    ("longhaul_partition_leader", |replica| {
+        u64::from(replica.figures.leads)
+    }),
+    ("longhaul_partition_applied_index", |replica| {
+        replica.progress.applied.unwrap_or_default()
+    }),
+    ("longhaul_partition_resident_instances", |replica| {
+        replica.figures.resident_instances
+    }),
+    ("longhaul_partition_resident_bytes", |replica| {
+        replica.figures.resident_bytes
+    }),
+    ("longhaul_partition_pending_work_items", |replica| {
+        replica.figures.queued
+    }),
+    ("longhaul_partition_pending_timers", |replica| {
+        replica.figures.timers
+    }),
+    ("longhaul_partition_parked_callers", |replica| {
+        replica.figures.waiters
+    }),
+    ("longhaul_partition_outbox_oldest_age_seconds", |replica| {
+        replica.figures.outbox_age.as_secs()
+    }),
+];
+
+const WORK_ITEMS_OUT: &str = "longhaul_work_items_out";
+const WORK_ITEMS_PARKED: &str = "longhaul_work_items_parked";
+const WAL_BYTES: &str = "longhaul_wal_bytes";
+const WAL_QUEUED: &str = "longhaul_wal_queued_bytes";
+const DISK: &str = "longhaul_disk_bytes";
+const DISK_FREE: &str = "longhaul_disk_free_bytes";
+
+/// The gauges of one node.
+#[derive(Clone)]
+pub struct NodeGauges(Arc<Sources>);
+
+struct Sources {
+    partitions: Partitions,
+    /// Weak, so that the gauges do not keep the log open when the node stops.
+    wal: Weak<Wal>,
+    of_partitions: Vec<[Gauge; OF_PARTITIONS.len()]>,
+    work_items_out: Gauge,
+    work_items_parked: [Gauge; WorkKind::ALL.len()],
+    wal_bytes: Gauge,
+    wal_queued: Gauge,
+    /// The data directory.
+    data: PathBuf,
+    disk: Gauge,
+    disk_free: Gauge,
+    memory: MemoryGauges,
+    work: WorkGauges,
+}
+
+impl NodeGauges {
+    pub(crate) fn register(
+        partitions: &Partitions,
+        wal: &Arc<Wal>,
+        data: &Path,
+        memory: MemoryGauges,
+        work: WorkGauges,
+    ) -> Self {
+        let register = |partition: PartitionId| {
+            let id = partition.to_string();
+            OF_PARTITIONS.map(|(name, _)| gauge!(name, "partition" => id.clone()))
+        };
+        Self(Arc::new(Sources {
+            of_partitions: partitions.count().all().map(register).collect(),
+            partitions: partitions.clone(),
+            wal: Arc::downgrade(wal),
+            work_items_out: gauge!(WORK_ITEMS_OUT),
+            work_items_parked: WorkKind::ALL
+                .map(|kind| gauge!(WORK_ITEMS_PARKED, "kind" => kind.name())),
+            wal_bytes: gauge!(WAL_BYTES),
+            wal_queued: gauge!(WAL_QUEUED),
+            data: data.to_owned(),
+            disk: gauge!(DISK),
+            disk_free: gauge!(DISK_FREE),
+            memory,
+            work,
+        }))
+    }
+
+    /// Sets every gauge to its present value.
+    #[allow(clippy::cast_precision_loss)]
+    pub fn refresh(&self) {
+        let sources = &*self.0;
+        sources.work.refresh();
+        sources.memory.refresh();
+        let mut parked = [0; WorkKind::ALL.len()];
+        let all = sources.partitions.count().all();
+        for (partition, gauges) in all.zip(&sources.of_partitions) {
+            // A partition without a replica on this node counts as zero.
+            let runtime = sources.partitions.hosted(partition);
+            let replica = runtime.as_ref().map(Replica::of).unwrap_or_default();
+            for (sum, of_partition) in parked.iter_mut().zip(replica.figures.parked) {
+                *sum += of_partition;
+            }
+            for (gauge, (_, value)) in gauges.iter().zip(OF_PARTITIONS) {
+                gauge.set(value(&replica) as f64);
+            }
+        }
+        sources
+            .work_items_out
+            .set(sources.partitions.worker_streams().out() as f64);
+        for (gauge, parked) in sources.work_items_parked.iter().zip(parked) {
+            gauge.set(parked as f64);
+        }
+        if let Some(wal) = sources.wal.upgrade() {
+            sources.wal_bytes.set(wal.bytes_in_use() as f64);
+            sources.wal_queued.set(wal.stats().queued_bytes as f64);
+        }
+        if let Ok(disk) = rustix::fs::statvfs(&sources.data) {
+            let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize) as f64;
+            sources.disk.set(bytes(disk.f_blocks));
+            sources.disk_free.set(bytes(disk.f_bavail));
+        }
+    }
+}
+
+impl std::fmt::Debug for NodeGauges {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("NodeGauges")
+    }
+}

@@ -1,0 +1,108 @@
+//! Gauges of work items and workers by task hub, for alerts and autoscaling. They are updated whenever the metrics page
+//! is rendered.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use longhaul_partition::{Clock, Partitions, WorkKind};
+use longhaul_telemetry::hub_metrics;
+use longhaul_types::{HubId, HubName, Timestamp};
+use metrics::gauge;
+
+const PENDING: &str = "longhaul_work_items_pending";
+const INFLIGHT: &str = "longhaul_work_items_inflight";
+const OLDEST: &str = "longhaul_work_item_oldest_age_seconds";
+const CONNECTED: &str = "longhaul_workers_connected";
+const SLOTS: &str = "longhaul_worker_slots";
+
+/// Maximum number of hubs whose names are used as labels of metrics.
+pub const LABELLED_HUBS_MAX: usize = 200;
+
+/// Returns all hubs with their names, for the labels.
+pub type HubNames = Arc<dyn Fn() -> Vec<(HubId, HubName)> + Send + Sync>;
+
+/// Gauges of the partitions that this node leads, and of the workers that are connected to this node.
+pub struct WorkGauges {
+    partitions: Partitions,
+    clock: Arc<dyn Clock>,
+    hubs: HubNames,
+}
+
+/// The values for the gauges of a hub.
+#[derive(Default)]
+struct Counted {
+    by_kind: [CountedOfKind; WorkKind::ALL.len()],
+    workers: u64,
+}
+
+#[derive(Default, Clone, Copy)]
+struct CountedOfKind {
+    pending: u64,
+    inflight: u64,
+    oldest: Option<Timestamp>,
+    used: u64,
+    slots: u64,
+}
+
+impl WorkGauges {
+    pub(crate) fn register(partitions: Partitions, clock: Arc<dyn Clock>, hubs: HubNames) -> Self {
+        Self {
+            partitions,
+            clock,
+            hubs,
+        }
+    }
+
+    /// Sets every gauge to its present value.
+    pub(crate) fn refresh(&self) {
+        let mut counted = self.counted();
+        let now = self.clock.now();
+        for (hub, name) in (self.hubs)().iter().take(LABELLED_HUBS_MAX) {
+            let counted = counted.remove(hub).unwrap_or_default();
+            hub_metrics::record(name.as_str(), || counted.set_gauges(name, now));
+        }
+    }
+
+    fn counted(&self) -> HashMap<HubId, Counted> {
+        let mut hubs: HashMap<HubId, Counted> = HashMap::new();
+        let led = self.partitions.all_hosted();
+        for row in led.iter().filter_map(|it| it.backlog(None)).flatten() {
+            let of_kind = &mut hubs.entry(row.hub).or_default().by_kind[row.kind as usize];
+            of_kind.pending += row.queued;
+            of_kind.inflight += row.out;
+            let since = row.oldest.map(|(since, _)| since);
+            of_kind.oldest = [of_kind.oldest, since].into_iter().flatten().min();
+        }
+        for stream in self.partitions.worker_streams().streams(None) {
+            let hub = hubs.entry(stream.spec.hub).or_default();
+            hub.workers += 1;
+            for kind in WorkKind::ALL {
+                let of_kind = &mut hub.by_kind[kind as usize];
+                of_kind.used += u64::from(stream.out[kind as usize]);
+                of_kind.slots += u64::from(stream.spec.limits[kind as usize]);
+            }
+        }
+        hubs
+    }
+}
+
+impl Counted {
+    #[allow(clippy::cast_precision_loss)]
+    fn set_gauges(&self, hub: &HubName, now: Timestamp) {
+        gauge!(CONNECTED, "hub" => hub.to_string()).set(self.workers as f64);
+        for (kind, counted) in WorkKind::ALL.into_iter().zip(self.by_kind) {
+            let labels = [("hub", hub.to_string()), ("kind", kind.name().to_owned())];
+            let age = counted.oldest.map(|since| now.since(since).as_secs_f64());
+            gauge!(PENDING, &labels).set(counted.pending as f64);
+            gauge!(INFLIGHT, &labels).set(counted.inflight as f64);
+            gauge!(OLDEST, &labels).set(age.unwrap_or(0.0));
+            for (state, slots) in [
+                ("used", counted.used),
+                ("free", counted.slots.saturating_sub(counted.used)),
+            ] {
+                let [hub, kind] = labels.clone();
+                gauge!(SLOTS, &[hub, kind, ("state", state.to_owned())]).set(slots as f64);
+            }
+        }
+    }
+}

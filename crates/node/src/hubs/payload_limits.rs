@@ -1,0 +1,28 @@
+//! Gives the services of the SDKs the limits for payloads that task hubs have of their own.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use longhaul_cluster::catalog::Catalog;
+use longhaul_config::ByteCount;
+use longhaul_frontend::PayloadLimits;
+use longhaul_types::HubId;
+use tokio::sync::watch;
+
+/// Returns the limits of task hubs for payloads, which follow the catalog until the node stops.
+pub(crate) fn follow(catalog: &watch::Receiver<Arc<Catalog>>) -> PayloadLimits {
+    let mut catalog = catalog.clone();
+    let (sender, limits) = watch::channel(limits_in(&catalog.borrow_and_update()));
+    tokio::spawn(async move {
+        while catalog.changed().await.is_ok() {
+            sender.send_replace(limits_in(&catalog.borrow_and_update()));
+        }
+    });
+    PayloadLimits(limits)
+}
+
+fn limits_in(catalog: &Catalog) -> BTreeMap<HubId, usize> {
+    let hubs = catalog.hubs.list();
+    hubs.filter_map(|hub| Some((hub.id, ByteCount(hub.settings.payload_bytes?).as_usize())))
+        .collect()
+}

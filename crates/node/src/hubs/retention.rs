@@ -1,0 +1,59 @@
+//! Purges ended instances that have reached their age, in regular passes over all task hubs.
+
+use std::fmt;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use longhaul_partition::RetentionPolicy;
+use longhaul_telemetry::unix_seconds;
+use longhaul_types::HubId;
+use metrics::gauge;
+use tokio::sync::watch;
+
+use super::HubRegistry;
+
+/// Pause between two passes. Short, so that instances with an age of zero are purged soon. A pass that finds nothing is
+/// cheap: it reads one index entry per final status and partition.
+const PASS_INTERVAL: Duration = Duration::from_secs(5);
+
+const PASSED: &str = "longhaul_last_retention_timestamp_seconds";
+
+/// Calls `purge` for every task hub in each pass, with the current policy. Never returns.
+pub(crate) async fn run<P, E>(hubs: Arc<HubRegistry>, purge: impl Fn(HubId, RetentionPolicy) -> P)
+where
+    P: Future<Output = Result<u64, E>>,
+    E: fmt::Display,
+{
+    let policies: watch::Receiver<RetentionPolicy> = hubs.retention();
+    let passed = gauge!(PASSED);
+    passed.set(unix_seconds());
+    loop {
+        tokio::time::sleep(PASS_INTERVAL).await;
+        let mut done = true;
+        for (hub, name) in hubs.list() {
+            let policy = policies.borrow().clone();
+            match purge(hub, policy).await {
+                Ok(0) => {}
+                Ok(count) => {
+                    tracing::debug!(
+                        hub = name.as_str(),
+                        count,
+                        "purged instances past their age"
+                    );
+                }
+                Err(error) => {
+                    done = false;
+                    tracing::debug!(
+                        hub = name.as_str(),
+                        %error,
+                        "could not purge instances past their age; retrying in the next pass"
+                    );
+                }
+            }
+        }
+        if done {
+            passed.set(unix_seconds());
+        }
+    }
+}

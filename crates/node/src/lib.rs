@@ -1,0 +1,39 @@
+//! One node of a cluster, without ports for clients.
+//!
+//! ```text
+//! Machine, DataDir ─► Node::start ─┬─► membership      forms or joins the cluster, and follows its catalog
+//!                                  ├─► files           the write-ahead log and the state
+//!                                  ├─► replicas        starts and removes partitions as the catalog says
+//!                                  ├─► hubs            the task hubs
+//!                                  └─► background      retention, erasing, and the reserve on the disk
+//! restore                          fills a data directory from a backup
+//! ```
+//!
+//! Several nodes can run in one process: only the recorder of metrics and the logs are global.
+
+mod background;
+mod clock;
+pub mod component_configs;
+pub mod data_dir;
+pub mod descriptors;
+pub mod fault;
+mod files;
+pub mod findings;
+pub mod formed_settings;
+mod full_disk;
+pub mod gauges;
+pub mod hubs;
+mod machine;
+pub mod membership;
+pub mod memory;
+mod node;
+pub mod process_name;
+pub mod readiness;
+mod reclaim;
+mod replicas;
+pub mod restore;
+pub mod upgrade;
+
+pub use files::DataPlace;
+pub use machine::Machine;
+pub use node::{Node, RETRY_TIMEOUT};

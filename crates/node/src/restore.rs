@@ -1,0 +1,264 @@
+//! Creates a new cluster of one node from a backup.
+//!
+//! ```text
+//! if_new        whether this node restores at all
+//! this file     verify the backup ─► fill the data directory: new cluster, rows, task hubs, keys
+//! first_start   whether the node serves its data, or joins another one that has restored the same backup
+//! ```
+//!
+//! The new cluster has its own id and secrets, so that it refuses completion tokens and other nodes of the original
+//! cluster. The Raft group of each partition starts with the restored state and this node as its only voter. Other
+//! nodes join the running cluster later and get replicas as usual. The number of partitions, the ids of task hubs and
+//! the numbers of messages are those of the backup. The new cluster does not know what the original cluster did after
+//! the backup, so the two must not serve the same workers and clients at the same time.
+
+pub(crate) mod first_start;
+pub mod if_new;
+mod peers;
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::BufReader;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
+use longhaul_backup as backup;
+use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, Manifest, ROWS_FORMAT};
+use longhaul_backup::rows::RowReader;
+use longhaul_cluster::catalog::{Command, Reply};
+use longhaul_cluster::meta::{self, Meta};
+use longhaul_config::{Config, Release};
+use longhaul_replication::{Applied, Network, NodeId, RemoteConfig, initial_state};
+use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
+use longhaul_storage::rows::{RowBatch, Rows};
+use longhaul_storage::{RocksStore, Store, keys};
+use longhaul_types::{HubId, HubName, PartitionId};
+use longhaul_wal::{RealFiles, Wal};
+use tokio::task::spawn_blocking;
+
+use crate::component_configs::{storage_config, wal_config};
+use crate::data_dir::{DataDir, Restoring};
+use crate::files::check_owner;
+use crate::machine::Machine;
+use crate::membership::{self, MetaParts, Place};
+use crate::replicas::LeaderOps;
+
+/// Size of the batches in which rows are written.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// A backup that is complete and undamaged.
+pub struct Backup {
+    dir: PathBuf,
+    /// Its contents.
+    pub manifest: Manifest,
+    /// The commands that restore keys, lock-outs and settings of task hubs; `None` in backups of releases before 0.3.
+    pub keys_and_settings: Option<Vec<Command>>,
+}
+
+impl Backup {
+    /// Reads the whole backup in `dir`.
+    ///
+    /// # Errors
+    /// It is incomplete or damaged, or has a later format.
+    pub fn verified(dir: &Path) -> anyhow::Result<Self> {
+        let read = || {
+            let manifest = Manifest::read(dir)?;
+            check(dir, &manifest)?;
+            let encoded = backup::keys_and_settings::read(dir)?;
+            let commands = encoded.as_deref().map(longhaul_cluster::decode_commands);
+            anyhow::Ok(Self {
+                dir: dir.to_owned(),
+                manifest,
+                keys_and_settings: commands.transpose()?,
+            })
+        };
+        read().with_context(|| dir.display().to_string())
+    }
+}
+
+/// Restores `backup` into the configured data directory, which must have no data. After an error, it still has none.
+pub async fn restore(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Result<()> {
+    let manifest = &backup.manifest;
+    ensure!(
+        manifest.rows_format == EARLIER_ROWS_FORMAT
+            || config.node.compatible_with == Release::Current,
+        "the backup was taken after the upgrade to release {}, so earlier releases cannot use it; remove node.compatible_with, or restore an older backup",
+        manifest.version
+    );
+    let restoring = Restoring::begin(&config.node.data_dir)?;
+    let mut alone = config.clone();
+    alone.node.data_dir = restoring.draft();
+    alone.cluster.peers.clear();
+    alone.cluster.partitions = manifest.cluster.partitions;
+    alone.cluster.replicas = manifest.cluster.replicas;
+    match fill(backup, &alone, machine).await {
+        Ok(()) => Ok(restoring.finish()?),
+        Err(error) => {
+            // If this fails too, the next restore removes the rest.
+            drop(restoring.abandon());
+            Err(error)
+        }
+    }
+}
+
+fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
+    let format = manifest.rows_format;
+    ensure!(
+        (EARLIER_ROWS_FORMAT..=ROWS_FORMAT).contains(&format),
+        "the backup has rows of format {format}, but this binary reads formats up to {ROWS_FORMAT}; restore it with release {}",
+        manifest.version
+    );
+    match backup::problems(dir, manifest).first() {
+        None => Ok(()),
+        Some(first) => bail!("the backup is incomplete or damaged: {first}"),
+    }
+}
+
+/// Creates a cluster in an empty directory, with the content of the backup.
+async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Result<()> {
+    let manifest = &backup.manifest;
+    let mut data = DataDir::open(&config.node.data_dir, machine.fresh_directory())?;
+    let place = Place {
+        peers: None,
+        clients: config.listen.grpc.clone(),
+    };
+    let mut spec = membership::cluster_spec(config, &*machine.randomness)?;
+    first_start::name_backup(&mut spec.cluster_id, manifest.fingerprint());
+    let mut member = membership::become_member(config, &mut data, place, spec, machine).await?;
+    let identity = member.identity;
+
+    let wal = wal_config(config, &data, machine);
+    let owner = longhaul_wal::Identity {
+        cluster_id: identity.cluster.0,
+        node_id: identity.node.0,
+    };
+    let wal = spawn_blocking(move || Wal::open(wal, owner, Arc::new(RealFiles))).await??;
+    let store = RocksStore::open(&data.state_dir(), &storage_config(config, &machine.memory))?;
+    check_owner(&store, &identity, false)?;
+    let (from, partitions) = (backup.dir.clone(), manifest.partitions.clone());
+    let imported = spawn_blocking(move || import_all(&store, &from, &partitions, identity.node));
+    imported.await??;
+    data.note_log()?;
+    if manifest.rows_format > EARLIER_ROWS_FORMAT {
+        data.format_raiser().raise()?;
+    }
+
+    let links = member.links(config)?;
+    let parts = MetaParts {
+        log: wal.group(meta::GROUP),
+        network: Network::remote(identity.node, links.clone(), RemoteConfig::default()),
+        links,
+        hosting: Arc::new(LeaderOps::default()),
+    };
+    let meta = member.join_meta(config, &data, parts, machine).await?;
+    let catalog = membership::first_catalog(&meta).await?;
+    let made = fill_catalog(&meta, backup).await;
+    meta.stop().await;
+    drop((catalog, meta, member));
+    made?;
+    spawn_blocking(move || wal.close()).await??;
+    Ok(())
+}
+
+fn import_all(
+    store: &RocksStore,
+    backup: &Path,
+    partitions: &[manifest::Partition],
+    node: NodeId,
+) -> anyhow::Result<()> {
+    let first = initial_state(BTreeSet::from([node]));
+    for partition in partitions {
+        let id = PartitionId(u16::try_from(partition.copy.id)?);
+        let rows = store.partition(id)?;
+        let path = backup.join(&partition.file.name);
+        import(&*rows, &path, id, &first).with_context(|| path.display().to_string())?;
+        rows.flush()?;
+    }
+    Ok(())
+}
+
+/// Writes the rows of one file. Replaces their log position and membership with those of a new Raft group.
+fn import(rows: &dyn Rows, path: &Path, id: PartitionId, first: &Applied) -> anyhow::Result<()> {
+    let mut reader = RowReader::new(BufReader::with_capacity(1 << 20, File::open(path)?));
+    let mut batch = RowBatch::default();
+    let mut found = false;
+    while let Some((key, value)) = reader.next()? {
+        if key == keys::PARTITION {
+            found = true;
+            let mut row = decode_partition_row(Bytes::from(value))?;
+            ensure!(
+                row.state.id == id,
+                "the file has the rows of partition {}",
+                row.state.id
+            );
+            row.applied = first.position.map(|it| Position {
+                term: it.term,
+                index: it.index,
+            });
+            row.membership.clone_from(&first.membership);
+            batch.put_with(&key, |out| put_partition_row(&row, out));
+        } else {
+            batch.put(&key, &value);
+        }
+        if batch.bytes() >= BATCH_BYTES {
+            rows.write(std::mem::take(&mut batch))?;
+        }
+    }
+    ensure!(found, "the row with the partition's metadata is missing");
+    Ok(rows.write(batch)?)
+}
+
+async fn fill_catalog(meta: &Meta, backup: &Backup) -> anyhow::Result<()> {
+    make_hubs(meta, &backup.manifest.hubs).await?;
+    for command in backup.keys_and_settings.iter().flatten() {
+        decide(meta, command.clone()).await?;
+    }
+    Ok(())
+}
+
+/// Creates the task hubs with their original ids. The catalog assigns ids in order, so hubs for the missing ids are
+/// created as well, and deleted again.
+async fn make_hubs(meta: &Meta, hubs: &manifest::Hubs) -> anyhow::Result<()> {
+    let doomed: BTreeSet<u32> = hubs.doomed.iter().copied().collect();
+    for id in 1..=hubs.last_id {
+        let listed = hubs.listed.iter().find(|hub| hub.id == id);
+        let name = match listed {
+            Some(hub) => HubName::parse(&hub.name)?,
+            None => spare_name(id, hubs)?,
+        };
+        let given = decide(meta, Command::CreateHub(name.clone())).await?;
+        ensure!(
+            given == Reply::Hub(HubId(id)),
+            "creating the task hub with id {id} returned {given:?}"
+        );
+        if listed.is_none() {
+            decide(meta, Command::DeleteHub(name)).await?;
+            if !doomed.contains(&id) {
+                decide(meta, Command::ForgetHub(HubId(id))).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns a name that no task hub of the backup has.
+fn spare_name(id: u32, hubs: &manifest::Hubs) -> anyhow::Result<HubName> {
+    let mut name = format!("gone-{id}");
+    while hubs
+        .listed
+        .iter()
+        .any(|hub| hub.name.eq_ignore_ascii_case(&name))
+    {
+        name.push('-');
+    }
+    Ok(HubName::parse(&name)?)
+}
+
+async fn decide(meta: &Meta, command: Command) -> anyhow::Result<Reply> {
+    match meta.propose(command).await? {
+        Reply::Refused(refusal) => Err(refusal.into()),
+        reply => Ok(reply),
+    }
+}

@@ -1,0 +1,82 @@
+//! Asks the other nodes of `cluster.peers` whether they belong to a cluster, without answering their calls.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use longhaul_cluster::formation::{FormationTransport, GrpcFormationTransport, Peer};
+use longhaul_config::Config;
+use longhaul_peer::{GrpcConfig, Port, PortSetup, Tcp};
+use tokio::net::TcpListener;
+
+use crate::membership;
+
+/// Time between two calls to nodes that do not answer.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The time that a node has for its answer.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The answer of one node.
+pub(super) struct Answer {
+    pub(super) name: Box<str>,
+    /// The id of its cluster, if it belongs to one; or the reason why that is unknown.
+    pub(super) cluster: Result<Option<[u8; 16]>, String>,
+}
+
+/// The other nodes.
+pub(super) struct OtherPeers {
+    peers: Vec<Peer>,
+    calls: GrpcFormationTransport,
+    _port: Port,
+}
+
+impl OtherPeers {
+    /// Prepares the calls. Returns `None` if the configuration names no other node.
+    ///
+    /// # Errors
+    /// The certificates cannot be used.
+    pub(super) async fn of(config: &Config) -> anyhow::Result<Option<Self>> {
+        let (me, mut peers) = (config.node_name(), membership::peers(config));
+        peers.retain(|peer| *peer.name != *me);
+        if peers.is_empty() {
+            return Ok(None);
+        }
+        // The port is only needed for its calls. No node calls this address.
+        let port = Port::open(PortSetup {
+            config: GrpcConfig::default(),
+            security: membership::security(config),
+            dial: Arc::new(Tcp),
+            listen: Box::new(TcpListener::bind("127.0.0.1:0").await?),
+        })?;
+        let calls = GrpcFormationTransport(port.calls());
+        Ok(Some(Self {
+            peers,
+            calls,
+            _port: port,
+        }))
+    }
+
+    /// Calls each of them once.
+    pub(super) async fn ask(&self) -> Vec<Answer> {
+        let asked = self.peers.iter().map(|peer| async {
+            let described = self.calls.describe(&peer.address);
+            let cluster = match tokio::time::timeout(DESCRIBE_TIMEOUT, described).await {
+                Ok(Ok(found)) if found.node.name == peer.name => {
+                    Ok(found.belongs.map(|it| it.cluster_id))
+                }
+                Ok(Ok(found)) => Err(format!(
+                    "{} has its address, {}",
+                    found.node.name, peer.address
+                )),
+                Ok(Err(failure)) => Err(failure.to_string()),
+                Err(_) => Err("no answer in time".to_owned()),
+            };
+            Answer {
+                name: peer.name.clone(),
+                cluster,
+            }
+        });
+        join_all(asked).await
+    }
+}
