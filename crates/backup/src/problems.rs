@@ -69,7 +69,7 @@ pub fn find_problems(
         begins(file);
         problem_of(dir, file)
     }));
-    problems.extend(keys_and_settings::read(dir).err());
+    problems.extend(keys_and_settings::read(dir, manifest).err());
     problems.extend(consistency::inconsistency(&manifest.copies()).map(Problem::Inconsistent));
     problems
 }

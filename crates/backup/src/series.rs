@@ -73,8 +73,10 @@ fn is_name(name: &str) -> bool {
     form.eq(NAME_FORM.chars())
 }
 
+/// A backup that cannot be examined, such as one of another user, counts as complete. Reading it then fails with the reason, and
+/// no older one takes its place unnoticed.
 fn is_complete(backup: &Path) -> bool {
-    backup.join(FILE_NAME).exists()
+    backup.join(FILE_NAME).try_exists().unwrap_or(true)
 }
 
 #[cfg(test)]
@@ -125,6 +127,15 @@ mod tests {
         assert_eq!(chosen(&single), single);
         let empty = tempfile::tempdir().expect("a directory");
         assert_eq!(chosen(empty.path()), empty.path());
+    }
+
+    #[test]
+    fn no_older_backup_replaces_one_that_cannot_be_examined() {
+        let dir = series(&[(1, true), (2, false)]);
+        let newest = dir.path().join(name(2));
+        // A link to itself fails for root, too, unlike a missing permission.
+        std::os::unix::fs::symlink(FILE_NAME, newest.join(FILE_NAME)).expect("linked");
+        assert_eq!(chosen(dir.path()), newest);
     }
 
     #[test]

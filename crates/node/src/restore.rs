@@ -66,7 +66,7 @@ impl Backup {
         let read = || {
             let manifest = Manifest::read(dir)?;
             check(dir, &manifest)?;
-            let encoded = backup::keys_and_settings::read(dir)?;
+            let encoded = backup::keys_and_settings::read(dir, &manifest)?;
             let commands = encoded.as_deref().map(longhaul_cluster::decode_commands);
             anyhow::Ok(Self {
                 dir: dir.to_owned(),

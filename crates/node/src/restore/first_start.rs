@@ -60,7 +60,7 @@ pub(crate) async fn settle(
                 tracing::warn!(
                     node,
                     reason,
-                    "waiting for a node that may have restored the backup, too; start it, or remove it from cluster.peers"
+                    "waiting for a node that may have restored the backup, too; start it, or empty its data directory and then remove it from cluster.peers"
                 );
                 logged = node.to_owned();
             }

@@ -15,7 +15,7 @@ pub(super) fn execute(
 ) -> Result<Outcome, Failure> {
     let dir = series::chosen(dir);
     let manifest = ensure_whole(&dir, session)?;
-    if keys_and_settings::read(&dir) == Ok(None) {
+    if keys_and_settings::read(&dir, &manifest) == Ok(None) {
         session.tell(
             "this backup has no keys and lock-outs; after a restore, they have to be created again",
         );

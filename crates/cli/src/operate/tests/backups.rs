@@ -32,7 +32,7 @@ fn begin() -> wire::BackupBegin {
         }],
     };
     wire::BackupBegin {
-        keys_and_settings: None,
+        keys_and_settings: Some(b"keys".to_vec().into()),
         cluster_id: "0f".repeat(16),
         partition_count: 2,
         replicas: 3,
