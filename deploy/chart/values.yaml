@@ -8,6 +8,8 @@ image:
   repository: longhaul
   # Defaults to the version of the chart.
   tag: ""
+  # Such as `sha256:…`. It replaces the tag, so change it with each upgrade.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -52,9 +54,15 @@ tls:
   host: ""
   authorityKey: ""
 
+# Nodes listen on IPv6 and IPv4, and not only on IPv4. Needed if pods or the Service have IPv6 addresses.
+ipv6: false
+
 service:
   type: ClusterIP
   annotations: {}
+  # For clusters with both families, such as `PreferDualStack` and [IPv6, IPv4]. By default, the cluster's first family is used.
+  ipFamilyPolicy: ""
+  ipFamilies: []
 
 # Makes the Service reachable from outside, under one host name for programs and people. docs/operate/proxies.md says which settings
 # a proxy needs so that it does not end streams of workers; the examples have them for nginx and Traefik.
@@ -68,7 +76,7 @@ ingress:
   grpcAnnotations: {}
   httpAnnotations: {}
 
-# The same with routes of the Gateway API.
+# The same with an HTTPRoute of the Gateway API, without a time limit.
 gateway:
   enabled: false
   # The Gateways to attach to, such as [{name: public, namespace: gateways, sectionName: https}].
@@ -79,6 +87,9 @@ persistence:
   size: 20Gi
   # Defaults to the default class of the cluster. It cannot be changed later.
   storageClass: ""
+  # For the claims of the nodes. To change them later, replace the StatefulSet as docs/operate/kubernetes.md shows for larger disks.
+  labels: {}
+  annotations: {}
   # What happens to the claims of pods that are scaled down, and of a deleted release: `Retain` or `Delete`. A claim is the last
   # copy of its data if a pod was stopped before the others had taken over its replicas.
   whenScaled: Retain
@@ -121,6 +132,8 @@ backup:
   claimName: ""
   size: 20Gi
   storageClass: ""
+  # For the claim that the chart creates.
+  annotations: {}
   resources:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }
@@ -136,12 +149,24 @@ restore:
 podDisruptionBudget:
   enabled: true
 
-# Distributes the nodes over zones and machines: `soft` if possible, `hard` always, `none` not at all. With `hard` on three
-# machines, no pod can be moved to another machine.
+# Gives each node a machine of its own: `soft` if possible, `hard` always, so that a pod without a free machine stays pending.
+# Both also spread the nodes over zones if possible. `none` leaves it all to the scheduler.
 spread: soft
+
+# All pods, also those of Jobs, run as user and group 65532. `false` leaves both to a platform that assigns them, as OpenShift
+# does. Choose the user before the installation, because only their owner can read data and backups.
+fixedUser: true
+# Fields that replace those of the chart in all its pods and containers, such as {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}.
+# The chart's own meet the Pod Security Standard `restricted`, with a read-only root file system.
+podSecurityContext: {}
+securityContext: {}
+
+# Labels of all objects and pods, except the claims of the nodes and the Secret that a Job creates.
+commonLabels: {}
 
 nodeSelector: {}
 tolerations: []
+# For the pods of the nodes, in addition to the rules of `spread`.
 affinity: {}
 priorityClassName: ""
 podLabels: {}
@@ -149,6 +174,9 @@ podAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+# Further containers in the pods of the nodes, as they are written here. The init containers run before those of the chart.
+extraContainers: []
+extraInitContainers: []
 
 # `partition: 2` updates only the pods with the numbers 2 and higher, to try a version.
 updateStrategy:

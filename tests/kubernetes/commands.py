@@ -9,6 +9,7 @@ from typing import Any
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 CHART = REPOSITORY / "deploy" / "chart"
+RELEASED_CHART = Path(__file__).with_name("released") / "longhaul-0.2.0.tgz"
 
 # Generous, because they only determine how long it takes to report a failure.
 COMMAND_WITHIN_S = 180

@@ -64,6 +64,7 @@ spec:
                           required: [expr]
                           properties:
                             alert: { type: string }
+                            record: { type: string }
                             expr: { type: string }
                             for: { type: string }
                             labels: { type: object, additionalProperties: { type: string } }
@@ -104,46 +105,6 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
-  name: grpcroutes.gateway.networking.k8s.io
-  annotations: { api-approved.kubernetes.io: "unapproved, for tests" }
-spec:
-  group: gateway.networking.k8s.io
-  names: { kind: GRPCRoute, plural: grpcroutes }
-  scope: Namespaced
-  versions:
-    - name: v1
-      served: true
-      storage: true
-      schema:
-        openAPIV3Schema:
-          type: object
-          properties:
-            spec:
-              type: object
-              properties:
-                parentRefs:
-                  type: array
-                  items:
-                    type: object
-                    required: [name]
-                    properties: { name: { type: string }, namespace: { type: string }, sectionName: { type: string } }
-                hostnames: { type: array, items: { type: string } }
-                rules:
-                  type: array
-                  items:
-                    type: object
-                    properties:
-                      matches:
-                        type: array
-                        maxItems: 8
-                        items: { type: object, properties: { method: { type: object, properties: { service: { type: string } } } } }
-                      backendRefs:
-                        type: array
-                        items: { type: object, required: [name], properties: { name: { type: string }, port: { type: integer } } }
----
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata:
   name: httproutes.gateway.networking.k8s.io
   annotations: { api-approved.kubernetes.io: "unapproved, for tests" }
 spec:
@@ -175,6 +136,7 @@ spec:
                     properties:
                       matches:
                         type: array
+                        maxItems: 8
                         items:
                           type: object
                           properties:

@@ -53,6 +53,6 @@ fi
 # In the background, because a signal would otherwise wait for the end of the tests.
 # Each file has a process of its own, because the tests mostly wait.
 ./cluster.sh run "$python" -m pytest -c ../sdk/python/pytest.ini -p conftest -p namespaces \
-    --rootdir . -n 4 --dist loadfile --timeout 900 "$@" test_*.py &
+    --rootdir . -n 6 --dist loadfile --timeout 900 "$@" test_*.py &
 tests=$!
 wait "$tests"

@@ -13,6 +13,7 @@ import ssl
 import subprocess
 import sys
 import urllib.request
+from pathlib import Path
 
 import pytest
 from durabletask.azuremanaged.client import DurableTaskSchedulerClient
@@ -46,11 +47,24 @@ def test_the_notes_of_the_chart_lead_to_a_running_program(release: Release):
     key = run("bash", "-c", found("(kubectl .* key create .*)").replace("NAME", "notes")).strip()
     connection = dict(part.split("=") for part in found("(Endpoint=.*)").split(";"))
     assert connection["Authentication"] == "ManagedIdentity"
-    environment = {"ENDPOINT": connection["Endpoint"], "TASKHUB": connection["TaskHub"],
-                   "IDENTITY_ENDPOINT": found("IDENTITY_ENDPOINT=(.*)"), "IDENTITY_HEADER": key}
+    run_program(connection["Endpoint"], connection["TaskHub"], found("IDENTITY_ENDPOINT=(.*)"), key)
+
+
+def run_program(endpoint: str, hub: str, identity_endpoint: str, key: str) -> None:
+    """Runs a program that signs in with a key, and checks the result of its orchestration."""
+    environment = {"ENDPOINT": endpoint, "TASKHUB": hub, "IDENTITY_ENDPOINT": identity_endpoint, "IDENTITY_HEADER": key}
     program = subprocess.run([sys.executable, str(PROGRAM)], env={**os.environ, **environment}, capture_output=True,
                              text=True, timeout=COMMAND_WITHIN_S)
     assert program.stdout == '"Hello Ada!"\n', program.stderr
+
+
+def test_the_test_of_the_chart_passes_and_leaves_no_task_hub(release: Release):
+    def hubs() -> list[str]:
+        return release.longhaul("hub", "list", "--output=name").split()
+
+    before = hubs(), release.longhaul("instance", "list", "--output=name")
+    assert "Succeeded" in follow("Test the installation")
+    assert (hubs(), release.longhaul("instance", "list", "--output=name")) == before
 
 
 def test_a_key_is_stored_for_a_program(release: Release):
@@ -87,13 +101,23 @@ def test_a_backup_becomes_a_new_cluster(release: Release):
         before = ended(client, "reinstall-")
     assert before
     restored = Release("longhaul-restored", release.namespace)
-    follow("Back up and restore", 0, 1, 2)
+    follow("Back up and restore", 0)
+    assert read("persistentvolumeclaim", "longhaul-backup")["status"]["phase"] == "Bound"
+    follow("Back up and restore", 1)
+    # Only its owner can read the backup, so the pod that restores it has to be the same user.
+    volume = read("persistentvolume", read("persistentvolumeclaim", "longhaul-backup")["spec"]["volumeName"])
+    backup, = (it for it in Path(volume["spec"]["local"]["path"]).iterdir() if it.is_dir())
+    assert {it.stat().st_mode & 0o077 for it in (backup, *backup.rglob("*"))} == {0}
+    follow("Back up and restore", 2)
     with Load(restored, "grow"):
         follow("Back up and restore", 3)
         restored.wait_for_pods(3)
         with DurableTaskSchedulerClient(**scheduler(restored)) as client:
             completes(client, waiting, result_of(7))
             assert ended(client, "reinstall-") == before
+    # The key that the program got from the original cluster.
+    key = base64.b64decode(read("secret", "shop")["data"]["key"]).decode().strip()
+    run_program(f"http://{restored.host}:8080", "default", f"http://{restored.host}:8080/identity/token", key)
     with Load(release, "original"), DurableTaskSchedulerClient(**scheduler(release)) as client:
         completes(client, waiting, result_of(7))
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from commands import CHART, apply, parse, run
+from commands import CHANGE_WITHIN_S, CHART, RELEASED_CHART, apply, parse, read, run
 from load import Load
 from release import Release
 
@@ -35,7 +35,7 @@ def as_released(stateful_set: dict[str, Any]) -> dict[str, Any]:
 def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str):
     release = Release("longhaul", namespace, open=True)
     # As for installations without Helm.
-    objects = parse(run("helm", "template", release.name, str(CHART), "--set=auth.anonymous=admin",
+    objects = parse(run("helm", "template", release.name, str(CHART), "--skip-tests", "--set=auth.anonymous=admin",
                         f"--set-string=config.node.compatible_with={PREVIOUS}"))
     current, = (it for it in objects if it["kind"] == "StatefulSet")
     released = as_released(current)
@@ -47,3 +47,20 @@ def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str):
     with Load(release, "downgrade"):
         apply(released)
         release.roll_out()
+
+
+def test_a_release_of_the_previous_chart_is_upgraded_with_its_values(namespace: str):
+    release = Release("longhaul-kept", namespace)
+    # It cannot wait, because the previous chart leaves the claim of the backups pending.
+    run("helm", "install", release.name, str(RELEASED_CHART), "--set=replicaCount=1,backup.enabled=true,image.tag=released")
+    release.roll_out()
+    release.longhaul("key", "create", "shop", "--role=contributor")
+    before = release.pods()[f"{release.name}-0"]["spec"]["securityContext"]
+    assert read("persistentvolumeclaim", f"{release.name}-backup")["status"]["phase"] == "Pending"
+    # With this option, the values that the previous chart did not have get no defaults.
+    run("helm", "upgrade", release.name, str(CHART), "--reuse-values", "--set=image.tag=", "--wait", within=CHANGE_WITHIN_S)
+    release.roll_out()
+    pod = release.pods()[f"{release.name}-0"]["spec"]
+    assert pod["containers"][0]["image"] != RELEASED_IMAGE
+    assert pod["securityContext"] == before
+    assert "shop" in release.longhaul("key", "list")

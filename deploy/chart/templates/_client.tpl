@@ -32,6 +32,18 @@
 {{- end }}
 {{- end }}
 
+{{- /* The volume with these files and the authority of the nodes, for pods that are no nodes. */}}
+{{- define "longhaul.clientVolume" -}}
+- name: credentials
+  projected:
+    defaultMode: 0440
+    sources:
+      {{- include "longhaul.clientFiles" . | nindent 6 }}
+      - secret:
+          name: {{ include "longhaul.certificate" . }}
+          items: [{ key: ca.crt, path: ca.crt }]
+{{- end }}
+
 {{- /* The Secret with the certificate of the nodes. */}}
 {{- define "longhaul.certificate" -}}
 {{ ternary (printf "%s-nodes" (include "longhaul.fullname" .)) (include "longhaul.credentials" .) .Values.certManager.enabled }}

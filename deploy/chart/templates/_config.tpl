@@ -38,7 +38,9 @@
   {{- $_ := set $auth "grants" $grants -}}
 {{- end -}}
 {{- end -}}
-{{- $listen := dict "grpc" "0.0.0.0:8080" "peers" "0.0.0.0:8081" "dashboard" "0.0.0.0:8082" "metrics" "0.0.0.0:9090" -}}
+{{- $any := ternary "[::]" "0.0.0.0" (default false .Values.ipv6) -}}
+{{- $listen := dict "grpc" (print $any ":8080") "peers" (print $any ":8081") "dashboard" (print $any ":8082")
+    "metrics" (print $any ":9090") -}}
 {{- if ne .Values.tls.mode "none" -}}
   {{- $certificate := ternary (printf "%s/clients" $files) $files (ne .Values.tls.secretName "") -}}
   {{- $_ := set $listen "tls" (dict "certificate" (printf "%s/tls.crt" $certificate) "key" (printf "%s/tls.key" $certificate)

@@ -13,9 +13,13 @@ env:
     value: $(POD_NAME)
   - name: LONGHAUL_CLUSTER__ADVERTISE
     value: $(POD_NAME).{{ include "longhaul.fullname" . }}-peers.{{ .Release.Namespace }}.svc:8081
+  {{- $replaced := false }}
+  {{- range .Values.extraEnv }}{{ $replaced = or $replaced (eq .name "LONGHAUL_CLUSTER__ZONE") }}{{ end }}
+  {{- if not $replaced }}
   # Kubernetes sets this label on pods from version 1.35 on.
   - name: LONGHAUL_CLUSTER__ZONE
     valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+  {{- end }}
   {{- include "longhaul.client" (dict "root" . "host" "localhost" "encrypt" false) | nindent 2 }}
   {{- with .Values.extraEnv }}{{ toYaml . | nindent 2 }}{{ end }}
 volumeMounts:
@@ -23,4 +27,20 @@ volumeMounts:
   - { name: settings, mountPath: /etc/longhaul, readOnly: true }
   - { name: tmp, mountPath: /tmp }
   {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 2 }}{{ end }}
+{{- end }}
+
+{{- /* What all pods that run one command have in common. */}}
+{{- define "longhaul.commandPod" -}}
+enableServiceLinks: false
+securityContext: {{- include "longhaul.podSecurityContext" . | nindent 2 }}
+{{- include "longhaul.scheduling" . }}
+{{- end }}
+
+{{- /* What their containers have in common. */}}
+{{- define "longhaul.commandContainer" -}}
+image: {{ include "longhaul.image" . }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+# Only user 65532 may enter the working directory of the image.
+workingDir: /
+securityContext: {{- include "longhaul.securityContext" . | nindent 2 }}
 {{- end }}

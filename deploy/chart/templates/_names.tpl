@@ -17,7 +17,32 @@ app.kubernetes.io/name: {{ include "longhaul.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{- /* `helm upgrade --reuse-values` keeps the defaults of the older chart, so each value added after 0.2.0 may be absent. */}}
+{{- define "longhaul.commonLabels" -}}
+{{- range $key := list "name" "instance" "component" -}}
+  {{- if hasKey (default dict $.Values.commonLabels) (print "app.kubernetes.io/" $key) -}}
+    {{- fail (printf "commonLabels: remove app.kubernetes.io/%s, because the chart selects its pods by this label" $key) -}}
+  {{- end -}}
+{{- end -}}
+{{ toYaml (default dict .Values.commonLabels) }}
+{{- end }}
+
 {{- define "longhaul.labels" -}}
+{{ toYaml (merge (include "longhaul.commonLabels" . | fromYaml) (include "longhaul.chartLabels" . | fromYaml)) }}
+{{- end }}
+
+{{- /* The labels of an object that has further ones of its own. Takes the root and those. */}}
+{{- define "longhaul.labelsWith" -}}
+{{ toYaml (mergeOverwrite (include "longhaul.labels" (first .) | fromYaml) (default dict (last .))) }}
+{{- end }}
+
+{{- /* The labels of a pod. Takes the root and the component. Versions are left out, because a change would restart nodes. */}}
+{{- define "longhaul.podLabels" -}}
+{{- $labels := merge (include "longhaul.selector" (first .) | fromYaml) (include "longhaul.commonLabels" (first .) | fromYaml) -}}
+{{ toYaml (set $labels "app.kubernetes.io/component" (last .)) }}
+{{- end }}
+
+{{- define "longhaul.chartLabels" -}}
 {{ include "longhaul.selector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -31,7 +56,9 @@ app.kubernetes.io/component: node
 {{- end }}
 
 {{- define "longhaul.image" -}}
-{{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}
+{{- with .Values.image -}}
+{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ default $.Chart.AppVersion .tag }}{{ end }}
+{{- end }}
 {{- end }}
 
 {{- define "longhaul.credentials" -}}
@@ -42,19 +69,27 @@ app.kubernetes.io/component: node
 {{ default (include "longhaul.fullname" .) .Values.serviceAccount.name }}
 {{- end }}
 
+{{- /* Takes two maps, and replaces the fields of the first with those of the second. A null removes a field. */}}
+{{- define "longhaul.override" -}}
+{{- $fields := first . -}}
+{{- range $key, $value := last . -}}
+  {{- $_ := set $fields $key $value -}}
+  {{- if kindIs "invalid" $value }}{{ $_ := unset $fields $key }}{{ end -}}
+{{- end -}}
+{{ toYaml $fields }}
+{{- end }}
+
 {{- define "longhaul.securityContext" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities: { drop: [ALL] }
+{{- $fields := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{ include "longhaul.override" (list $fields .Values.securityContext) }}
 {{- end }}
 
 {{- define "longhaul.podSecurityContext" -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile: { type: RuntimeDefault }
+{{- $fields := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- if ne (toString .Values.fixedUser) "false" -}}
+  {{- $fields = merge $fields (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) -}}
+{{- end -}}
+{{ include "longhaul.override" (list $fields .Values.podSecurityContext) }}
 {{- end }}
 
 {{- /* The Job runs before the other objects exist, and is removed when it is done, because Jobs cannot be changed. */}}

@@ -6,13 +6,25 @@ kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}
   labels: {{- include "longhaul.labels" . | nindent 4 }}
-  annotations: { helm.sh/resource-policy: keep }
+  annotations: {{- merge dict (default dict .Values.backup.annotations) (dict "helm.sh/resource-policy" "keep") | toYaml | nindent 4 }}
 spec:
   accessModes: [ReadWriteOnce]
   {{- with .Values.backup.storageClass }}
   storageClassName: {{ . }}
   {{- end }}
   resources: { requests: { storage: {{ .Values.backup.size }} } }
+---
+{{- $pod := include "longhaul.claimPod" . }}
+# Many storage classes bind a claim only when a pod uses it, and `helm --wait` waits for that. This is no hook, because those
+# run before the claim exists or after the wait. Its name changes with its pod, because Jobs cannot be changed.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-claim-{{ sha256sum $pod | trunc 8 }}
+  labels: {{- include "longhaul.labels" . | nindent 4 }}
+spec:
+  backoffLimit: 3
+  template: {{- $pod | nindent 4 }}
 ---
 {{- end }}
 apiVersion: batch/v1
@@ -28,22 +40,16 @@ spec:
       backoffLimit: 3
       template:
         metadata:
-          labels:
-            {{- include "longhaul.selector" . | nindent 12 }}
-            app.kubernetes.io/component: backup
+          labels: {{- include "longhaul.podLabels" (list . "backup") | nindent 12 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
-          enableServiceLinks: false
-          securityContext: {{- include "longhaul.podSecurityContext" . | nindent 12 }}
-          {{- include "longhaul.scheduling" . | nindent 10 }}
+          {{- include "longhaul.commandPod" . | nindent 10 }}
           containers:
             - name: backup
-              image: {{ include "longhaul.image" . }}
-              imagePullPolicy: {{ .Values.image.pullPolicy }}
+              {{- include "longhaul.commandContainer" . | nindent 14 }}
               args: [backup, create, /backups, --keep, {{ .Values.backup.keep | quote }}]
               env: {{- include "longhaul.client" (dict "root" . "host" (include "longhaul.fullname" .) "encrypt" true) | nindent 16 }}
-              securityContext: {{- include "longhaul.securityContext" . | nindent 16 }}
               resources: {{- toYaml .Values.backup.resources | nindent 16 }}
               volumeMounts:
                 - { name: backups, mountPath: /backups }
@@ -51,12 +57,23 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: {{ default $name .Values.backup.claimName }} }
-            - name: credentials
-              projected:
-                defaultMode: 0440
-                sources:
-                  {{- include "longhaul.clientFiles" . | nindent 18 }}
-                  - secret:
-                      name: {{ include "longhaul.certificate" . }}
-                      items: [{ key: ca.crt, path: ca.crt }]
+            {{- include "longhaul.clientVolume" . | nindent 12 }}
+{{- end }}
+
+{{- /* A pod that names the claim of the backups, and ends at once. */}}
+{{- define "longhaul.claimPod" -}}
+metadata:
+  labels: {{- include "longhaul.podLabels" (list . "backup-claim") | nindent 4 }}
+spec:
+  restartPolicy: Never
+  automountServiceAccountToken: false
+  {{- include "longhaul.commandPod" . | nindent 2 }}
+  containers:
+    - name: claim
+      {{- include "longhaul.commandContainer" . | nindent 6 }}
+      args: [version]
+      resources: {{- toYaml .Values.backup.resources | nindent 8 }}
+  volumes:
+    - name: backups
+      persistentVolumeClaim: { claimName: {{ include "longhaul.fullname" . }}-backup }
 {{- end }}

@@ -47,19 +47,14 @@ spec:
   ttlSecondsAfterFinished: 60
   template:
     metadata:
-      labels:
-        {{- include "longhaul.selector" . | nindent 8 }}
-        app.kubernetes.io/component: credentials
+      labels: {{- include "longhaul.podLabels" (list . "credentials") | nindent 8 }}
     spec:
       serviceAccountName: {{ $secret }}
       restartPolicy: OnFailure
-      enableServiceLinks: false
-      securityContext: {{- include "longhaul.podSecurityContext" . | nindent 8 }}
-      {{- include "longhaul.scheduling" . | nindent 6 }}
+      {{- include "longhaul.commandPod" . | nindent 6 }}
       containers:
         - name: credentials
-          image: {{ include "longhaul.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "longhaul.commandContainer" . | nindent 10 }}
           args:
             - kubernetes
             - credentials
@@ -67,6 +62,5 @@ spec:
             {{- range include "longhaul.hostNames" . | fromYamlArray }}
             - --dns={{ . }}
             {{- end }}
-          securityContext: {{- include "longhaul.securityContext" . | nindent 12 }}
           resources: { requests: { cpu: 50m, memory: 64Mi }, limits: { memory: 256Mi } }
 {{- end }}

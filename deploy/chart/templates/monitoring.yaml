@@ -5,9 +5,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "longhaul.labels" $ | nindent 4 }}
-    {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  labels: {{- include "longhaul.labelsWith" (list $ .labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:
@@ -16,7 +14,7 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ .interval }}
-      # The rules select this job.
+      # The rules select this job. They tell releases apart by the labels `namespace` and `service`, which the operator adds.
       relabelings: [{ targetLabel: job, replacement: longhaul }]
 ---
 {{- end }}
@@ -27,11 +25,19 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "longhaul.labels" $ | nindent 4 }}
-    {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  labels: {{- include "longhaul.labelsWith" (list $ .labels) | nindent 4 }}
 spec:
-  {{- $.Files.Get "monitoring/alerts.yml" | nindent 2 }}
+  {{- $.Files.Get "monitoring/alerts.yml" | trim | nindent 2 }}
+    {{- if $.Values.monitoring.serviceMonitor.enabled }}
+    - name: longhaul-pods
+      rules:
+        # For LonghaulPodMissing. The series of kube-state-metrics, if there is one, also follows `kubectl scale`.
+        - record: longhaul:pods:wanted
+          expr: >-
+            max(kube_statefulset_replicas{namespace="{{ $.Release.Namespace }}", statefulset="{{ $name }}"})
+            or vector({{ $.Values.replicaCount }})
+          labels: { namespace: {{ quote $.Release.Namespace }}, service: {{ $name }}-peers }
+    {{- end }}
 ---
 {{- end }}
 {{- end }}
@@ -41,9 +47,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-dashboard
-  labels:
-    {{- include "longhaul.labels" $ | nindent 4 }}
-    {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  labels: {{- include "longhaul.labelsWith" (list $ .labels) | nindent 4 }}
 data:
   longhaul.json: |
     {{- $.Files.Get "monitoring/longhaul.json" | nindent 4 }}

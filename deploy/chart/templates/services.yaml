@@ -1,4 +1,9 @@
 {{- $name := include "longhaul.fullname" . }}
+{{- $both := hasSuffix "DualStack" (default "" .Values.service.ipFamilyPolicy) }}
+{{- $listens := or .Values.ipv6 (dig "listen" "grpc" "" (default dict .Values.config)) }}
+{{- if and (or $both (has "IPv6" (default list .Values.service.ipFamilies))) (not $listens) }}
+{{- fail "service.ipFamilyPolicy or service.ipFamilies asks for IPv6, on which the nodes do not listen: set ipv6=true" }}
+{{- end }}
 # For programs and people: any ready node.
 apiVersion: v1
 kind: Service
@@ -10,6 +15,12 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
+  {{- with .Values.service.ipFamilies }}
+  ipFamilies: {{ toJson . }}
+  {{- end }}
   selector: {{- include "longhaul.nodeSelector" . | nindent 4 }}
   ports:
     - { name: grpc, port: 8080, targetPort: grpc{{ if ne .Values.tls.mode "required" }}, appProtocol: kubernetes.io/h2c{{ end }} }

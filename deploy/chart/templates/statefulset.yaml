@@ -19,9 +19,8 @@ spec:
     matchLabels: {{- include "longhaul.nodeSelector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "longhaul.nodeSelector" . | nindent 8 }}
-        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- $labels := include "longhaul.podLabels" (list . "node") | fromYaml }}
+      labels: {{- mergeOverwrite $labels (default dict .Values.podLabels) | toYaml | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: longhaul
         # Pods read their configuration from here and not from a ConfigMap. So a pod that fails while others are updated
@@ -39,24 +38,13 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      {{- with .Values.affinity }}
-      affinity: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- if ne .Values.spread "none" }}
-      topologySpreadConstraints:
-        {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-        - topologyKey: {{ . }}
-          maxSkew: 1
-          whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" (eq $.Values.spread "hard") }}
-          labelSelector:
-            matchLabels: {{- include "longhaul.nodeSelector" $ | nindent 14 }}
-        {{- end }}
-      {{- end }}
+      {{- include "longhaul.spread" . | nindent 6 }}
       {{- with .Values.tls.host }}
       # The command line in the pod reaches its own node under the name in the certificate.
       hostAliases: [{ ip: 127.0.0.1, hostnames: [{{ . | quote }}] }]
       {{- end }}
       initContainers:
+        {{- with .Values.extraInitContainers }}{{ toYaml . | nindent 8 }}{{ end }}
         # A mistake in the configuration stops an update before its first pod.
         - name: check
           args: [config, check]
@@ -92,6 +80,7 @@ spec:
             preStop:
               exec:
                 command: [longhaul, kubernetes, leave, --stateful-set, {{ $name }}, --timeout, {{ .Values.stopping.replicas }}s]
+        {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
         - name: settings
           projected:
@@ -123,9 +112,16 @@ spec:
           persistentVolumeClaim: { claimName: {{ . }}, readOnly: true }
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
-  # Nothing else belongs here: the templates of claims cannot be changed.
+  # The templates of claims cannot be changed, so they get nothing by default, and no common labels.
   volumeClaimTemplates:
-    - metadata: { name: data }
+    - metadata:
+        name: data
+        {{- with .Values.persistence.labels }}
+        labels: {{- toYaml . | nindent 10 }}
+        {{- end }}
+        {{- with .Values.persistence.annotations }}
+        annotations: {{- toYaml . | nindent 10 }}
+        {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.persistence.storageClass }}

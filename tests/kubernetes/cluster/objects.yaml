@@ -4,6 +4,8 @@ kind: StorageClass
 metadata: {name: directories, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
 provisioner: longhaul.test/directories
 allowVolumeExpansion: true
+# As with local disks and those of clouds: a claim stays pending until a pod uses it.
+volumeBindingMode: WaitForFirstConsumer
 ---
 # Lets kubectl read logs and run commands in pods.
 apiVersion: rbac.authorization.k8s.io/v1
