@@ -1,6 +1,6 @@
 # syntax=docker/dockerfile:1
 #
-# Builds the image from these sources: docker build --tag longhaul .
+# Builds the image from these sources, under the name that the Compose files use: docker compose --file deploy/compose.yaml build
 #
 # The last stage has the files and settings that `cargo xtask image` writes, which needs no Docker. To name the commit in
 # `longhaul version`, add: --build-arg LONGHAUL_COMMIT="$(git rev-parse HEAD)"
@@ -12,6 +12,9 @@ RUN --mount=type=cache,target=/root/.npm bash build.sh
 
 FROM rust:1-bookworm AS build
 WORKDIR /src
+# `cargo xtask image` needs Node.js and npm to see that the dashboard is up to date.
+COPY --from=dashboard /usr/local/bin /usr/local/bin
+COPY --from=dashboard /usr/local/lib/node_modules /usr/local/lib/node_modules
 COPY . .
 COPY --from=dashboard /src/ui ui/
 ARG LONGHAUL_COMMIT

@@ -16,6 +16,8 @@ x-environment: &environment
 services:
   n1:
     <<: *node
+    # If the image does not exist, Compose builds it from this repository, once for all nodes.
+    build: ..
     environment: { <<: *environment, LONGHAUL_CLUSTER__NAME: n1 }
     ports: ["127.0.0.1:8080:8080", "127.0.0.1:8082:8082"]
     volumes: ["n1:/data"]

@@ -6,6 +6,8 @@ name: longhaul
 services:
   longhaul:
     image: longhaul:0.3.0
+    # If the image does not exist, Compose builds it from this repository.
+    build: ..
     # Everyone who reaches these ports can do everything, so only this machine does.
     ports:
       - 127.0.0.1:8080:8080 # SDKs
