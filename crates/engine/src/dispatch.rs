@@ -177,7 +177,7 @@ pub fn take_early_turn(
     history_streaming: bool,
     early: &[InboxMessage],
 ) -> Result<Option<Turn>, TableFault> {
-    let Some(next) = next_turn(tables, key, now.into(), early)? else {
+    let Some(next) = next_turn(tables, key, now.into(), early, Grouping::Any)? else {
         return Ok(None);
     };
     let Next {
@@ -211,7 +211,7 @@ pub fn turn_longer_than(
     if history_bytes + limits::WORK_ITEM_BYTES_MAX as u64 / 2 <= bytes_max.into() {
         return Ok(None);
     }
-    let Some(Next { turn, .. }) = next_turn(tables, key, now.into(), &[])? else {
+    let Some(Next { turn, .. }) = next_turn(tables, key, now.into(), &[], Grouping::Any)? else {
         return Ok(None);
     };
     let new: usize = turn.new.iter().map(Bytes::len).sum();
@@ -232,7 +232,7 @@ pub fn take_turn_to_compute(
     now: impl Into<Now>,
     history_streaming: bool,
 ) -> Result<Option<Turn>, TableFault> {
-    let Some(next) = next_turn(tables, key, now.into(), &[])? else {
+    let Some(next) = next_turn(tables, key, now.into(), &[], Grouping::NoEventAfterResult)? else {
         return Ok(None);
     };
     let Next {
@@ -258,11 +258,21 @@ struct Next {
     dialect: Dialect,
 }
 
+/// The messages that may share a turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Grouping {
+    Any,
+    /// Source: if a result makes Durable Functions continue as new, the framework passes the rest of the turn to the next
+    /// generation at once, while the extension sends the events that came earlier through the server.
+    NoEventAfterResult,
+}
+
 fn next_turn(
     tables: &mut dyn Tables,
     key: &InstanceKey,
     now: Now,
     early: &[InboxMessage],
+    grouping: Grouping,
 ) -> Result<Option<Next>, TableFault> {
     let now = now.not_before(tables.partition().clock);
     let Some(instance) = tables.instance(key)? else {
@@ -293,7 +303,7 @@ fn next_turn(
     let (trace, parent_trace) = (instance.trace.clone(), instance.parent_trace.clone());
     let (rewound, dialect) = (instance.rewound, instance.dialect);
     let mut new = Vec::with_capacity(instance.inbox.len().min(limits::TURN_EVENTS_MAX));
-    let mut bytes = 0;
+    let (mut bytes, mut has_result) = (0, false);
     let mut hand_out = |message: &InboxMessage| {
         bytes += message.event.len();
         let is_full =
@@ -301,6 +311,11 @@ fn next_turn(
         if is_full && !new.is_empty() {
             return ControlFlow::Break(());
         }
+        let is_event = message.execution.is_none() && message.kind == InboxKind::Other;
+        if is_event && has_result && grouping == Grouping::NoEventAfterResult {
+            return ControlFlow::Break(());
+        }
+        has_result |= message.execution.is_some() && message.kind != InboxKind::Started;
         context.count(message);
         new.push(message.event.clone());
         ControlFlow::Continue(())

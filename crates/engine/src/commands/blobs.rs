@@ -145,7 +145,7 @@ pub(crate) fn bury_inbox(context: &mut Context<'_>, key: &InstanceKey) -> Result
     Ok(())
 }
 
-/// Makes a tombstone for an earlier state of an entity.
+/// Makes a tombstone for an earlier state of an entity, or an earlier custom status.
 pub(crate) fn bury_state(context: &mut Context<'_>, key: &InstanceKey, state: Option<&Bytes>) {
     if let Some(reference) = state.and_then(|state| blobs::reference(state))
         && purges_blobs(context, key)

@@ -36,7 +36,7 @@ pub(crate) fn complete(
         return Ok(Reply::Stale);
     }
 
-    let before = instance.status;
+    let (before, custom_status) = (instance.status, instance.custom_status.clone());
     let consumed: Vec<InboxMessage> =
         queue::take_front(context.tables, &key, turn.consumed as usize)?;
     let has_continued = turn
@@ -89,6 +89,9 @@ pub(crate) fn complete(
             .append(episode, events, limits::HISTORY_SEAL_BYTES),
     };
     let sealed = instance.history.sealed;
+    if instance.custom_status != custom_status {
+        blobs::bury_state(context, &key, custom_status.as_ref());
+    }
     if let Some(run) = run {
         context
             .tables

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use longhaul_engine::blobs::{self, BlobChange, Disposition};
 use longhaul_engine::command::{PurgeTarget, ReusePolicy};
+use longhaul_engine::history::event::event_raised;
+use longhaul_engine::turn::Answer;
 use longhaul_engine::{Command, FeatureLevel, Reply};
 
 use crate::support::Cluster;
@@ -89,6 +91,24 @@ fn a_tombstone_is_due_until_its_blob_is_deleted() {
         BlobChange::Resolve(vec![(second, Disposition::Done)]),
     );
     assert!(cluster.partitions[0].lists.is_empty());
+}
+
+#[test]
+fn a_custom_status_that_is_replaced_gets_a_tombstone() {
+    let mut cluster = enabled();
+    cluster.create("a", "Job");
+    for (custom_status, expected) in [(REFERENCE, 0), (REFERENCE, 0), ("\"small\"", 1)] {
+        let (key, event) = (Cluster::key("a"), event_raised(cluster.now, "Go", None));
+        cluster.apply(0, Command::RaiseEvent { key, event });
+        let turn = cluster.take("a").expect("a turn is ready");
+        let answer = Answer {
+            custom_status: Some(custom_status.into()),
+            ..Answer::default()
+        };
+        cluster.answer(&turn, answer);
+        cluster.pass(Duration::from_secs(600));
+        assert_eq!(due(&mut cluster).len(), expected);
+    }
 }
 
 #[test]

@@ -738,3 +738,29 @@ fn what_a_client_sends_arrives_as_if_an_instance_had_sent_it() {
     send(&mut cluster, &ExecutionId::new("another"));
     assert_eq!(cluster.waiting("x"), ["ExecutionStarted", "TaskCompleted"]);
 }
+
+#[test]
+fn an_event_that_follows_a_result_waits_for_the_next_turn() {
+    let mut cluster = Cluster::new(1);
+    let raise = |cluster: &mut Cluster| {
+        let (key, event) = (Cluster::key("x"), event_raised(START, "Go", None));
+        cluster.apply(0, Command::RaiseEvent { key, event });
+    };
+    cluster.create("x", "Job");
+    raise(&mut cluster);
+    let result = ClientMessage {
+        target: "x".into(),
+        execution: Some(cluster.live("x").execution.clone()),
+        content: Content::Event(task_completed(START, 3, None)),
+    };
+    let message = result.message(Cluster::key("x").hub, None, START, &mut || cluster.fresh());
+    cluster.apply(0, Command::Send(Box::new(message.expect("it can arrive"))));
+    raise(&mut cluster);
+    assert_eq!(cluster.take("x").expect("a turn for a worker").new.len(), 4);
+
+    let turn = cluster.take_to_compute("x");
+    assert_eq!(turn.new.len(), 3);
+    cluster.commit(&turn, episode(&turn));
+    assert_eq!(cluster.waiting("x"), ["EventRaised"]);
+    assert_eq!(cluster.take_to_compute("x").new.len(), 1);
+}
