@@ -1,7 +1,8 @@
 //! The names of functions that a program has registered only under another name.
 
 use std::any::type_name;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex};
 
 use crate::function::last_segment;
 use crate::history::Name;
@@ -10,13 +11,20 @@ use crate::{Activity, Operation, Orchestration};
 /// Maps the path of a function to its name in histories. Without it, a call of `hotels::book`, which is registered as
 /// `book_hotel`, would run any other function with the name `book`.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Aliases(HashMap<&'static str, Option<String>>);
+pub(crate) struct Aliases {
+    by_path: HashMap<&'static str, Option<String>>,
+    /// The paths that a warning has named.
+    reported: Arc<Mutex<HashSet<String>>>,
+}
 
 impl Aliases {
     /// Records that `F` is registered as `name`. Its own name wins over others, and else the first one does.
     pub(super) fn add<F>(&mut self, name: &str) {
         let path = type_name::<F>();
-        let alias = self.0.entry(path).or_insert_with(|| Some(name.to_owned()));
+        let alias = self
+            .by_path
+            .entry(path)
+            .or_insert_with(|| Some(name.to_owned()));
         if name.eq_ignore_ascii_case(last_segment(path)) {
             *alias = None;
         }
@@ -43,7 +51,7 @@ impl Aliases {
     /// Returns whether release 0.2, which called each function by its own name, has recorded `recorded` for the call that is
     /// now named `decided`. Names of operations begin with their entity and a dot.
     pub(crate) fn was_recorded_as(&self, decided: &str, recorded: &str) -> bool {
-        self.0.iter().any(|(path, alias)| {
+        self.by_path.iter().any(|(path, alias)| {
             let entity = alias
                 .as_deref()
                 .and_then(|alias| decided.strip_suffix(alias));
@@ -53,6 +61,45 @@ impl Aliases {
     }
 
     fn get(&self, path: Option<&str>) -> Option<Name> {
-        self.0.get(path?)?.clone().map(Name::Owned)
+        let path = path?;
+        if let Some(alias) = self.by_path.get(path) {
+            return alias.clone().map(Name::Owned);
+        }
+        if let Some(other) = self.new_namesake(path) {
+            tracing::warn!(
+                "`{path}` is not registered, and has the same name as `{other}`, which may run in its place; if they are different \
+                 functions, register one of them under another name"
+            );
+        }
+        None
+    }
+
+    /// Returns the registered function whose own name is that of `path`, but only the first time.
+    fn new_namesake(&self, path: &str) -> Option<&'static str> {
+        let name = last_segment(path);
+        let mut registered = self.by_path.iter();
+        let (other, _) =
+            registered.find(|(other, alias)| alias.is_none() && last_segment(other) == name)?;
+        let is_new = self.reported.lock().ok()?.insert(path.to_owned());
+        is_new.then_some(*other)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Book;
+
+    #[test]
+    fn a_function_with_the_name_of_a_registered_one_is_reported_once() {
+        let mut aliases = Aliases::default();
+        aliases.add::<Book>("Book");
+        assert_eq!(aliases.new_namesake("hotels::Cancel"), None);
+        assert_eq!(
+            aliases.new_namesake("hotels::Book"),
+            Some(type_name::<Book>())
+        );
+        assert_eq!(aliases.new_namesake("hotels::Book"), None);
     }
 }

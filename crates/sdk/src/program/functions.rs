@@ -152,7 +152,7 @@ impl<T> ByName<T> {
         };
         assert!(
             replaced.is_none(),
-            "`{name}` is registered twice; give one of the functions another name or version"
+            "`{name}` is registered twice; give one of the functions another name or version, as with `activity_as` or `orchestration_as`"
         );
     }
 
