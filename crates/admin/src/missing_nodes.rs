@@ -11,16 +11,10 @@ pub(super) fn names<'a>(first_nodes: &'a [String], catalog: &Catalog) -> Vec<&'a
     if members.present().count() >= first_nodes.len() {
         return Vec::new();
     }
-    let has_joined = |name: &str| {
-        members
-            .named(name)
-            .or_else(|| members.gone(|_, it| it == name))
-            .is_some()
-    };
     first_nodes
         .iter()
         .map(String::as_str)
-        .filter(|name| !has_joined(name))
+        .filter(|name| !members.has_ever_had(name))
         .collect()
 }
 

@@ -14,8 +14,9 @@ pub fn parse_directory(text: &str) -> Result<PathBuf, &'static str> {
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || "+-.".contains(it);
         scheme.starts_with(|it: char| it.is_ascii_alphabetic()) && scheme.chars().all(is_allowed)
     };
+    let is_login = |text: &str| text.contains('@') && !text.contains('/');
     match text.split_once(":/") {
-        Some((scheme, _)) if is_scheme(scheme) => Err(
+        Some((before, _)) if is_scheme(before) || is_login(before) => Err(
             "this release keeps backups only in directories of this machine; name one, and copy it to or from the other place \
              with your own tools",
         ),
@@ -59,6 +60,7 @@ mod tests {
             "https://host/b",
             "file:///b",
             "backup.example:/srv",
+            "me@10.0.0.9:/srv",
             "",
         ] {
             assert!(parse_directory(url).is_err(), "{url}");

@@ -265,7 +265,7 @@ impl Served {
         let authority = authority.cloned();
         let mut config = builder
             .with_single_cert(chain, key)
-            .map_err(TlsError::unusable)?;
+            .map_err(|error| TlsError::of_key(&paths[1], error))?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         if let Some(expires) = expires {
             #[allow(clippy::cast_precision_loss)]

@@ -72,6 +72,8 @@ pub struct Setup {
 pub struct Settings {
     /// Maximum number of searches per second on this node, because dashboards must not slow down orchestrations.
     pub searches_per_second: u32,
+    /// Maximum size of a request with a payload.
+    pub body_bytes_max: usize,
     /// Host names of this server, in addition to the names of this machine. If empty, ports on the network accept any
     /// name.
     pub hosts: Vec<String>,

@@ -1,14 +1,17 @@
 //! The jobs that run for as long as a node: deleting the content of removed hubs, retention, removing purged data
-//! from the disk, and the disk reserve for the next start.
+//! from the disk, the disk reserve for the next start, and looking for a second cluster.
 
+use std::sync::Arc;
+
+use longhaul_cluster::formation::FormationTransport;
 use longhaul_config::Config;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::data_dir::DataDir;
-use crate::full_disk;
 use crate::hubs::{deletion, retention};
 use crate::node::Node;
 use crate::reclaim::Files;
+use crate::{full_disk, membership};
 
 /// The running jobs. They end when this is dropped.
 #[derive(Default)]
@@ -18,7 +21,12 @@ pub(crate) struct Background {
 
 impl Background {
     /// Starts the jobs. Must be called within a tokio runtime.
-    pub(crate) fn start(config: &Config, node: &Node, data: &DataDir) -> Self {
+    pub(crate) fn start(
+        config: &Config,
+        node: &Node,
+        data: &DataDir,
+        calls: Arc<dyn FormationTransport>,
+    ) -> Self {
         let (partitions, router) = (node.partitions.clone(), node.router.clone());
         let leadership = node.meta.leadership();
         let deletion = deletion::run(
@@ -43,8 +51,14 @@ impl Background {
         let erasing = files
             .clone()
             .erase_regularly(config.storage.erase_within, node.machine.clock.clone());
+        let asking = node.second_cluster.clone().watch(
+            calls,
+            membership::peers(config),
+            node.catalog.clone(),
+        );
         Self {
             jobs: vec![
+                AbortOnDropHandle::new(tokio::spawn(asking)),
                 AbortOnDropHandle::new(tokio::spawn(deletion)),
                 AbortOnDropHandle::new(tokio::spawn(retention)),
                 AbortOnDropHandle::new(tokio::spawn(files.make_room())),

@@ -27,11 +27,13 @@ mod machine;
 pub mod membership;
 pub mod memory;
 mod node;
+mod other_peers;
 pub mod process_name;
 pub mod readiness;
 mod reclaim;
 mod replicas;
 pub mod restore;
+pub mod second_cluster;
 pub mod upgrade;
 
 pub use files::DataPlace;

@@ -53,6 +53,8 @@ pub(crate) struct Member {
     pub(crate) identity: Identity,
     /// Whether the cluster has other nodes, or can get some.
     pub(crate) among_others: bool,
+    /// Calls nodes that need not be members.
+    pub(crate) calls: Arc<dyn FormationTransport>,
     first: Option<FirstNodes>,
     described: Join,
     formation: Formation,
@@ -95,7 +97,7 @@ pub(crate) async fn become_member(
         founding: spec,
         record: data.formation_record(),
         sync: data.sync() == Sync::Always,
-        way: transport,
+        way: transport.clone(),
     })?;
     let logging = AbortOnDropHandle::new(tokio::spawn(log_status(formation.clone())));
     let (settled, port) = match port {
@@ -128,6 +130,7 @@ pub(crate) async fn become_member(
             speaks,
         },
         among_others: port.is_some(),
+        calls: transport,
         first: settled.first,
         described,
         formation,

@@ -34,6 +34,7 @@ use crate::membership::{self, CatalogDecisions, Member, MetaParts, Place};
 use crate::readiness::Readiness;
 use crate::replicas::{LeaderOps, Replicas};
 use crate::restore::first_start;
+use crate::second_cluster::SecondCluster;
 use crate::upgrade;
 
 /// A running node. It serves other nodes, but no clients.
@@ -55,6 +56,8 @@ pub struct Node {
     pub messages: Arc<MessageMemory>,
     /// The machine that it runs on.
     pub machine: Machine,
+    /// The listed nodes that serve another cluster.
+    pub second_cluster: SecondCluster,
     pub(crate) wal: Arc<Wal>,
     pub(crate) store: Arc<RocksStore>,
     background: Background,
@@ -208,12 +211,13 @@ impl Node {
             machine: machine.clone(),
             wal,
             store,
+            second_cluster: SecondCluster::default(),
             background: Background::default(),
             _upgrading: upgrading,
             following,
             links,
         };
-        node.background = Background::start(config, &node, data);
+        node.background = Background::start(config, &node, data, member.calls.clone());
         Ok(node)
     }
 

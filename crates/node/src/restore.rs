@@ -14,7 +14,6 @@
 
 pub(crate) mod first_start;
 pub mod if_new;
-mod peers;
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -134,6 +134,18 @@ impl TlsError {
     pub fn unusable(reason: impl fmt::Display) -> Self {
         Self::Unusable(reason.to_string())
     }
+
+    /// Creates the error for a key that was refused together with a chain.
+    #[must_use]
+    pub fn of_key(key: &Path, error: rustls::Error) -> Self {
+        match error {
+            rustls::Error::InconsistentKeys(_) => Self::unusable(format_args!(
+                "the key in {} does not belong to the first certificate; the node's own has to come before those of authorities",
+                key.display()
+            )),
+            other => Self::unusable(other),
+        }
+    }
 }
 
 /// The TLS settings of a node. Clones share them.
@@ -307,7 +319,7 @@ impl Current {
             .map_err(TlsError::unusable)?
             .with_client_cert_verifier(verifier.map_err(TlsError::unusable)?)
             .with_single_cert(chain.clone(), key.clone_key())
-            .map_err(TlsError::unusable)?;
+            .map_err(|error| TlsError::of_key(&files.key, error))?;
         server.alpn_protocols = vec![PROTOCOL.to_vec()];
         // A resumed session would skip the check of the certificate.
         server.session_storage = Arc::new(NoServerSessionStorage {});

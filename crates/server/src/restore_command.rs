@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use longhaul_backup as backup;
 use longhaul_cluster::catalog::Command;
-use longhaul_config::Config;
+use longhaul_config::{Config, Origin};
 use longhaul_node::Machine;
 use longhaul_node::restore::{Backup, if_new, restore};
 
@@ -29,6 +29,14 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let backup = Backup::verified(&backup::chosen(&args.backup))?;
+    let (has, asked) = (
+        backup.manifest.cluster.partitions,
+        loaded.config.cluster.partitions,
+    );
+    anyhow::ensure!(
+        has == asked || matches!(loaded.origin("cluster.partitions"), Origin::Default),
+        "the backup has {has} partitions, but cluster.partitions is {asked}; the number never changes, so correct or drop the setting"
+    );
     runtime.block_on(restore(&backup, &loaded.config, &machine))?;
     std::io::stdout().write_all(summary(&backup, &loaded.config).as_bytes())?;
     Ok(ExitCode::SUCCESS)

@@ -102,7 +102,11 @@ impl Server {
         let service = gateway.attach(config, &node, &data)?;
 
         let of_gateway = gateway.findings(machine.clock.clone());
-        let findings = move || of_gateway().into_iter().chain(ignored.clone()).collect();
+        let second_cluster = node.second_cluster.clone();
+        let findings = move || {
+            let of_node = second_cluster.findings().into_iter().chain(ignored.clone());
+            of_gateway().into_iter().chain(of_node).collect()
+        };
         let admin = Admin::start(config, &node, &data, Arc::new(findings));
         let api = ServedApi::start(config, &node, &gateway, &admin, service.clone());
 

@@ -4,6 +4,8 @@ use std::io;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
+const PEM_BEGIN: &[u8] = b"-----BEGIN";
+
 /// Bytes that are not text in an encoding that [`decode`] knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
@@ -11,7 +13,7 @@ pub enum NotText {
     #[error("line {0} is not text in UTF-8; save the file as UTF-8, and certificates as PEM")]
     Utf8(usize),
     /// The bytes begin like UTF-16, but are not valid.
-    #[error("the text is damaged UTF-16; save the file as UTF-8")]
+    #[error("the text is damaged UTF-16, or mixed with UTF-8; save the file as UTF-8")]
     Utf16,
     /// The bytes are binary, or text in UTF-32.
     #[error("the content is binary or UTF-32; save the file as UTF-8, and certificates as PEM")]
@@ -68,6 +70,10 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     let (units, []) = bytes.as_chunks() else {
         return Err(NotText::Utf16);
     };
+    // A PEM block in UTF-8 that was appended would be read as other characters, and be ignored.
+    if bytes.windows(PEM_BEGIN.len()).any(|it| it == PEM_BEGIN) {
+        return Err(NotText::Utf16);
+    }
     let text = char::decode_utf16(units.iter().copied().map(unit));
     text.collect::<Result<_, _>>().map_err(|_| NotText::Utf16)
 }
@@ -100,6 +106,7 @@ mod tests {
     fn other_encodings_are_refused_with_their_cause() {
         assert_eq!(decode(b"a\ngr\xf6\xdfe"), Err(NotText::Utf8(2)));
         assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Utf16));
+        assert_eq!(decode(b"\xff\xfea\0-----BEGIN"), Err(NotText::Utf16));
         assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(NotText::Binary));
     }
 

@@ -86,9 +86,9 @@ pub(super) const PHASES: &[Phase] = &[
     phase(Quick, "failover", Waits, "three real nodes, of which one is killed", Call(failover)).after(&["build"]),
 
     suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(306),
-    suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).needs(PYTHON).checks(30),
+    suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).needs(PYTHON).checks(54),
     suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).needs(PYTHON).checks(525),
-    suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(163),
+    suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(218),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17),
     suite("javascript", Waits, "the JavaScript SDK", &["tests/sdk/javascript/run.sh"]).needs(NODE).checks(256),
     suite("java", Computes, "the Java SDK", &["tests/sdk/java/run.sh"]).needs(&["javac", "mvn"]).checks(120),
@@ -103,7 +103,7 @@ pub(super) const PHASES: &[Phase] = &[
     phase(Rest, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(short_chaos)).after(&["build", "release"]).checks(4),
     phase(Rest, "simulation", Computes, "more seeds, and planted bugs that must be caught", Call(simulation)).after(&["build"]).checks(37),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27),
-    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(57),
+    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(74),
     suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript and Go; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(6),
     phase(Rest, "rustdoc", Compiles, "the documentation of the crates, and its examples", Call(rustdoc)).after(&["build"]).checks(12),
 

@@ -147,6 +147,14 @@ impl Members {
         named.map(|(node, _)| node)
     }
 
+    /// Returns whether a member has this name, or had it before it left.
+    #[must_use]
+    pub fn has_ever_had(&self, name: &str) -> bool {
+        self.named(name)
+            .or_else(|| self.gone(|_, it| it == name))
+            .is_some()
+    }
+
     /// Returns the node with a data directory, even if it has left.
     #[must_use]
     pub fn by_directory(&self, directory: [u8; 16]) -> Option<NodeId> {

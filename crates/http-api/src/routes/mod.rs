@@ -21,12 +21,13 @@ mod schedules;
 mod work;
 
 use axum::Json;
+use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use longhaul_api::ErrorBody;
 use utoipa::OpenApi;
-use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
 use utoipa_axum::routes;
 
 use crate::refusal::Refusal;
@@ -63,8 +64,10 @@ pub(crate) use live::{LISTENERS_MAX, pulse};
 )]
 struct Described;
 
-/// Returns all routes and their OpenAPI description.
-pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
+/// Returns all routes and their OpenAPI description. Only those that take payloads accept bodies of `body_bytes_max`, because
+/// others are open to callers who have not signed in.
+pub(crate) fn all(body_bytes_max: usize) -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
+    let large = DefaultBodyLimit::max(body_bytes_max);
     let (routes, mut openapi) = OpenApiRouter::with_openapi(Described::openapi())
         .routes(routes!(about::about))
         .routes(routes!(about::diagnostics))
@@ -79,7 +82,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(work::workers))
         .routes(routes!(work::backlog))
         .routes(routes!(work::load))
-        .routes(routes!(orchestrations::list, orchestrations::start))
+        .routes(routes!(orchestrations::list, orchestrations::start).layer(large))
         .routes(routes!(orchestrations::counts))
         .routes(routes!(breakdown::breakdown))
         .routes(routes!(instance::get))
@@ -92,7 +95,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(history::page))
         .routes(routes!(history::payload))
         .routes(routes!(history::export))
-        .routes(routes!(actions::raise_event))
+        .routes(routes!(actions::raise_event).layer(large))
         .routes(routes!(actions::suspend))
         .routes(routes!(actions::resume))
         .routes(routes!(actions::terminate))
@@ -108,7 +111,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(entities::get))
         .routes(routes!(entities::state))
         .routes(routes!(entities::why))
-        .routes(routes!(entities::signal))
+        .routes(routes!(entities::signal).layer(large))
         .routes(routes!(entities::clean))
         .routes(routes!(schedules::list))
         .routes(routes!(schedules::get))

@@ -10,9 +10,9 @@ use anyhow::bail;
 use longhaul_config::Config;
 use longhaul_peer::ClusterId;
 
-use super::peers::{Answer, INTERVAL, OtherPeers};
 use crate::data_dir::DataDir;
 use crate::machine::Machine;
+use crate::other_peers::{Answer, INTERVAL, OtherPeers};
 
 /// Bytes at the beginning of a restored cluster's id that are random. The others name the backup.
 const RANDOM_BYTES: usize = 8;

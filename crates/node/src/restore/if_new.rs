@@ -5,8 +5,8 @@
 
 use longhaul_config::Config;
 
-use super::peers::{INTERVAL, OtherPeers};
 use crate::data_dir;
+use crate::other_peers::{INTERVAL, OtherPeers};
 
 /// Returns why this node must not restore a backup, or `None` if it must. Waits until all other first nodes have answered.
 ///

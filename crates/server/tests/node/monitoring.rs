@@ -8,8 +8,10 @@ use http::StatusCode;
 
 use crate::support::{Http, check_metrics_page, dashboard_port, get, new_dir, start_in};
 
-/// Metrics that appear only after their first event, which a node that has just started does not have.
-const LATER: [&str; 11] = [
+/// Metrics that appear only after their first event or with TLS, which a node that has just started does not have.
+const LATER: [&str; 13] = [
+    "longhaul_certificate_expiry_timestamp_seconds",
+    "longhaul_certificate_warning_timestamp_seconds",
     "longhaul_activity_runs_total",
     "longhaul_activity_failures_total",
     "longhaul_instances_created_total",

@@ -153,6 +153,28 @@ async fn a_restored_node_does_not_start_beside_a_cluster_with_other_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn health_reports_a_listed_node_that_serves_another_cluster() {
+    let (dir, machines) = (new_dir(), Machines::new(4));
+    let backup = backup(&dir).await;
+    for node in 0..2 {
+        machines.restore(node, &backup).await;
+    }
+    let mut nodes = machines.start(&[0]).await;
+    assert!(findings(&nodes[0], "second-cluster").await.is_empty());
+    let without_n1 = start(&machines.dirs[1], |config| {
+        config.cluster.name = Label(Some("n2".to_owned()));
+        config.cluster.peers = machines.peers[1..].to_vec();
+    });
+    nodes.push(without_n1.await.expect("starts"));
+    let found = until(async || findings(&nodes[0], "second-cluster").await.pop()).await;
+    assert!(
+        found.contains("the peer n2 runs, but belongs to another cluster"),
+        "{found}"
+    );
+    join_all(nodes.into_iter().map(Server::stop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_its_owner_can_read_a_backup() {
     let dir = new_dir();
     let node = start(&dir, |_| {}).await.expect("starts");

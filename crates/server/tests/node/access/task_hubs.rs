@@ -92,6 +92,9 @@ async fn keys_lock_outs_and_settings_of_hubs_hold_after_a_restore() {
         assert_eq!(found, lock_outs);
     };
     check(&node).await;
+    let start = json!({ "name": "Import", "input": "1".repeat((2 << 20) - 2) });
+    node.as_admin(Method::POST, "/api/v1/hubs/big/orchestrations", start)
+        .await;
 
     let (dir, backups) = (new_dir(), new_dir());
     let key_file = dir.path().join("admin.key");

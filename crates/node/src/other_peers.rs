@@ -12,20 +12,20 @@ use tokio::net::TcpListener;
 use crate::membership;
 
 /// Time between two calls to nodes that do not answer.
-pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time that a node has for its answer.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The answer of one node.
-pub(super) struct Answer {
-    pub(super) name: Box<str>,
+pub(crate) struct Answer {
+    pub(crate) name: Box<str>,
     /// The id of its cluster, if it belongs to one; or the reason why that is unknown.
-    pub(super) cluster: Result<Option<[u8; 16]>, String>,
+    pub(crate) cluster: Result<Option<[u8; 16]>, String>,
 }
 
 /// The other nodes.
-pub(super) struct OtherPeers {
+pub(crate) struct OtherPeers {
     peers: Vec<Peer>,
     calls: GrpcFormationTransport,
     _port: Port,
@@ -36,7 +36,7 @@ impl OtherPeers {
     ///
     /// # Errors
     /// The certificates cannot be used.
-    pub(super) async fn of(config: &Config) -> anyhow::Result<Option<Self>> {
+    pub(crate) async fn of(config: &Config) -> anyhow::Result<Option<Self>> {
         let (me, mut peers) = (config.node_name(), membership::peers(config));
         peers.retain(|peer| *peer.name != *me);
         if peers.is_empty() {
@@ -58,25 +58,30 @@ impl OtherPeers {
     }
 
     /// Calls each of them once.
-    pub(super) async fn ask(&self) -> Vec<Answer> {
-        let asked = self.peers.iter().map(|peer| async {
-            let described = self.calls.describe(&peer.address);
-            let cluster = match tokio::time::timeout(DESCRIBE_TIMEOUT, described).await {
-                Ok(Ok(found)) if found.node.name == peer.name => {
-                    Ok(found.belongs.map(|it| it.cluster_id))
-                }
-                Ok(Ok(found)) => Err(format!(
-                    "{} has its address, {}",
-                    found.node.name, peer.address
-                )),
-                Ok(Err(failure)) => Err(failure.to_string()),
-                Err(_) => Err("no answer in time".to_owned()),
-            };
-            Answer {
-                name: peer.name.clone(),
-                cluster,
-            }
-        });
-        join_all(asked).await
+    pub(crate) async fn ask(&self) -> Vec<Answer> {
+        ask(&self.calls, &self.peers).await
     }
+}
+
+/// Calls each of `peers` once.
+pub(crate) async fn ask(calls: &dyn FormationTransport, peers: &[Peer]) -> Vec<Answer> {
+    let asked = peers.iter().map(|peer| async {
+        let described = calls.describe(&peer.address);
+        let cluster = match tokio::time::timeout(DESCRIBE_TIMEOUT, described).await {
+            Ok(Ok(found)) if found.node.name == peer.name => {
+                Ok(found.belongs.map(|it| it.cluster_id))
+            }
+            Ok(Ok(found)) => Err(format!(
+                "{} has its address, {}",
+                found.node.name, peer.address
+            )),
+            Ok(Err(failure)) => Err(failure.to_string()),
+            Err(_) => Err("no answer in time".to_owned()),
+        };
+        Answer {
+            name: peer.name.clone(),
+            cluster,
+        }
+    });
+    join_all(asked).await
 }

@@ -1,0 +1,66 @@
+//! Notices a node of `cluster.peers` that serves another cluster instead of joining this one. That happens if a node of the old
+//! cluster comes back after a restore, and both clusters then run the same orchestrations.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use longhaul_cluster::catalog::Catalog;
+use longhaul_cluster::formation::{FormationTransport, Peer};
+use longhaul_peer::ClusterId;
+use longhaul_proto::admin::v1::{Finding, Severity};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::findings::finding;
+use crate::other_peers::{self, Answer};
+
+/// Time between two calls to a listed node that has never joined.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+const ADVICE: &str = "after a restore, both clusters may run the same orchestrations: stop the nodes of one of them now, and empty \
+                      their data directories; otherwise, correct cluster.peers";
+
+/// The findings about such nodes. Clones share them.
+#[derive(Clone, Default)]
+pub struct SecondCluster(Arc<Mutex<Vec<Finding>>>);
+
+impl SecondCluster {
+    /// Returns the result of the last calls.
+    #[must_use]
+    pub fn findings(&self) -> Vec<Finding> {
+        self.0.lock().clone()
+    }
+
+    /// Calls the nodes of `peers` until all of them have joined.
+    pub(crate) async fn watch(
+        self,
+        calls: Arc<dyn FormationTransport>,
+        mut peers: Vec<Peer>,
+        catalog: watch::Receiver<Arc<Catalog>>,
+    ) {
+        while !peers.is_empty() {
+            let catalog = catalog.borrow().clone();
+            peers.retain(|peer| !catalog.members.has_ever_had(&peer.name));
+            let answers = other_peers::ask(&*calls, &peers).await;
+            let ours = catalog.founding.cluster_id;
+            let found: Vec<_> = answers.iter().filter_map(|it| judge(ours, it)).collect();
+            if found != self.findings() {
+                for Finding { what, advice, .. } in &found {
+                    tracing::warn!("{what}; {advice}");
+                }
+                *self.0.lock() = found;
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}
+
+fn judge(ours: [u8; 16], answer: &Answer) -> Option<Finding> {
+    let theirs = answer.cluster.clone().ok()?.filter(|it| *it != ours)?;
+    let what = format!(
+        "the peer {} runs, but belongs to another cluster, {}",
+        answer.name,
+        ClusterId(theirs)
+    );
+    Some(finding(Severity::Critical, "second-cluster", what, ADVICE))
+}
