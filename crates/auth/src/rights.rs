@@ -61,7 +61,9 @@ impl Right {
             Self::Work => "take work items and complete them",
             Self::Observe => "see nodes, health, metrics and numbers of work items, no payloads",
             Self::Operate => "drain nodes, move leaderships, set log levels, create task hubs",
-            Self::Own => "manage keys, delete task hubs, take backups, which contain all data",
+            Self::Own => {
+                "manage keys, change and delete task hubs, take backups, which contain all data"
+            }
         }
     }
 }

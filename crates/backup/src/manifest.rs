@@ -133,8 +133,10 @@ pub enum ManifestError {
     )]
     Missing,
     /// The file cannot be read.
-    #[error("{FILE_NAME} cannot be read: {0}")]
-    Unreadable(#[from] io::Error),
+    #[error(
+        "{FILE_NAME} cannot be read: {0}; only the user who has taken a backup, and root, can read it"
+    )]
+    Unreadable(io::Error),
     /// The backup was written by a release with another format.
     #[error(
         "{FILE_NAME} has format {0}, this binary reads format {FORMAT}; use the release that wrote it"

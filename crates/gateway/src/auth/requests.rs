@@ -201,7 +201,7 @@ pub(super) fn missing(caller: &Caller, needs: Needs, hub: &str) -> SignInError {
     SignInError::Missing(match caller.permissions.is_empty() {
         true => "this server needs a credential: set IDENTITY_ENDPOINT and IDENTITY_HEADER, and \
                  Authentication=ManagedIdentity in the connection string, or --key-file for the command line; \
-                 see docs/operate/security.md"
+                 with Longhaul's NuGet packages, add Key=… to the connection string instead; see docs/operate/security.md"
             .to_owned(),
         false => caller.forbidden(needs, hub).0,
     })
