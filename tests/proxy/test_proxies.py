@@ -143,8 +143,12 @@ def test_a_call_that_was_sent_is_never_repeated(nodes: list[Node], kind: str):
             before = sum(node.calls for node in broken)
             call = urllib.request.Request(f"https://{CHANGED}/TaskHubSidecarService/StartInstance", data=bytes(5),
                                           headers={"content-type": "application/grpc", "te": "trailers"})
-            with pytest.raises(OSError, match="HTTP Error 50[02]"):
-                urllib.request.urlopen(call, timeout=20)
+            if kind == "nginx":
+                with urllib.request.urlopen(call, timeout=20) as answer:
+                    assert answer.headers["grpc-status"] == str(grpc.StatusCode.UNAVAILABLE.value[0])
+            else:
+                with pytest.raises(OSError, match="HTTP Error 50[02]"):
+                    urllib.request.urlopen(call, timeout=20)
             # A proxy may leave out nodes that have failed.
             assert sum(node.calls for node in broken) <= before + 1
         assert sum(node.calls for node in broken) > 0
