@@ -166,7 +166,7 @@ impl Session<'_> {
         }
     }
 
-    /// Shows how much is done: as a progress bar on a terminal, otherwise as a message like [`Self::tell`].
+    /// Shows how much is done: as a progress bar on a terminal, otherwise as a message.
     pub fn tell_share(&mut self, done: u64, all: u64, progress: impl Display) {
         if !self.draws {
             return self.tell(progress);

@@ -90,7 +90,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Parses `name=host` or `name=host:port`, as typed on the command line; the default port is [`USUAL_PORT`].
+    /// Parses `name=host` or `name=host:port`, as typed on the command line; the default port is `USUAL_PORT`.
     /// Refuses names that begin with a dot, because `longhaul cluster init` makes a directory of each name.
     pub fn with_usual_port(text: &str) -> Result<Self, &'static str> {
         let peer = Self::parse(text).or_else(|| Self::parse(&format!("{text}:{USUAL_PORT}")));

@@ -148,7 +148,7 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
         }
     }
 
-    /// Checks until the node is ready, for at most [`SETTLING`]; then returns the reason why it is not.
+    /// Checks until the node is ready, for at most `SETTLING`; then returns the reason why it is not.
     pub async fn settle(&mut self) -> Option<NotReady> {
         let began = Instant::now();
         loop {
@@ -161,7 +161,7 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
         }
     }
 
-    /// Checks every [`INTERVAL`] from then on. Never returns.
+    /// Checks every `INTERVAL` from then on. Never returns.
     pub async fn run(mut self) {
         loop {
             tokio::time::sleep(INTERVAL).await;

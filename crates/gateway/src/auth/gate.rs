@@ -74,7 +74,7 @@ fn invalid(reason: impl Into<String>) -> SignInError {
 }
 
 impl Gate {
-    /// Reads the files with keys. Keys of the cluster are known only after [`Gate::follow`].
+    /// Reads the files with keys. Keys of the cluster are known only after `Gate::follow`.
     ///
     /// # Errors
     /// A file cannot be used.
