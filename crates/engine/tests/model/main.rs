@@ -19,8 +19,7 @@
 //! Two things are checked but not predicted: the text of generated ids, which must always be the same for the same id,
 //! and the start time of a turn, which must be in the allowed range. Some things are not compared: the times at which
 //! messages arrived, and rewinds of instances that have activities or calls without a result or were in a critical
-//! section. Rewinds of instances that have created a timer after a failure are compared only by the rules of release 0.2.
-//! If a rewind includes children, no other step is taken before it is complete.
+//! section. If a rewind includes children, no other step is taken before it is complete.
 //!
 //! [`reference`] is the place to read what the server does. [`reference::Slip`] lists deliberate mistakes of the model,
 //! which prove that the comparison notices differences. `PROPTEST_CASES` sets the number of cases. Cases that have
@@ -45,7 +44,7 @@ const REGRESSIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/model/regr
 const LEVELS: [FeatureLevel; 2] = [FeatureLevel::V0_3, FeatureLevel::V0_2];
 
 /// Maximum number of runs in which a slip must be noticed.
-const RUNS: usize = 400;
+const RUNS: usize = 500;
 
 /// Returns a configuration that runs `tenths` tenths of `PROPTEST_CASES`.
 fn config(tenths: u32) -> ProptestConfig {
@@ -100,20 +99,27 @@ proptest! {
     ) {
         agree(&steps);
     }
+
+    #[test]
+    fn rewinds_after_retry_policies_go_as_the_model_says(steps in steps::retries()) {
+        agree(&steps);
+    }
 }
 
 /// Returns the first run that notices the slip, and the difference that it finds.
 fn noticed(slip: Slip) -> Option<(usize, String)> {
     let mut runner = TestRunner::deterministic();
+    let many = |step| vec(step, 40..80).boxed();
     let strategies = [
-        steps::anything(),
-        steps::failures(),
-        steps::sections(),
-        steps::generations(),
+        many(steps::anything()),
+        many(steps::failures()),
+        many(steps::sections()),
+        many(steps::generations()),
+        steps::retries().boxed(),
     ];
     (0..RUNS).find_map(|run| {
-        let steps = vec(strategies[run % strategies.len()].clone(), 40..80);
-        let steps = steps.new_tree(&mut runner).expect("steps can be drawn");
+        let steps = strategies[run % strategies.len()].new_tree(&mut runner);
+        let steps = steps.expect("steps can be drawn");
         let difference = play(&steps.current(), FeatureLevel::CURRENT, Some(slip)).err()?;
         Some((run, difference))
     })

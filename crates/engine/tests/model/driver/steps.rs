@@ -436,6 +436,58 @@ pub(crate) fn failures() -> BoxedStrategy<Step> {
     .boxed()
 }
 
+/// Mostly what retry policies do: a timer after each failure, and then another attempt or the end.
+pub(crate) fn retries() -> impl Strategy<Value = Vec<Step>> {
+    let turn = |choices| Step::Turn {
+        pick: 0,
+        work: TurnWork {
+            choices,
+            processed: None,
+            custom_status: 0,
+        },
+    };
+    let attempt = || {
+        prop_oneof![
+            2 => Just(Choice::Schedule),
+            2 => Just(Choice::ScheduleNameless),
+            1 => Just(Choice::UnnamedChild),
+        ]
+    };
+    let timer = prop_oneof![Just(0), Just(1_000)].prop_map(|millis| Choice::Timer { millis });
+    let finish = (pick(), prop::bool::weighted(0.8));
+    let finish = finish.prop_map(|(pick, fails)| Step::FinishTask { pick, fails });
+    let after_failure = vec(prop_oneof![5 => timer, 1 => attempt()], 1..3);
+    let round = (vec(finish, 1..3), after_failure, vec(attempt(), 0..2));
+    let round = round.prop_map(move |(mut steps, after_failure, attempts)| {
+        let pause = Step::Pass { millis: 1_000 };
+        steps.extend([turn(after_failure), pause, Step::FireDue, Step::FireDue]);
+        steps.extend((!attempts.is_empty()).then(|| turn(attempts)));
+        steps
+    });
+    let life = (vec(attempt(), 1..3), vec(round, 1..4));
+    let life = life.prop_map(move |(first, rounds)| {
+        let finish = Step::FinishTask {
+            pick: 0,
+            fails: false,
+        };
+        let rewind = Step::Manage {
+            pick: 1,
+            how: Management::Rewind,
+        };
+        let fail = turn(vec![Choice::Complete { how: 1 }]);
+        let end = [finish.clone(), finish, fail, rewind];
+        [vec![turn(first)], rounds.concat(), end.to_vec()].concat()
+    });
+    let start = Step::Start {
+        id: 0,
+        reuse: 0,
+        delay: 0,
+        request: 0,
+    };
+    (vec(life, 1..3), vec(failures(), 0..10))
+        .prop_map(move |(lives, rest)| [vec![start.clone()], lives.concat(), rest].concat())
+}
+
 /// Mostly generations that follow each other while messages arrive.
 pub(crate) fn generations() -> BoxedStrategy<Step> {
     let choice = || {

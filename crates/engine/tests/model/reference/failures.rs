@@ -1,49 +1,234 @@
 //! Selects the failures that a rewind undoes: those after which the orchestrator has decided nothing except for
-//! retries.
+//! retries. Since release 0.3, the timer that a retry policy creates after its last attempt is undone with that attempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::values::{Event, What};
 
-/// Returns the places of the events that a rewind removes, except for the end: failures, the requests that failed, and
-/// the decisions of the last turn.
-pub(super) fn undone(history: &[Event]) -> BTreeSet<usize> {
+/// The part of a history that a rewind removes.
+#[derive(Default)]
+pub(super) struct Undone {
+    /// Places of failures, of the requests that failed, of their last timers, and of the decisions of the last turn.
+    pub(super) places: BTreeSet<usize>,
+    /// Action ids of the timers among them. Later actions move down into these gaps.
+    pub(super) timers: BTreeSet<i32>,
+}
+
+/// A timer that was created in the turn of a failure.
+#[derive(Clone, Copy)]
+struct Pause {
+    created: usize,
+    fired: Option<usize>,
+    is_immediate: bool,
+}
+
+/// The retries in a history. Each map is by the place of a failure.
+struct Retries<'a> {
+    history: &'a [Event],
+    pauses: BTreeMap<usize, Pause>,
+    /// Places of the next attempts.
+    attempts: BTreeMap<usize, usize>,
+}
+
+/// Returns what a rewind removes, except for the end.
+pub(super) fn undone(history: &[Event], is_upgraded: bool) -> Undone {
     let Some(end) = history.len().checked_sub(1) else {
-        return BTreeSet::new();
+        return Undone::default();
     };
     let failures = failures(history);
-    let retries = retries(history, &failures);
-    let is_again: BTreeSet<usize> = retries.values().copied().collect();
-    let decisions = |turn: usize| {
-        let events = history.iter().enumerate();
-        let decided = events.filter(move |(place, event)| {
-            let is_end = matches!(event.what, What::ExecutionCompleted { .. });
-            event.id >= 0 && !is_end && turn_of(history, *place) == turn
-        });
-        decided.map(|(place, _)| place)
-    };
-    let decides = |turn: &usize| {
-        let new = decisions(*turn).filter(|place| !is_again.contains(place));
-        let (timers, others): (Vec<usize>, Vec<usize>) =
-            new.partition(|place| matches!(history[*place].what, What::TimerCreated { .. }));
-        let retried = retries.keys().filter(|it| turn_of(history, **it) == *turn);
-        !others.is_empty() || timers.len() > retried.count()
-    };
+    let retries = Retries::of(history, &failures, is_upgraded);
     let last = turn_of(history, end);
+    let last_pauses = retries.last_pauses(last);
+    let decides = |turn: &usize| {
+        let mut new = decisions(history, *turn).filter(|place| !retries.is_attempt(*place));
+        new.any(|place| !is_timer(&history[place])) || retries.spare_timers(*turn, &last_pauses) > 0
+    };
     let last_decision = (0..last).rev().find(decides);
-    let unhandled = failures.iter().filter(|(failure, _)| {
-        !retries.contains_key(failure) && Some(turn_of(history, **failure)) > last_decision
-    });
-    let mut gone = BTreeSet::new();
-    for (failure, of) in unhandled {
-        gone.insert(*failure);
+    let mut undone = Undone::default();
+    for (failure, of) in &failures {
+        let pause = last_pauses.get(failure);
+        // The orchestrator sees a failure only after the last timer.
+        let seen = pause.and_then(|it| it.fired).unwrap_or(*failure);
+        if retries.attempts.contains_key(failure) || Some(turn_of(history, seen)) <= last_decision {
+            continue;
+        }
+        undone.places.insert(*failure);
         // A child is not created again but rewound.
-        gone.extend(of.filter(|of| !matches!(history[*of].what, What::ChildCreated { .. })));
+        let request = of.filter(|of| !matches!(history[*of].what, What::ChildCreated { .. }));
+        undone.places.extend(request);
+        if let Some(pause) = pause {
+            undone.places.insert(pause.created);
+            undone.places.extend(pause.fired);
+            undone.timers.insert(history[pause.created].id);
+        }
     }
-    if !gone.is_empty() {
-        gone.extend(decisions(last));
+    if !undone.places.is_empty() {
+        undone.places.extend(decisions(history, last));
     }
-    gone
+    undone
+}
+
+impl Undone {
+    /// Returns the id that an action has after the rewind.
+    pub(super) fn new_id(&self, id: i32) -> i32 {
+        let gaps = self.timers.iter().filter(|gap| **gap < id);
+        gaps.fold(id, |id, _| id - 1)
+    }
+
+    /// Returns the rest of the history, without its end, and with the new ids.
+    pub(super) fn rest(&self, history: &[Event]) -> Vec<Event> {
+        let mut rest = self.without(history);
+        for event in &mut rest {
+            event.id = self.new_id(event.id);
+            if let What::TaskCompleted { of, .. }
+            | What::TaskFailed { of, .. }
+            | What::ChildCompleted { of, .. }
+            | What::ChildFailed { of, .. }
+            | What::TimerFired { of, .. } = &mut event.what
+            {
+                *of = self.new_id(*of);
+            }
+        }
+        rest
+    }
+
+    /// Returns the rest of the history, without its end, and with the old ids.
+    pub(super) fn without(&self, history: &[Event]) -> Vec<Event> {
+        let kept = history.iter().enumerate().filter(|(at, event)| {
+            !matches!(event.what, What::ExecutionCompleted { .. }) && !self.places.contains(at)
+        });
+        kept.map(|(_, event)| event.clone()).collect()
+    }
+}
+
+impl<'a> Retries<'a> {
+    fn of(
+        history: &'a [Event],
+        failures: &BTreeMap<usize, Option<usize>>,
+        is_upgraded: bool,
+    ) -> Self {
+        let mut retries = Self {
+            history,
+            pauses: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+        };
+        let requests: BTreeMap<usize, &What> = failures
+            .iter()
+            .filter_map(|(failure, of)| Some((*failure, &history[(*of)?].what)))
+            .filter(|(_, request)| !matches!(request, What::Operation(_)))
+            .collect();
+        for (place, event) in history.iter().enumerate() {
+            let before = requests.range(..place);
+            let open = before.filter(|(failure, _)| !retries.attempts.contains_key(failure));
+            let same = open
+                .clone()
+                .rfind(|(_, request)| is_same(request, &event.what, is_upgraded));
+            let resumed = open
+                .clone()
+                .filter(|(_, request)| is_alike(request, &event.what))
+                .filter_map(|(failure, _)| {
+                    Some((retries.resumed_before(*failure, place)?, *failure))
+                })
+                .min();
+            let same = same.map(|(failure, _)| *failure);
+            if let Some(failure) = same.or(resumed.map(|(_, failure)| failure)) {
+                retries.attempts.insert(failure, place);
+            } else if is_upgraded && is_timer(event) {
+                let mut failures = requests.range(..place).map(|(failure, _)| *failure);
+                let first_without = failures.find(|failure| {
+                    turn_of(history, *failure) == turn_of(history, place)
+                        && !retries.pauses.contains_key(failure)
+                });
+                retries
+                    .pauses
+                    .extend(first_without.map(|it| (it, pause(history, place))));
+            }
+        }
+        retries
+    }
+
+    /// Returns where the delay after a failure has ended, if that was before `place` and in its turn.
+    fn resumed_before(&self, failure: usize, place: usize) -> Option<usize> {
+        let pause = self.pauses.get(&failure).filter(|it| !it.is_immediate)?;
+        let turn = turn_of(self.history, place);
+        pause
+            .fired
+            .filter(|fired| *fired < place && turn_of(self.history, *fired) == turn)
+    }
+
+    fn is_attempt(&self, place: usize) -> bool {
+        self.attempts.values().any(|it| *it == place)
+    }
+
+    /// Returns the timers after which a retry policy has given up.
+    fn last_pauses(&self, last_turn: usize) -> BTreeMap<usize, Pause> {
+        let mut last_pauses = BTreeMap::new();
+        for (failure, pause) in &self.pauses {
+            let fired_in = pause.fired.map(|it| turn_of(self.history, it));
+            let led_to_attempt = fired_in.is_some_and(|turn| {
+                inputs(self.history, turn) == 1
+                    && decisions(self.history, turn).any(|it| self.is_attempt(it))
+            });
+            if !self.attempts.contains_key(failure)
+                && !led_to_attempt
+                && self.spare_timers(turn_of(self.history, *failure), &last_pauses) > 0
+                && (pause.is_immediate || fired_in == Some(last_turn))
+            {
+                last_pauses.insert(*failure, *pause);
+            }
+        }
+        last_pauses
+    }
+
+    /// Returns how many timers of a turn are explained neither by a retry nor by one of `last_pauses`.
+    fn spare_timers(&self, turn: usize, last_pauses: &BTreeMap<usize, Pause>) -> usize {
+        let timers = decisions(self.history, turn).filter(|it| is_timer(&self.history[*it]));
+        let failures = self.attempts.keys().chain(last_pauses.keys());
+        let explained = failures.filter(|it| turn_of(self.history, **it) == turn);
+        timers.count().saturating_sub(explained.count())
+    }
+}
+
+/// Describes the timer that is created at a place.
+fn pause(history: &[Event], created: usize) -> Pause {
+    let What::TimerCreated { due } = history[created].what else {
+        unreachable!("only timers are pauses");
+    };
+    let is_fired = |at: &usize| matches!(history[*at].what, What::TimerFired { of, .. } if of == history[created].id);
+    let mut before = history[..created].iter();
+    let turn = before.rfind(|event| event.what == What::OrchestratorStarted);
+    Pause {
+        created,
+        fired: (created..history.len()).find(is_fired),
+        is_immediate: Some(due) <= turn.and_then(|event| event.at),
+    }
+}
+
+fn is_timer(event: &Event) -> bool {
+    matches!(event.what, What::TimerCreated { .. })
+}
+
+/// Returns the places of the actions of a turn, except for the end.
+fn decisions(history: &[Event], turn: usize) -> impl Iterator<Item = usize> {
+    (0..history.len()).filter(move |place| {
+        let event = &history[*place];
+        let is_end = matches!(event.what, What::ExecutionCompleted { .. });
+        event.id >= 0 && !is_end && turn_of(history, *place) == turn
+    })
+}
+
+/// Returns how many events may have let the orchestrator continue in a turn. A rewind counts for the turn after it.
+fn inputs(history: &[Event], turn: usize) -> usize {
+    let counts = |(place, event): &(usize, &Event)| match event.what {
+        What::ExecutionRewound(_) => turn_of(history, *place) + 1 == turn,
+        What::OrchestratorStarted
+        | What::ExecutionSuspended(_)
+        | What::ExecutionResumed(_)
+        | What::ExecutionTerminated { .. }
+        | What::ExecutionCompleted { .. } => false,
+        _ => event.id < 0 && turn_of(history, *place) == turn,
+    };
+    history.iter().enumerate().filter(counts).count()
 }
 
 /// Returns the places of every failure of an activity and of its request. Used by a deliberate mistake of the model.
@@ -88,36 +273,24 @@ fn failures(history: &[Event]) -> BTreeMap<usize, Option<usize>> {
     failures
 }
 
-/// Returns the failures after which the same request was tried again, each with the place of that attempt.
-fn retries(history: &[Event], failures: &BTreeMap<usize, Option<usize>>) -> BTreeMap<usize, usize> {
-    let mut retries = BTreeMap::new();
-    for (place, event) in history.iter().enumerate() {
-        let is_same =
-            |of: &Option<usize>| of.is_some_and(|of| is_same(&history[of].what, &event.what));
-        let mut before = failures.range(..place).rev();
-        let failed = before.find(|(failure, of)| !retries.contains_key(*failure) && is_same(of));
-        if let Some((failure, _)) = failed {
-            retries.insert(*failure, place);
-        }
-    }
-    retries
-}
-
-fn is_same(one: &What, other: &What) -> bool {
-    match (one, other) {
-        (
-            What::TaskScheduled { name, input },
-            What::TaskScheduled {
-                name: other,
-                input: others,
-            },
-        ) => (name, input) == (other, others) && input.is_some(),
+/// Returns whether `next` is known to repeat a request.
+fn is_same(request: &What, next: &What, is_upgraded: bool) -> bool {
+    match (request, next) {
+        (What::TaskScheduled { input, .. }, _) => request == next && input.is_some(),
         (
             What::ChildCreated { instance, .. },
             What::ChildCreated {
                 instance: other, ..
             },
-        ) => instance == other,
+        ) => instance == other && (is_alike(request, next) || !is_upgraded),
         _ => false,
+    }
+}
+
+/// Returns whether `next` may repeat a request: activities may lack inputs, and children may get a new id each time.
+fn is_alike(request: &What, next: &What) -> bool {
+    match (request, next) {
+        (What::ChildCreated { name, .. }, What::ChildCreated { name: other, .. }) => name == other,
+        _ => request == next,
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::Model;
 use super::children::{ChildEnd, ParentLink, Waiting, may_be_an_instance};
-use super::failures::{every_failure, undone};
+use super::failures::{Undone, every_failure, undone};
 use super::orchestrations::{Beginning, Instance};
 use super::post::Says;
 use super::slip::Slip;
@@ -23,6 +23,8 @@ pub(super) struct RewoundChild {
     link: ParentLink,
     /// The parent's execution before the rewind.
     old_execution: Id,
+    /// The action's id before the rewind.
+    old_task: i32,
     /// Whether the parent's history had the child's failure.
     failed: bool,
 }
@@ -44,22 +46,12 @@ impl Model {
     /// timers that have not fired, and for children without a result.
     fn go_back(&mut self, id: &str, reason: Text) {
         let (now, execution, episode) = (self.now, self.made_up(), self.number());
-        let (keeps, forgets) = (
-            self.slips(Slip::RewindKeepsFailures),
-            self.slips(Slip::RewindForgetsWhatWasHandled),
-        );
+        let undone = self.undone(&self.instances[id].history);
         let instance = self.instance(id);
-        let mut undone = undone(&instance.history);
-        if keeps {
-            undone
-                .retain(|place| matches!(instance.history[*place].what, What::ChildFailed { .. }));
-        }
-        if forgets {
-            undone.extend(every_failure(&instance.history));
-        }
-        let failed_children = failed_children(&instance.history, &undone);
+        let failed_children = failed_children(&instance.history, &undone.places);
+        let children = waited_for(&undone.without(&instance.history));
         let old_execution = std::mem::replace(&mut instance.execution, execution);
-        instance.history = without(&instance.history, &undone);
+        instance.history = undone.rest(&instance.history);
         for event in &mut instance.history {
             if let What::ExecutionStarted(started) = &mut event.what {
                 started.execution.clone_from(&instance.execution);
@@ -83,16 +75,40 @@ impl Model {
             self.instance(id).timers.insert(number, timer);
         }
         self.fire_if_due(id, made_after);
-        for (action, created) in waited_for(&self.instances[id].history) {
+        for (action, created) in children {
             let failed = failed_children.contains(&action);
-            self.wait_again(id, action, created, &old_execution, &reason, failed);
+            let ids = (action, undone.new_id(action));
+            self.wait_again(id, ids, created, &old_execution, &reason, failed);
         }
+    }
+
+    fn undone(&self, history: &[Event]) -> Undone {
+        let follows_timers = self.is_upgraded() && !self.slips(Slip::RewindKeepsLastTimers);
+        let mut undone = undone(history, follows_timers);
+        if self.slips(Slip::RewindKeepsFailures) {
+            let is_child = |place: &usize| matches!(history[*place].what, What::ChildFailed { .. });
+            undone.places.retain(is_child);
+        }
+        if self.slips(Slip::RewindForgetsWhatWasHandled) {
+            undone.places.extend(every_failure(history));
+        }
+        if self.slips(Slip::RewindLeavesGapsInIds) {
+            undone.timers.clear();
+        }
+        undone
+    }
+
+    /// Returns the children that a rewind of the instance waits for again.
+    fn children_after_rewind(&self, instance: &Instance) -> Vec<Id> {
+        let kept = self.undone(&instance.history).without(&instance.history);
+        let children = waited_for(&kept);
+        children.iter().map(|(_, it)| child_id(it)).collect()
     }
 
     fn wait_again(
         &mut self,
         id: &str,
-        task: i32,
+        (old_task, task): (i32, i32),
         created: What,
         old_execution: &str,
         reason: &Text,
@@ -137,6 +153,7 @@ impl Model {
             beginning,
             link,
             old_execution: old_execution.to_owned(),
+            old_task,
             failed,
         });
         self.send(id, &child, says);
@@ -154,7 +171,7 @@ impl Model {
         let is_ours = record.parent.as_ref().is_some_and(|it| {
             it.parent.instance == parent.instance
                 && it.parent.execution == child.old_execution
-                && it.parent.task == parent.task
+                && it.parent.task == child.old_task
         });
         let (live, status) = (record.is_live(), record.status);
         let is_known = live || status == Status::Failed || !child.failed;
@@ -181,8 +198,7 @@ impl Model {
     /// Returns whether a rewind of the instance includes children.
     pub(crate) fn waits_for_children(&self, id: &str) -> bool {
         let instance = self.instances.get(id);
-        instance
-            .is_some_and(|it| !waited_for(&without(&it.history, &undone(&it.history))).is_empty())
+        instance.is_some_and(|it| !self.children_after_rewind(it).is_empty())
     }
 
     /// Returns whether the model describes everything that a rewind of the instance causes. It does not if an instance
@@ -193,12 +209,7 @@ impl Model {
             let Some(instance) = self.instances.get(&id) else {
                 continue;
             };
-            let kept = without(&instance.history, &undone(&instance.history));
-            if self.is_upgraded() && has_timer_after_failure(&instance.history) {
-                return false;
-            }
-            let children = waited_for(&kept);
-            let children: Vec<Id> = children.iter().map(|(_, it)| child_id(it)).collect();
+            let children = self.children_after_rewind(instance);
             let distinct: BTreeSet<&Id> = children.iter().collect();
             if distinct.len() < children.len() || !is_plain(instance) || !seen.insert(id) {
                 return false;
@@ -207,17 +218,6 @@ impl Model {
         }
         true
     }
-}
-
-/// Returns whether a timer was created in the turn of a failure, as retry policies do.
-fn has_timer_after_failure(history: &[Event]) -> bool {
-    let mut turns = history.split(|event| matches!(event.what, What::OrchestratorStarted));
-    turns.any(|turn| {
-        let is_failure =
-            |it: &&Event| matches!(it.what, What::TaskFailed { .. } | What::ChildFailed { .. });
-        let mut after = turn.iter().skip_while(|it| !is_failure(it));
-        after.any(|it| matches!(it.what, What::TimerCreated { .. }))
-    })
 }
 
 fn is_plain(instance: &Instance) -> bool {
@@ -251,15 +251,6 @@ fn failed_children(history: &[Event], undone: &BTreeSet<usize>) -> Vec<i32> {
         _ => None,
     });
     failed.collect()
-}
-
-/// Returns the history without the events at these places and without the end.
-fn without(history: &[Event], gone: &BTreeSet<usize>) -> Vec<Event> {
-    let all = history.iter().enumerate();
-    let kept = all.filter(|(at, event)| {
-        !matches!(event.what, What::ExecutionCompleted { .. }) && !gone.contains(at)
-    });
-    kept.map(|(_, event)| event.clone()).collect()
 }
 
 /// Returns the children that were created and have no result, with the ids of their actions.

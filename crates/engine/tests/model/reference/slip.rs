@@ -35,6 +35,10 @@ pub(crate) enum Slip {
     RewindKeepsFailures,
     /// A rewind takes handled failures of activities out of the history, too.
     RewindForgetsWhatWasHandled,
+    /// A rewind takes the last timer of a retry policy for a decision.
+    RewindKeepsLastTimers,
+    /// Actions after a timer that a rewind removes keep their ids.
+    RewindLeavesGapsInIds,
     /// A child does not inherit tags.
     ChildrenForgetTags,
     /// Operations without a result in the worker's answer are lost.
@@ -44,7 +48,7 @@ pub(crate) enum Slip {
 }
 
 impl Slip {
-    pub(crate) const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 21] = [
         Self::RepeatedSignalsCount,
         Self::EventsArriveTwice,
         Self::LocksOutliveTheirOwner,
@@ -61,6 +65,8 @@ impl Slip {
         Self::LockRequestsAreOvertaken,
         Self::RewindKeepsFailures,
         Self::RewindForgetsWhatWasHandled,
+        Self::RewindKeepsLastTimers,
+        Self::RewindLeavesGapsInIds,
         Self::ChildrenForgetTags,
         Self::PartialBatchesLoseTheRest,
         Self::CustomStatusEndsWithItsGeneration,
