@@ -13,8 +13,8 @@ use crate::{Activity, Operation, Orchestration};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Aliases {
     by_path: HashMap<&'static str, Option<String>>,
-    /// The paths that a warning has named.
-    reported: Arc<Mutex<HashSet<String>>>,
+    /// The paths that were called without being registered.
+    unregistered: Arc<Mutex<HashSet<String>>>,
 }
 
 impl Aliases {
@@ -76,12 +76,16 @@ impl Aliases {
 
     /// Returns the registered function whose own name is that of `path`, but only the first time.
     fn new_namesake(&self, path: &str) -> Option<&'static str> {
+        let mut unregistered = self.unregistered.lock().ok()?;
+        if unregistered.contains(path) {
+            return None;
+        }
+        unregistered.insert(path.to_owned());
         let name = last_segment(path);
         let mut registered = self.by_path.iter();
         let (other, _) =
             registered.find(|(other, alias)| alias.is_none() && last_segment(other) == name)?;
-        let is_new = self.reported.lock().ok()?.insert(path.to_owned());
-        is_new.then_some(*other)
+        Some(other)
     }
 }
 
