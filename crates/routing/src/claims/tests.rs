@@ -36,6 +36,7 @@ const THREE: NodeId = NodeId(3);
 struct World {
     links: MemoryLinks,
     nodes: Vec<(NodeId, Node)>,
+    turn_patience: Duration,
 }
 
 struct Node {
@@ -90,15 +91,41 @@ impl World {
         world
     }
 
+    /// Runs a test that holds a turn twice: with the default patience, and with leaders that never offer it again.
+    async fn with_held_turns(test: impl AsyncFn(Self)) {
+        for patience in [Config::default().turn_patience, Duration::ZERO] {
+            let world = Self::apart_with(&[ONE, TWO], patience).await;
+            world.meet().await;
+            test(world).await;
+        }
+    }
+
+    /// Checks that a stream gets no item, for a time in which no held turn is offered again.
+    async fn nothing_yet(&self, stream: &mut WorkerStream) {
+        if self.turn_patience.is_zero() {
+            return nothing(stream).await;
+        }
+        let claimed = timeout(self.turn_patience / 3, stream.next()).await;
+        assert!(claimed.is_err(), "{claimed:?}");
+    }
+
     /// Starts nodes without links.
     async fn apart(nodes: &[NodeId]) -> Self {
+        Self::apart_with(nodes, Config::default().turn_patience).await
+    }
+
+    async fn apart_with(nodes: &[NodeId], turn_patience: Duration) -> Self {
         let links = MemoryLinks::new();
         let mut started = Vec::new();
         for node in nodes {
-            started.push((*node, Node::start(*node, &links).await));
+            started.push((*node, Node::start(*node, &links, turn_patience).await));
         }
         let nodes = started;
-        Self { links, nodes }
+        Self {
+            links,
+            nodes,
+            turn_patience,
+        }
     }
 
     async fn meet(&self) {
@@ -124,7 +151,7 @@ impl World {
 }
 
 impl Node {
-    async fn start(node: NodeId, links: &MemoryLinks) -> Self {
+    async fn start(node: NodeId, links: &MemoryLinks, turn_patience: Duration) -> Self {
         let count = PartitionCount::new(1).expect("a power of two");
         let rows = MemStore::new().partition(PartitionId(0)).expect("memory");
         let state = PartitionState::new(PartitionId(0), count);
@@ -133,8 +160,7 @@ impl Node {
             count,
             node,
             config: Config {
-                // Tests hold turns while they check that nothing else arrives.
-                turn_patience: Duration::ZERO,
+                turn_patience,
                 checkpoint_thread: CheckpointThread::Caller,
                 ..Config::default()
             },
@@ -375,22 +401,24 @@ async fn filters_and_kinds_are_respected() {
 
 #[tokio::test(start_paused = true)]
 async fn when_the_link_is_cut_slots_are_free_and_items_offered_again() {
-    let world = World::start(&[ONE, TWO]).await;
-    let mut stream = world.node(ONE).stream(3);
-    for id in ["a", "b"] {
-        world.node(TWO).create(id).await;
-        next(&mut stream).await;
-    }
-    assert_eq!(world.node(ONE).out(), 2);
-    world.links.cut_off(ONE);
-    until(|| world.node(ONE).out() == 0).await;
-    let mut local = world.node(TWO).stream(1);
-    let claimed = next(&mut local).await;
-    assert_eq!(claimed.key(), &key("a"), "the oldest first");
-    nothing(&mut stream).await;
-    world.links.reconnect(ONE);
-    assert_eq!(text(&next(&mut stream).await), "orchestration of b");
-    assert_eq!(world.node(ONE).out(), 1);
+    World::with_held_turns(async |world| {
+        let mut stream = world.node(ONE).stream(3);
+        for id in ["a", "b"] {
+            world.node(TWO).create(id).await;
+            next(&mut stream).await;
+        }
+        assert_eq!(world.node(ONE).out(), 2);
+        world.links.cut_off(ONE);
+        until(|| world.node(ONE).out() == 0).await;
+        let mut local = world.node(TWO).stream(1);
+        let claimed = next(&mut local).await;
+        assert_eq!(claimed.key(), &key("a"), "the oldest first");
+        world.nothing_yet(&mut stream).await;
+        world.links.reconnect(ONE);
+        assert_eq!(text(&next(&mut stream).await), "orchestration of b");
+        assert_eq!(world.node(ONE).out(), 1);
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -413,37 +441,41 @@ async fn an_open_claim_leaves_no_leases_when_its_link_is_cut() {
 
 #[tokio::test(start_paused = true)]
 async fn items_for_a_stream_that_has_ended_are_given_back() {
-    let world = World::start(&[ONE, TWO]).await;
-    for id in ["a", "b"] {
-        world.node(TWO).create(id).await;
-    }
-    let mut stream = world.node(ONE).stream(1);
-    next(&mut stream).await;
-    let mut second = world.node(ONE).stream(1);
-    world.node(TWO).desk.held.send_replace(true);
-    nothing(&mut second).await;
-    drop((stream, second));
-    let mut local = world.node(TWO).stream(2);
-    assert_eq!(next(&mut local).await.key(), &key("a"), "at once");
-    nothing(&mut local).await;
-    world.node(TWO).desk.held.send_replace(false);
-    assert_eq!(next(&mut local).await.key(), &key("b"));
+    World::with_held_turns(async |world| {
+        for id in ["a", "b"] {
+            world.node(TWO).create(id).await;
+        }
+        let mut stream = world.node(ONE).stream(1);
+        next(&mut stream).await;
+        let mut second = world.node(ONE).stream(1);
+        world.node(TWO).desk.held.send_replace(true);
+        world.nothing_yet(&mut second).await;
+        drop((stream, second));
+        let mut local = world.node(TWO).stream(2);
+        assert_eq!(next(&mut local).await.key(), &key("a"), "at once");
+        world.nothing_yet(&mut local).await;
+        world.node(TWO).desk.held.send_replace(false);
+        assert_eq!(next(&mut local).await.key(), &key("b"));
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_leases_of_a_stream_end_with_it() {
-    let world = World::start(&[ONE, TWO]).await;
-    let mut first = world.node(ONE).stream(1);
-    let mut second = world.node(ONE).stream(1);
-    for id in ["a", "b"] {
-        world.node(TWO).create(id).await;
-    }
-    let (of_first, of_second) = (next(&mut first).await, next(&mut second).await);
-    drop(first);
-    let mut local = world.node(TWO).stream(2);
-    assert_eq!(next(&mut local).await.key(), of_first.key());
-    nothing(&mut local).await;
-    world.node(TWO).answer_turn(&of_second).await;
+    World::with_held_turns(async |world| {
+        let mut first = world.node(ONE).stream(1);
+        let mut second = world.node(ONE).stream(1);
+        for id in ["a", "b"] {
+            world.node(TWO).create(id).await;
+        }
+        let (of_first, of_second) = (next(&mut first).await, next(&mut second).await);
+        drop(first);
+        let mut local = world.node(TWO).stream(2);
+        assert_eq!(next(&mut local).await.key(), of_first.key());
+        world.nothing_yet(&mut local).await;
+        world.node(TWO).answer_turn(&of_second).await;
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -507,36 +539,38 @@ async fn a_draining_stream_stays_open_until_its_remote_leases_have_ended() {
 
 #[tokio::test(start_paused = true)]
 async fn no_instance_waits_for_a_draining_worker_of_another_node() {
-    let world = World::start(&[ONE, TWO]).await;
-    let leader = world.node(TWO);
-    let mut sdk = world.node(ONE).stream_of([1, 0, 0], None);
-    sdk.came_on(1);
-    leader.create("a").await;
-    let first = next(&mut sdk).await;
-    leader.answer_turn(&first).await;
-    leader.create("b").await;
-    let kept = next(&mut sdk).await;
-    // This turn is for the SDK's worker, which has no free slot.
-    let raised = leader.partition().propose(raise("a")).await;
-    assert_eq!(raised.expect("committed"), Reply::Done);
-    let mut framework = leader.partitions.worker_streams().open(StreamSpec {
-        hub: HUB,
-        worker_id: None,
-        limits: [1, 0, 0],
-        filters: None,
-        capabilities: Capabilities {
-            computes_turns: true,
-            ..Capabilities::default()
-        },
-    });
-    nothing(&mut framework).await;
-    let (worker_streams, worker) = (
-        world.node(ONE).partitions.worker_streams(),
-        WorkerName::Connection(1),
-    );
-    assert!(worker_streams.drain_worker(HUB, &worker));
-    assert_eq!(next(&mut framework).await.key(), &key("a"));
-    leader.answer_turn(&kept).await;
+    World::with_held_turns(async |world| {
+        let leader = world.node(TWO);
+        let mut sdk = world.node(ONE).stream_of([1, 0, 0], None);
+        sdk.came_on(1);
+        leader.create("a").await;
+        let first = next(&mut sdk).await;
+        leader.answer_turn(&first).await;
+        leader.create("b").await;
+        let kept = next(&mut sdk).await;
+        // This turn is for the SDK's worker, which has no free slot.
+        let raised = leader.partition().propose(raise("a")).await;
+        assert_eq!(raised.expect("committed"), Reply::Done);
+        let mut framework = leader.partitions.worker_streams().open(StreamSpec {
+            hub: HUB,
+            worker_id: None,
+            limits: [1, 0, 0],
+            filters: None,
+            capabilities: Capabilities {
+                computes_turns: true,
+                ..Capabilities::default()
+            },
+        });
+        world.nothing_yet(&mut framework).await;
+        let (worker_streams, worker) = (
+            world.node(ONE).partitions.worker_streams(),
+            WorkerName::Connection(1),
+        );
+        assert!(worker_streams.drain_worker(HUB, &worker));
+        assert_eq!(next(&mut framework).await.key(), &key("a"));
+        leader.answer_turn(&kept).await;
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,11 +7,7 @@ use super::*;
 const HOUR: u64 = 3_600;
 
 async fn ahead_by_an_hour() -> Node {
-    let config = Config {
-        turn_patience: Duration::ZERO,
-        ..Config::default()
-    };
-    let node = Node::start(config).await;
+    let node = Node::start(Config::default()).await;
     node.clock.set_ahead(HOUR);
     node.create("before").await;
     node.clock.set_ahead(0);
@@ -59,7 +55,7 @@ async fn a_timer_lasts_as_long_as_it_should() {
 async fn an_instance_that_is_scheduled_for_a_point_in_time_begins_then() {
     let node = ahead_by_an_hour().await;
     let mut stream = node.stream(1);
-    claim(&node, &mut stream).await;
+    makes_a_timer(&node, &mut stream, Duration::from_secs(HOUR)).await;
     let start = node.clock.now() + Duration::from_secs(60);
     let partition = node.partition();
     let created = partition.propose(creation_for("a", Some(start)));

@@ -118,6 +118,7 @@ impl Dial for Wires {
 struct Node {
     id: NodeId,
     network: Network,
+    timing: GroupConfig,
     /// The connections that other nodes make to this one.
     wire: Wire,
     ledgers: Vec<Ledger>,
@@ -144,11 +145,15 @@ pub(super) fn timing() -> GroupConfig {
 
 impl Cluster {
     async fn start(config: RemoteConfig) -> Self {
+        Self::start_with(config, timing()).await
+    }
+
+    async fn start_with(config: RemoteConfig, timing: GroupConfig) -> Self {
         let book = AddressBook::default();
         let wires = Wires::default();
         let mut nodes = Vec::new();
         for id in 1..=3 {
-            let node = Node::start(id, &book, &wires, &config).await;
+            let node = Node::start(id, &book, &wires, (&config, &timing)).await;
             nodes.push(node);
         }
         for at in 0..GROUPS.len() {
@@ -262,12 +267,18 @@ pub(super) async fn start_links(
 }
 
 impl Node {
-    async fn start(id: u64, book: &AddressBook, wires: &Wires, config: &RemoteConfig) -> Self {
+    async fn start(
+        id: u64,
+        book: &AddressBook,
+        wires: &Wires,
+        (config, timing): (&RemoteConfig, &GroupConfig),
+    ) -> Self {
         let (links, wire) = start_links(id, book, wires).await;
         let network = Network::remote(NodeId(id), links, config.clone());
         let mut node = Self {
             id: NodeId(id),
             network,
+            timing: timing.clone(),
             wire,
             ledgers: vec![(); GROUPS.len()]
                 .into_iter()
@@ -290,7 +301,7 @@ impl Node {
         let setup = GroupSetup {
             id: GROUPS[at],
             node: self.id,
-            config: timing(),
+            config: self.timing.clone(),
             log: self.disks[at].open(GROUPS[at]),
             machine: self.ledgers[at].machine(),
             network: self.network.clone(),
@@ -316,7 +327,15 @@ async fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> 
 
 #[tokio::test]
 async fn groups_elect_replicate_and_hand_over() {
-    let mut cluster = Cluster::start(RemoteConfig::default()).await;
+    // A read barrier fails if the followers take longer than one heartbeat interval. This is the timing of a server.
+    let timing = GroupConfig {
+        heartbeat_interval: Duration::from_secs(1),
+        election_timeout_min: Duration::from_millis(2_500),
+        election_timeout_max: Duration::from_secs(3),
+        quorum_loss_probe_interval: Duration::from_secs(6),
+        ..timing()
+    };
+    let mut cluster = Cluster::start_with(RemoteConfig::default(), timing).await;
     for group in 0..GROUPS.len() {
         cluster.propose(group, 40, 20).await;
     }
@@ -324,16 +343,7 @@ async fn groups_elect_replicate_and_hand_over() {
         cluster.converge(group).await;
     }
     let (at, old, old_term) = cluster.leader(0).await;
-    // On a busy machine, the barrier may ask to be repeated. Any other error means that the leadership is lost.
-    let confirmed = async {
-        loop {
-            match old.read_barrier().await {
-                Err(crate::ReadError::RetryHere) => tokio::task::yield_now().await,
-                ended => return ended,
-            }
-        }
-    };
-    assert_eq!(time::timeout(DEADLINE, confirmed).await, Ok(Ok(())));
+    assert_eq!(old.read_barrier().await, Ok(()));
     let next = (at + 1) % 3;
     let trigger = old.raft().trigger();
     let asked = trigger.transfer_leader(cluster.nodes[next].id).await;
