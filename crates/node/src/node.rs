@@ -14,7 +14,7 @@ use longhaul_partition::{Partition, Partitions};
 use longhaul_peer::Links;
 use longhaul_replication::{Group, Network, NodeId, RolledBack, is_rolled_back};
 use longhaul_routing::{ClusterSetup, Router, RouterSetup};
-use longhaul_storage::RocksStore;
+use longhaul_storage::{RocksStore, Store};
 use longhaul_wal::Wal;
 use parking_lot::Mutex;
 use tokio::sync::watch;

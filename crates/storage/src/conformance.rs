@@ -3,12 +3,9 @@
 //! A test calls each of [`ALL`] with a [`Subject`] of its own.
 
 mod crashes;
-mod snapshots;
 mod transfers;
 mod views;
 mod writes;
-
-use std::path::PathBuf;
 
 use bytes::Bytes;
 use longhaul_engine::tables::PartitionState;
@@ -25,16 +22,13 @@ pub trait Subject {
 
     /// Simulates a crash and a restart of the node.
     fn crash(&mut self);
-
-    /// Creates an empty directory.
-    fn scratch(&mut self) -> PathBuf;
 }
 
 /// A check of one requirement. Panics if the store does not meet it.
 pub type Behaviour = fn(&mut dyn Subject);
 
 /// All requirements, with their names.
-pub const ALL: [(&str, Behaviour); 21] = [
+pub const ALL: [(&str, Behaviour); 16] = [
     ("writes are visible at once", writes::are_visible_at_once),
     (
         "a batch is performed in order",
@@ -62,17 +56,6 @@ pub const ALL: [(&str, Behaviour); 21] = [
         crashes::keep_what_is_called_durable,
     ),
     ("facts of the node survive a crash", crashes::keep_facts),
-    (
-        "an export replaces a partition elsewhere",
-        snapshots::replace_a_partition,
-    ),
-    ("an import survives a crash", snapshots::survive_a_crash),
-    ("an export is of one moment", snapshots::are_of_one_moment),
-    ("damaged files change nothing", snapshots::must_be_whole),
-    (
-        "files of another partition are refused",
-        snapshots::must_be_of_the_partition,
-    ),
     (
         "rows that arrived replace a partition",
         transfers::replace_a_partition,

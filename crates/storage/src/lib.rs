@@ -19,7 +19,6 @@ pub mod mem;
 pub mod records;
 pub mod rocks;
 pub mod rows;
-pub mod snapshot;
 pub mod tables;
 pub mod testing;
 pub mod transfer;

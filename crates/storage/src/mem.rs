@@ -6,7 +6,6 @@
 mod rows;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,9 +14,7 @@ use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 pub use rows::MemRows;
 
-use crate::records::FileFormat;
 use crate::rows::{CompleteRows, Rows, StagedRows, Store};
-use crate::snapshot;
 
 /// The rows of all partitions of a node. Clones share them, as successive processes share a disk.
 #[derive(Clone, Default)]
@@ -50,35 +47,13 @@ impl MemStore {
     pub fn rows(&self, partition: PartitionId) -> Arc<MemRows> {
         let mut node = self.node.lock();
         let rows = node.partitions.entry(partition);
-        Arc::clone(rows.or_insert_with(|| Arc::new(MemRows::new(1))))
-    }
-
-    fn replace(
-        &self,
-        partition: PartitionId,
-        make: impl FnOnce(u64) -> Result<MemRows, TableFault>,
-    ) -> Result<Arc<dyn Rows>, TableFault> {
-        let mut node = self.node.lock();
-        let old = node.partitions.get(&partition);
-        let incarnation = old.map_or(1, |rows| rows.incarnation() + 1);
-        let new = Arc::new(make(incarnation)?);
-        if let Some(old) = node.partitions.insert(partition, Arc::clone(&new)) {
-            old.retire();
-        }
-        Ok(new)
+        Arc::clone(rows.or_insert_with(|| Arc::new(MemRows::of(BTreeMap::new()))))
     }
 }
 
 impl Store for MemStore {
     fn partition(&self, partition: PartitionId) -> Result<Arc<dyn Rows>, TableFault> {
         Ok(self.rows(partition))
-    }
-
-    fn import(&self, partition: PartitionId, dir: &Path) -> Result<Arc<dyn Rows>, TableFault> {
-        let manifest = snapshot::verify(dir, partition, FileFormat::Rows)?;
-        self.replace(partition, |incarnation| {
-            MemRows::import(incarnation, dir, &manifest)
-        })
     }
 
     fn stage(&self, partition: PartitionId) -> Result<Box<dyn StagedRows>, TableFault> {
@@ -139,6 +114,15 @@ impl CompleteRows for MemStaged {
             partition,
             rows,
         } = *self;
-        store.replace(partition, |incarnation| Ok(MemRows::of(incarnation, rows)))
+        let new = Arc::new(MemRows::of(rows));
+        if let Some(old) = store
+            .node
+            .lock()
+            .partitions
+            .insert(partition, Arc::clone(&new))
+        {
+            old.retire();
+        }
+        Ok(new)
     }
 }

@@ -23,7 +23,6 @@ mod incarnation;
 mod instance;
 mod instance_counts;
 mod list;
-mod manifest;
 mod message;
 mod partition;
 #[cfg(test)]
@@ -44,6 +43,5 @@ pub use incarnation::{decode_incarnation, encode_incarnation};
 pub use instance::{decode_instance, put_instance};
 pub use instance_counts::InstanceCounts;
 pub use list::{decode_list_row, put_list_row};
-pub use manifest::{FileFormat, SnapshotFile, SnapshotManifest};
 pub use message::{decode_message, put_message};
 pub use partition::{PartitionRow, Position, decode_partition_row, put_partition_row};

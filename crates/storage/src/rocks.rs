@@ -12,8 +12,6 @@
 //! ingested into a new one while the old one is still complete.
 
 mod disk_full;
-mod export;
-mod import;
 mod node_metadata;
 mod options;
 mod rows;
@@ -126,55 +124,6 @@ impl RocksStore {
         })
     }
 
-    /// Returns whether a write is waiting for free space on a full disk.
-    #[must_use]
-    pub fn lacks_room(&self) -> bool {
-        self.database.room.is_lacking()
-    }
-
-    /// Returns whether the database refuses all writes until it is opened again, although its disk has free space
-    /// again. All missing changes are in the node's log.
-    #[must_use]
-    pub fn must_reopen(&self) -> bool {
-        self.database.room.must_reopen()
-    }
-
-    /// Returns the size of a partition's files, in bytes; 0 if it has none.
-    #[must_use]
-    pub fn file_bytes(&self, partition: PartitionId) -> u64 {
-        let bytes = self.family_of(partition).and_then(|family| {
-            let property = rocksdb::properties::LIVE_SST_FILES_SIZE;
-            self.database
-                .db
-                .property_int_value_cf(&family, property)
-                .ok()?
-        });
-        bytes.unwrap_or(0)
-    }
-
-    /// Rewrites all files of a partition without the rows that were removed or replaced. Blocks for a long time. Returns
-    /// whether it has got to the end: see [`RocksStore::end_compactions`].
-    #[must_use]
-    pub fn compact(&self, partition: PartitionId) -> bool {
-        if let Some(family) = self.family_of(partition) {
-            let mut options = CompactOptions::default();
-            options.set_exclusive_manual_compaction(false);
-            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-            self.database
-                .db
-                .compact_range_cf_opt(&family, None::<&[u8]>, None::<&[u8]>, &options);
-        }
-        !self.database.ends_compactions.load(Ordering::Relaxed) && !self.lacks_room()
-    }
-
-    /// Makes present and future calls of [`RocksStore::compact`] return early. Nothing can be flushed afterwards.
-    pub fn end_compactions(&self) {
-        self.database
-            .ends_compactions
-            .store(true, Ordering::Relaxed);
-        self.database.db.cancel_all_background_work(false);
-    }
-
     fn family_of(&self, partition: PartitionId) -> Option<Arc<BoundColumnFamily<'_>>> {
         let copy = self.database.current(partition).ok()??;
         self.database.family(&copy.name()).ok()
@@ -212,11 +161,6 @@ impl Store for RocksStore {
         Ok(Arc::new(self.rows(partition)?))
     }
 
-    fn import(&self, partition: PartitionId, dir: &Path) -> Result<Arc<dyn Rows>, TableFault> {
-        let copy = self.database.import(partition, dir)?;
-        Ok(Arc::new(RocksRows::open(Arc::clone(&self.database), copy)?))
-    }
-
     fn stage(&self, partition: PartitionId) -> Result<Box<dyn StagedRows>, TableFault> {
         let number = self.database.stagings.fetch_add(1, Ordering::Relaxed);
         let database = Arc::clone(&self.database);
@@ -244,6 +188,44 @@ impl Store for RocksStore {
 
     fn put_node_fact(&self, key: &[u8], value: &[u8]) -> Result<(), TableFault> {
         self.database.put_fact(&node_metadata::key(key), value)
+    }
+
+    fn lacks_room(&self) -> bool {
+        self.database.room.is_lacking()
+    }
+
+    fn must_reopen(&self) -> bool {
+        self.database.room.must_reopen()
+    }
+
+    fn file_bytes(&self, partition: PartitionId) -> u64 {
+        let bytes = self.family_of(partition).and_then(|family| {
+            let property = rocksdb::properties::LIVE_SST_FILES_SIZE;
+            self.database
+                .db
+                .property_int_value_cf(&family, property)
+                .ok()?
+        });
+        bytes.unwrap_or(0)
+    }
+
+    fn compact(&self, partition: PartitionId) -> bool {
+        if let Some(family) = self.family_of(partition) {
+            let mut options = CompactOptions::default();
+            options.set_exclusive_manual_compaction(false);
+            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+            self.database
+                .db
+                .compact_range_cf_opt(&family, None::<&[u8]>, None::<&[u8]>, &options);
+        }
+        !self.database.ends_compactions.load(Ordering::Relaxed) && !self.lacks_room()
+    }
+
+    fn end_compactions(&self) {
+        self.database
+            .ends_compactions
+            .store(true, Ordering::Relaxed);
+        self.database.db.cancel_all_background_work(false);
     }
 }
 

@@ -17,15 +17,12 @@
 mod batch;
 
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 
 pub use batch::{Operation, RowBatch};
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 use longhaul_types::PartitionId;
-
-use crate::records::SnapshotManifest;
 
 /// A key and its value.
 pub type Row = (Bytes, Bytes);
@@ -72,18 +69,12 @@ pub trait Rows: Send + Sync {
     /// # Errors
     /// [`TableFault`] if the store is broken.
     fn flush(&self) -> Result<(), TableFault>;
-
-    /// Writes a snapshot of all rows, with a manifest, into files in `dir`, which must exist and be empty.
-    ///
-    /// # Errors
-    /// [`TableFault`] if the store is broken, the files cannot be written, or no checkpoint was written yet.
-    fn export(&self, dir: &Path) -> Result<SnapshotManifest, TableFault>;
 }
 
 /// A snapshot of the rows of one partition replica. Drop it soon, because the store keeps older versions of rows for
 /// it.
 ///
-/// A view may fail after [`Store::import`] has replaced the rows.
+/// A view may fail after [`CompleteRows::install`] has replaced the rows.
 pub trait RowsView: Send + Sync {
     /// Returns the value of a row.
     ///
@@ -117,19 +108,14 @@ pub trait Cursor {
 }
 
 /// The rows of all partition replicas of a node, and metadata of the node itself, called facts.
+///
+/// The provided functions are those of a store without files.
 pub trait Store: Send + Sync {
     /// Returns the rows of a partition, which has none at first.
     ///
     /// # Errors
     /// [`TableFault`] if the store is broken.
     fn partition(&self, partition: PartitionId) -> Result<Arc<dyn Rows>, TableFault>;
-
-    /// Replaces the rows of `partition` by those that were exported into `dir`, durably and atomically: a crash leaves
-    /// either the old rows or the new ones. Handles to the old rows fail afterwards. `dir` is not changed.
-    ///
-    /// # Errors
-    /// [`TableFault`] if the store is broken, the files are damaged, or they are another partition's.
-    fn import(&self, partition: PartitionId, dir: &Path) -> Result<Arc<dyn Rows>, TableFault>;
 
     /// Begins to collect rows that will replace those of `partition`. They are stored separately until they are
     /// installed. Several collections for the same partition may exist at a time.
@@ -163,6 +149,32 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// [`TableFault`] if the store is broken.
     fn put_node_fact(&self, key: &[u8], value: &[u8]) -> Result<(), TableFault>;
+
+    /// Returns whether a write is waiting for free space on a full disk.
+    fn lacks_room(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the store refuses all writes until it is opened again, although its disk has free space
+    /// again. All missing changes are in the node's log.
+    fn must_reopen(&self) -> bool {
+        false
+    }
+
+    /// Returns the size of a partition's files, in bytes; 0 if it has none.
+    fn file_bytes(&self, _partition: PartitionId) -> u64 {
+        0
+    }
+
+    /// Rewrites all files of a partition without the rows that were removed or replaced. Blocks for a long time. Returns
+    /// whether it has got to the end: see [`Store::end_compactions`].
+    #[must_use]
+    fn compact(&self, _partition: PartitionId) -> bool {
+        true
+    }
+
+    /// Makes present and future calls of [`Store::compact`] return early. Nothing can be flushed afterwards.
+    fn end_compactions(&self) {}
 }
 
 /// Collects rows that will replace those of a partition. If this is dropped, they are removed.

@@ -3,14 +3,14 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use longhaul_storage::records::{self, Corrupt, SnapshotManifest};
+use longhaul_storage::records::{self, Corrupt};
 
 pub(crate) fn run(input: &[u8]) {
     let Some((kind, record)) = input.split_first() else {
         return;
     };
     let record = Bytes::copy_from_slice(record);
-    match kind % 8 {
+    match kind % 7 {
         0 => reread(record, records::decode_batch, records::encode_batch),
         1 => reread(record, records::decode_instance, |it| {
             put(|out| records::put_instance(it, out))
@@ -27,10 +27,9 @@ pub(crate) fn run(input: &[u8]) {
         5 => reread(record, records::decode_history_run, |it| {
             put(|out| records::put_history_run(it, out))
         }),
-        6 => reread(record, records::decode_incarnation, |it| {
+        _ => reread(record, records::decode_incarnation, |it| {
             records::encode_incarnation(*it)
         }),
-        _ => reread(record, SnapshotManifest::decode, SnapshotManifest::encode),
     }
 }
 

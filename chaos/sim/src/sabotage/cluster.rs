@@ -1,7 +1,6 @@
 //! Bugs in the surroundings of a cluster's node: its store, and its transport to other partitions.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -129,10 +128,6 @@ impl Store for SabotagedStore {
     fn partition(&self, partition: PartitionId) -> Result<Arc<dyn Rows>, TableFault> {
         let rows = self.inner.partition(partition)?;
         Ok(sabotaged(self.world.sabotage(), rows))
-    }
-
-    fn import(&self, partition: PartitionId, dir: &Path) -> Result<Arc<dyn Rows>, TableFault> {
-        self.inner.import(partition, dir)
     }
 
     fn stage(&self, partition: PartitionId) -> Result<Box<dyn StagedRows>, TableFault> {

@@ -144,14 +144,6 @@ impl Store for Breaking {
         self.inner.partition(partition)
     }
 
-    fn import(
-        &self,
-        partition: PartitionId,
-        dir: &std::path::Path,
-    ) -> Result<Arc<dyn Rows>, TableFault> {
-        self.inner.import(partition, dir)
-    }
-
     fn stage(&self, partition: PartitionId) -> Result<Box<dyn StagedRows>, TableFault> {
         Ok(Box::new(BreakingStage {
             inner: self.inner.stage(partition)?,

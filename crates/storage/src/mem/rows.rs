@@ -2,25 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
-use std::path::Path;
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 use parking_lot::{MappedRwLockReadGuard, MappedRwLockWriteGuard};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::fault::fault;
-use crate::keys;
-use crate::records::{FileFormat, SnapshotManifest, decode_partition_row};
 use crate::rows::{Cursor, Operation, Row, RowBatch, Rows, RowsView};
-use crate::snapshot;
-
-const FILE: &str = "000000.rows";
 
 /// Rows of one partition replica in memory.
 pub struct MemRows {
-    incarnation: u64,
     /// `None` after the rows were replaced or removed. Copied before a change if there are views of them.
     layers: RwLock<Option<Arc<Layers>>>,
 }
@@ -42,49 +35,15 @@ struct Layers {
 }
 
 impl MemRows {
-    pub(super) fn new(incarnation: u64) -> Self {
-        Self {
-            incarnation,
-            layers: RwLock::new(Some(Arc::default())),
-        }
-    }
-
-    /// Reads rows from an export. They are durable.
-    pub(super) fn import(
-        incarnation: u64,
-        dir: &Path,
-        manifest: &SnapshotManifest,
-    ) -> Result<Self, TableFault> {
-        let mut durable = BTreeMap::new();
-        for file in &manifest.files {
-            let path = dir.join(&file.name);
-            let content = std::fs::read(&path).map_err(|error| fault(path.display(), error))?;
-            let mut rest = Bytes::from(content);
-            while rest.has_remaining() {
-                let malformed = || fault(path.display(), "the file is malformed");
-                let key = take_part(&mut rest).ok_or_else(malformed)?;
-                let value = take_part(&mut rest).ok_or_else(malformed)?;
-                durable.insert(key.to_vec(), value);
-            }
-        }
-        Ok(Self::of(incarnation, durable))
-    }
-
-    /// Creates an incarnation with these rows, which are durable.
-    pub(super) fn of(incarnation: u64, durable: BTreeMap<Vec<u8>, Bytes>) -> Self {
+    /// Creates rows that are durable.
+    pub(super) fn of(durable: BTreeMap<Vec<u8>, Bytes>) -> Self {
         let layers = Layers {
             durable,
             fresh: BTreeMap::new(),
         };
         Self {
-            incarnation,
             layers: RwLock::new(Some(Arc::new(layers))),
         }
-    }
-
-    /// Returns the number of this incarnation of the partition.
-    pub(super) fn incarnation(&self) -> u64 {
-        self.incarnation
     }
 
     /// Removes everything that was not flushed.
@@ -111,8 +70,7 @@ impl MemRows {
     }
 
     fn retired(&self) -> TableFault {
-        let place = format!("incarnation {}", self.incarnation);
-        fault(place, "these rows were replaced or removed")
+        fault("memory", "these rows were replaced or removed")
     }
 }
 
@@ -165,23 +123,6 @@ impl Rows for MemRows {
             }
         }
         Ok(())
-    }
-
-    fn export(&self, dir: &Path) -> Result<SnapshotManifest, TableFault> {
-        let layers = Arc::clone(&*self.read()?);
-        let mut content = Vec::new();
-        let mut row = None;
-        for (key, value) in layers.range((Bound::Unbounded, Bound::Unbounded)) {
-            if key == keys::PARTITION {
-                let decoded = decode_partition_row(value.clone());
-                row = Some(decoded.map_err(|corrupt| fault("partition row", corrupt))?);
-            }
-            put_part(&key, &mut content);
-            put_part(&value, &mut content);
-        }
-        snapshot::write_synced(&dir.join(FILE), &content)?;
-        let files = vec![snapshot::describe(dir, FILE)?];
-        snapshot::write_manifest(dir, row, self.incarnation, FileFormat::Rows, files)
     }
 }
 
@@ -289,15 +230,4 @@ impl Layers {
             }
         })
     }
-}
-
-fn put_part(part: &[u8], out: &mut Vec<u8>) {
-    let len = u32::try_from(part.len()).expect("a row is far below 4 GiB");
-    out.extend_from_slice(&len.to_le_bytes());
-    out.extend_from_slice(part);
-}
-
-fn take_part(rest: &mut Bytes) -> Option<Bytes> {
-    let len = rest.try_get_u32_le().ok()? as usize;
-    (len <= rest.len()).then(|| rest.split_to(len))
 }

@@ -310,35 +310,6 @@ fn wrong_fields_of_a_partition_row_are_named() {
 }
 
 #[test]
-fn a_manifest_cannot_name_files_elsewhere() {
-    for name in ["", "..", ".hidden", "a/b", "/etc/passwd", "a\0"] {
-        let manifest = wire::SnapshotManifest {
-            applied: Some(wire::Position::default()),
-            format: wire::FileFormat::Sst.into(),
-            files: vec![wire::SnapshotFile {
-                name: name.to_owned(),
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let refused = SnapshotManifest::decode(envelope::seal(&manifest));
-        assert_eq!(refused, Err(Corrupt::FileName(name.to_owned())));
-    }
-    let unspecified = wire::SnapshotManifest {
-        applied: Some(wire::Position::default()),
-        ..Default::default()
-    };
-    let refused = SnapshotManifest::decode(envelope::seal(&unspecified));
-    assert_eq!(
-        refused,
-        Err(Corrupt::OutOfRange {
-            field: "file format",
-            value: 0
-        })
-    );
-}
-
-#[test]
 fn fields_of_newer_versions_are_skipped() {
     let mut record = envelope::seal(&instance()).to_vec();
     wire_field(&mut record, 1000, b"whatever");

@@ -30,9 +30,6 @@ pub enum Corrupt {
     /// Two entries of a map have the same key.
     #[error("{0} has two entries with the same key")]
     Repeated(&'static str),
-    /// A file name that no snapshot has.
-    #[error("{0:?} is not the name of a snapshot file")]
-    FileName(String),
     /// A key has the wrong form.
     #[error("malformed {0} key")]
     MalformedKey(&'static str),

@@ -102,13 +102,6 @@ fn records_keep_their_bytes() {
         let record = encoded(|out| put_message(&message, out));
         check(name, &message, &record, decode_message);
     }
-    let manifest = samples::manifest();
-    check(
-        "snapshot-manifest",
-        &manifest,
-        &manifest.encode(),
-        SnapshotManifest::decode,
-    );
     check(
         "incarnation",
         &5,

@@ -26,7 +26,7 @@ use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
 use longhaul_engine::tables::PartitionState;
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
 
-use super::{FileFormat, InstanceCounts, PartitionRow, Position, SnapshotFile, SnapshotManifest};
+use super::{InstanceCounts, PartitionRow, Position};
 
 const NOON: Timestamp = Timestamp {
     seconds: 1_767_225_600,
@@ -408,24 +408,6 @@ pub(crate) fn counted_partition_row() -> PartitionRow {
     PartitionRow {
         instance_counts: Some(counts),
         ..indexed_partition_row()
-    }
-}
-
-pub(crate) fn manifest() -> SnapshotManifest {
-    SnapshotManifest {
-        partition: PartitionId(2),
-        incarnation: 5,
-        applied: Position {
-            term: 3,
-            index: 1_000,
-        },
-        membership: payload("voters"),
-        format: FileFormat::Sst,
-        files: vec![SnapshotFile {
-            name: "000000.sst".to_owned(),
-            bytes: 4_096,
-            checksum: 99,
-        }],
     }
 }
 

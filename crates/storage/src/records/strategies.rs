@@ -30,7 +30,7 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::{FileFormat, InstanceCounts, PartitionRow, Position, SnapshotFile, SnapshotManifest};
+use super::{InstanceCounts, PartitionRow, Position};
 
 /// Generates texts of few characters, so that keys collide and are prefixes of each other. The characters include those
 /// that need escaping.
@@ -459,33 +459,4 @@ fn any_counts() -> impl Strategy<Value = Option<InstanceCounts>> {
 
 fn any_position() -> impl Strategy<Value = Position> {
     any::<(u64, u64)>().prop_map(|(term, index)| Position { term, index })
-}
-
-pub(crate) fn any_manifest() -> impl Strategy<Value = SnapshotManifest> {
-    let file = ("[a-z0-9][a-z0-9.]{0,8}", any::<u64>(), any::<u64>()).prop_map(
-        |(name, bytes, checksum)| SnapshotFile {
-            name,
-            bytes,
-            checksum,
-        },
-    );
-    let format = select(vec![FileFormat::Sst, FileFormat::Rows]);
-    let parts = (
-        any_partition(),
-        any::<u64>(),
-        any_position(),
-        payload(),
-        format,
-        vec(file, 0..3),
-    );
-    parts.prop_map(
-        |(partition, incarnation, applied, membership, format, files)| SnapshotManifest {
-            partition,
-            incarnation,
-            applied,
-            membership,
-            format,
-            files,
-        },
-    )
 }

@@ -3,9 +3,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::strategies::{
-    any_batch, any_entity, any_instance, any_manifest, any_message, any_partition_row,
-};
+use super::strategies::{any_batch, any_entity, any_instance, any_message, any_partition_row};
 use super::*;
 
 fn encoded(put: impl FnOnce(&mut Vec<u8>)) -> Bytes {
@@ -45,11 +43,6 @@ proptest! {
     }
 
     #[test]
-    fn manifests_round_trip(manifest in any_manifest()) {
-        prop_assert_eq!(SnapshotManifest::decode(manifest.encode()), Ok(manifest));
-    }
-
-    #[test]
     fn incarnations_and_history_runs_round_trip(number: u64, framed: Vec<u8>) {
         let framed = Bytes::from(framed);
         let run = encoded(|out| put_history_run(&framed, out));
@@ -77,8 +70,7 @@ proptest! {
         let _ = decode_entity(bytes.clone());
         let _ = decode_message(bytes.clone());
         let _ = decode_partition_row(bytes.clone());
-        let _ = decode_history_run(bytes.clone());
-        let _ = SnapshotManifest::decode(bytes);
+        let _ = decode_history_run(bytes);
     }
 }
 

@@ -1,6 +1,5 @@
 //! Rows of one partition replica: one column family.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +10,6 @@ use super::view::RocksView;
 use super::{Database, Incarnation};
 use crate::fault::fault;
 use crate::keys;
-use crate::records::SnapshotManifest;
 use crate::rows::{Operation, Row, RowBatch, Rows, RowsView};
 
 /// Overhead of a RocksDB batch besides keys and values: a header, and for each operation its kind, its column family
@@ -22,7 +20,6 @@ const OPERATION_BYTES: usize = 16;
 /// The rows of one incarnation of a partition.
 pub struct RocksRows {
     pub(super) database: Arc<Database>,
-    pub(super) copy: Incarnation,
     pub(super) family: String,
 }
 
@@ -30,11 +27,7 @@ impl RocksRows {
     pub(super) fn open(database: Arc<Database>, copy: Incarnation) -> Result<Self, TableFault> {
         let family = copy.name();
         database.family(&family)?;
-        Ok(Self {
-            database,
-            copy,
-            family,
-        })
+        Ok(Self { database, family })
     }
 
     /// Looks up the column family. This happens on every call and takes about 50 ns, because a handle cannot be stored
@@ -127,9 +120,5 @@ impl Rows for RocksRows {
         let flush = || self.database.db.flush_cf(&family);
         let flushed = self.database.room.wait(flush);
         flushed.map_err(|error| self.broken(error))
-    }
-
-    fn export(&self, dir: &Path) -> Result<SnapshotManifest, TableFault> {
-        super::export::export(self, dir)
     }
 }

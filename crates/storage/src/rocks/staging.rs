@@ -161,3 +161,76 @@ impl Drop for Place {
         drop(std::fs::remove_dir_all(&self.dir));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rocksdb::{DB, Options};
+
+    use super::*;
+    use crate::conformance::Subject;
+    use crate::testing::OnDisk;
+
+    const PARTITION: PartitionId = PartitionId(3);
+    const OLD: Incarnation = Incarnation {
+        partition: PARTITION,
+        number: 1,
+    };
+    const NEW: Incarnation = Incarnation {
+        partition: PARTITION,
+        number: 2,
+    };
+
+    /// Creates a node whose partition has the value 1, and staged rows with the value 2.
+    fn prepared() -> (OnDisk, RocksStaged) {
+        let disk = OnDisk::new();
+        let rows = disk.rocks().rows(PARTITION).expect("opened");
+        let mut batch = RowBatch::default();
+        batch.put(b"i", &[1]);
+        rows.write(batch).expect("written");
+        rows.flush().expect("flushed");
+        let database = Arc::clone(&disk.rocks().database);
+        let mut staged = RocksStaged::begin(database, PARTITION, 0).expect("begun");
+        staged.put(b"i", &[2]).expect("staged");
+        staged.write_file().expect("written");
+        (disk, staged)
+    }
+
+    fn check(disk: &OnDisk, value: u8, family: &str) {
+        let rows = disk.rocks().rows(PARTITION).expect("opened");
+        assert_eq!(rows.get(b"i").expect("read").as_deref(), Some(&[value][..]));
+        let found = DB::list_cf(&Options::default(), disk.database()).expect("listed");
+        assert_eq!(found, ["default", "node", family]);
+    }
+
+    #[test]
+    fn a_crash_leaves_the_old_rows_before_the_switch_and_the_new_ones_after_it() {
+        for (done, value, family) in [
+            (1, 1, "p3-1"),
+            (2, 1, "p3-1"),
+            (3, 2, "p3-2"),
+            (4, 2, "p3-2"),
+        ] {
+            let (mut disk, staged) = prepared();
+            let database = &disk.rocks().database;
+            let steps: [&dyn Fn() -> Result<(), TableFault>; 4] = [
+                &|| database.create_copy(NEW),
+                &|| database.ingest(NEW, staged.files.clone()),
+                &|| database.make_current(NEW),
+                &|| database.drop_copy(OLD),
+            ];
+            steps[..done].iter().for_each(|step| step().expect("done"));
+            drop(staged);
+            disk.crash();
+            check(&disk, value, family);
+        }
+    }
+
+    #[test]
+    fn an_installation_that_failed_can_be_repeated() {
+        let (disk, staged) = prepared();
+        disk.rocks().database.create_copy(NEW).expect("created");
+        let complete = Box::new(staged).finish().expect("finished");
+        complete.install().expect("installed");
+        check(&disk, 2, "p3-2");
+    }
+}

@@ -1,12 +1,10 @@
 //! Rows that pass their operations to other rows, except for those that a test replaces.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 
-use crate::records::SnapshotManifest;
 use crate::rows::{Row, RowBatch, Rows, RowsView};
 
 /// Replacements for operations of [`Rows`]. Operations without a replacement are passed to the underlying rows.
@@ -75,9 +73,5 @@ impl<A: Alteration> Rows for Altered<A> {
 
     fn flush(&self) -> Result<(), TableFault> {
         self.alteration.flush(&*self.rows)
-    }
-
-    fn export(&self, dir: &Path) -> Result<SnapshotManifest, TableFault> {
-        self.rows.export(dir)
     }
 }

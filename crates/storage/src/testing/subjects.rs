@@ -13,8 +13,6 @@ use crate::rows::Store;
 /// The store in memory.
 pub(crate) struct InMemory {
     store: MemStore,
-    dir: TempDir,
-    scratches: u32,
 }
 
 /// The store on disk.
@@ -22,15 +20,12 @@ pub(crate) struct OnDisk {
     store: Option<RocksStore>,
     dir: TempDir,
     crashes: u32,
-    scratches: u32,
 }
 
 impl InMemory {
     pub(crate) fn new() -> Self {
         Self {
             store: MemStore::new(),
-            dir: new_dir(),
-            scratches: 0,
         }
     }
 }
@@ -43,7 +38,6 @@ impl OnDisk {
             store,
             dir,
             crashes: 0,
-            scratches: 0,
         }
     }
 
@@ -65,10 +59,6 @@ impl Subject for InMemory {
     fn crash(&mut self) {
         self.store.crash();
     }
-
-    fn scratch(&mut self) -> PathBuf {
-        scratch(&self.dir, &mut self.scratches)
-    }
 }
 
 impl Subject for OnDisk {
@@ -86,10 +76,6 @@ impl Subject for OnDisk {
         self.store = None;
         self.store = Some(open(&after));
     }
-
-    fn scratch(&mut self) -> PathBuf {
-        scratch(&self.dir, &mut self.scratches)
-    }
 }
 
 fn new_dir() -> TempDir {
@@ -98,13 +84,6 @@ fn new_dir() -> TempDir {
 
 fn open(dir: &Path) -> RocksStore {
     RocksStore::open(dir, &Config::default()).expect("opened")
-}
-
-fn scratch(dir: &TempDir, count: &mut u32) -> PathBuf {
-    *count += 1;
-    let path = dir.path().join(format!("scratch-{count}"));
-    std::fs::create_dir(&path).expect("created");
-    path
 }
 
 /// Copies the files of an open database that does not remove files. Tables are copied last, so that the copy has every

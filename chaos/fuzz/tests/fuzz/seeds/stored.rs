@@ -45,7 +45,6 @@ pub(super) fn stored_records() -> Vec<Seed> {
             "partition",
             "history",
             "incarnation",
-            "snapshot",
         ];
         let kind = prefixes.iter().position(|prefix| name.starts_with(prefix));
         let kind = u8::try_from(kind.unwrap_or(0)).expect("few");

@@ -113,13 +113,7 @@ fn a_store_that_fails_stops_the_checkpoint() {
     let mut world = World::new(InMemory::new(), usize::MAX);
     world.apply(&Change::Membership { byte: 1 });
     world.write_through();
-    let dir = world.subject.scratch();
-    world.tables.rows().export(&dir).expect("exported");
-    world
-        .subject
-        .store()
-        .import(PARTITION, &dir)
-        .expect("imported");
+    world.install_own_snapshot();
     world.apply(&Change::Nothing);
     assert!(
         world.tables.write_through().is_err(),

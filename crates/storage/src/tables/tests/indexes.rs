@@ -94,14 +94,11 @@ fn rows_with_their_indexes_are_left_alone() {
 }
 
 #[test]
-fn an_exported_partition_of_an_earlier_version_gets_its_indexes() {
-    let mut world = filled(InMemory::new());
+fn a_received_partition_of_an_earlier_version_gets_its_indexes() {
+    let world = filled(InMemory::new());
     let before = all(&**world.tables.rows());
     forget_indexes(&**world.tables.rows());
-    let dir = world.subject.scratch();
-    world.tables.rows().export(&dir).expect("exported");
-    let store = world.subject.store();
-    let rows = store.import(PARTITION, &dir).expect("imported");
+    let rows = world.install_own_snapshot();
     open(Arc::clone(&rows)).expect("opened");
     assert_eq!(all(&*rows), before);
 }

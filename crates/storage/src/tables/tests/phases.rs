@@ -370,16 +370,8 @@ fn snapshot_story<S: Subject>(subject: S) {
     world.write_through();
     let digest = world.tables.state_digest().expect("read");
     let applied = world.tables.applied();
-    let dir = world.subject.scratch();
     world.apply(&Change::RemoveInstance { key: 0 });
-    let manifest = world.tables.rows().export(&dir).expect("exported");
-    assert_eq!(Some(manifest.applied), applied);
-
-    world
-        .subject
-        .store()
-        .import(PARTITION, &dir)
-        .expect("imported");
+    world.install_own_snapshot();
     world.flush_is_refused();
     let mut world = World::new(world.subject, usize::MAX);
     assert_eq!(world.tables.applied(), applied);
@@ -389,6 +381,23 @@ fn snapshot_story<S: Subject>(subject: S) {
 }
 
 impl<S: Subject> World<S> {
+    /// Replaces the stored rows by a snapshot of themselves, as one from another node would.
+    pub(super) fn install_own_snapshot(&self) -> std::sync::Arc<dyn crate::Rows> {
+        let mut staged = self.subject.store().stage(PARTITION).expect("begun");
+        for (key, value) in self
+            .tables
+            .rows()
+            .scan(b"", None, usize::MAX)
+            .expect("read")
+        {
+            staged.put(&key, &value).expect("staged");
+        }
+        staged
+            .finish()
+            .and_then(|it| it.install())
+            .expect("installed")
+    }
+
     /// Checks that a flush fails, because the rows of these tables were replaced.
     fn flush_is_refused(&self) {
         assert!(self.tables.durability().flush().is_err());
