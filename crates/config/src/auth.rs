@@ -2,59 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use longhaul_auth::{Grant, Role};
 use serde::{Deserialize, Serialize};
-use toml::de::DeValue;
 
-use super::tables::{self, OptionalTable, Table};
+use super::Auth;
+use super::tables::{Collection, Table};
 use super::value::{Value, quoted};
-
-/// The section `[auth]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Auth {
-    /// Rights of callers without a credential.
-    pub anonymous: Anonymous,
-    /// File with a key that has all rights.
-    pub admin_key_file: OptionalFile,
-    /// File with further keys.
-    pub keys_file: OptionalFile,
-    /// PEM file with the authorities that issue the certificates of clients.
-    pub authorities: OptionalFile,
-    /// The issuers whose tokens are accepted.
-    pub issuers: Issuers,
-    /// The roles of those who sign in with tokens and certificates.
-    pub grants: Grants,
-    /// How people sign in to the dashboard with an issuer.
-    pub sign_in: OptionalTable<SignIn>,
-    /// Scope of the audit log.
-    pub audit: Audit,
-    /// File of the audit log, instead of the node's log.
-    pub audit_file: OptionalFile,
-    /// Maximum number of calls per second of one caller in one task hub; 0 for no limit.
-    pub calls_per_second: u32,
-    /// How long a worker whose token has expired may take to complete its work items.
-    pub expired_stream_max: Duration,
-}
-
-impl Default for Auth {
-    fn default() -> Self {
-        Self {
-            anonymous: Anonymous::Auto,
-            admin_key_file: OptionalFile(None),
-            keys_file: OptionalFile(None),
-            authorities: OptionalFile(None),
-            issuers: Issuers::default(),
-            grants: Grants::default(),
-            sign_in: OptionalTable(None),
-            audit: Audit::Changes,
-            audit_file: OptionalFile(None),
-            calls_per_second: 0,
-            expired_stream_max: Duration::from_secs(24 * 3600),
-        }
-    }
-}
 
 impl Auth {
     /// Returns the settings that work, but probably let in more callers than they should.
@@ -178,23 +132,8 @@ pub struct Issuer {
     pub token_file: Option<PathBuf>,
 }
 
-impl Value for Issuers {
+impl Collection for Issuers {
     const EXPECTED: &'static str = "a table of issuers; write each as corp = { issuer = \"https://…\", audience = [\"longhaul\"] }, with keys, authorities and token_file if needed";
-
-    fn from_text(text: &str) -> Option<Self> {
-        match text.is_empty() {
-            true => Some(Self::default()),
-            false => tables::parse(text),
-        }
-    }
-
-    fn from_toml(value: &DeValue<'_>) -> Option<Self> {
-        tables::read(value)
-    }
-
-    fn to_toml(&self) -> String {
-        tables::write(self)
-    }
 }
 
 /// The roles of those who sign in with tokens and certificates.
@@ -202,23 +141,8 @@ impl Value for Issuers {
 #[serde(transparent)]
 pub struct Grants(pub Vec<Grant>);
 
-impl Value for Grants {
+impl Collection for Grants {
     const EXPECTED: &'static str = "a list of grants; write each as { role = \"worker\", hubs = [\"orders*\"], issuer = \"corp\" }, with subject, or claim and has, if needed";
-
-    fn from_text(text: &str) -> Option<Self> {
-        match text.is_empty() {
-            true => Some(Self::default()),
-            false => tables::parse(text),
-        }
-    }
-
-    fn from_toml(value: &DeValue<'_>) -> Option<Self> {
-        tables::read(value)
-    }
-
-    fn to_toml(&self) -> String {
-        tables::write(self)
-    }
 }
 
 /// How people sign in to the dashboard with an issuer.
@@ -294,6 +218,7 @@ impl Table for ClientTls {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::OptionalTable;
 
     fn reread<V: Value + PartialEq + std::fmt::Debug>(value: &V) {
         let shown = format!("it = {}", value.to_toml());

@@ -2,54 +2,11 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use toml::de::DeValue;
 
 use super::value::{Value, quoted};
 use crate::ListenAddress;
-
-/// The section `[cluster]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cluster {
-    /// Number of partitions that instances are divided into.
-    pub partitions: u32,
-    /// Number of replicas of each partition.
-    pub replicas: u32,
-    /// Name of this node, unique in the cluster; the host name if unset.
-    pub name: Label,
-    /// The nodes that form the cluster.
-    pub peers: Vec<Peer>,
-    /// Failure domain of this node, such as a rack.
-    pub zone: Label,
-    /// Address under which other nodes reach this one; if unset, the one in `peers`, or else the one it listens on.
-    pub advertise: OptionalPlace,
-    /// Whether nodes may connect over a network without TLS.
-    pub plaintext: bool,
-    /// How long a leader may be silent before another one is elected.
-    pub election_timeout: Duration,
-    /// How long a node may be down before its replicas are created again on other nodes.
-    pub replace_after: Duration,
-    /// Certificates for TLS between nodes.
-    pub tls: OptionalTls,
-}
-
-impl Default for Cluster {
-    fn default() -> Self {
-        Self {
-            partitions: 8,
-            replicas: 3,
-            name: Label::default(),
-            peers: Vec::new(),
-            zone: Label::default(),
-            advertise: OptionalPlace(None),
-            plaintext: false,
-            election_timeout: Duration::from_secs(1),
-            replace_after: Duration::from_secs(600),
-            tls: OptionalTls(None),
-        }
-    }
-}
 
 /// An optional short name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

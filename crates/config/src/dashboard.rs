@@ -5,30 +5,6 @@ use toml::de::DeValue;
 use super::cluster::is_label;
 use super::value::{Value, quoted};
 
-/// The section `[dashboard]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Dashboard {
-    /// Whether the HTTP API refuses all changes.
-    pub read_only: bool,
-    /// Host names under which browsers may reach this node, besides `localhost` and IP addresses.
-    pub hosts: HostNames,
-    /// Page that shows a trace.
-    pub trace_url: TraceUrl,
-    /// Maximum number of searches per second.
-    pub searches_per_second: u32,
-}
-
-impl Default for Dashboard {
-    fn default() -> Self {
-        Self {
-            read_only: false,
-            hosts: HostNames::default(),
-            trace_url: TraceUrl::default(),
-            searches_per_second: 50,
-        }
-    }
-}
-
 /// A list of host names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostNames(pub Vec<String>);

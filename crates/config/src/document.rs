@@ -5,7 +5,8 @@ use std::fmt::Write;
 use serde_json::{Map, Value, json};
 
 use super::Config;
-use super::keys::{ALIASES, Key, SECTIONS, Section};
+use super::keys::{ALIASES, Key, Section};
+use super::settings::SECTIONS;
 
 /// Returns the content of `config/default.toml`: every key with its default and its description.
 #[must_use]
@@ -15,13 +16,13 @@ pub fn default_file() -> String {
          # Flags win over LONGHAUL_SECTION__KEY in the environment, which wins over this file.\n",
     );
     let config = Config::server();
-    for section in &SECTIONS {
+    for section in SECTIONS {
         let _ = write!(file, "\n# {}\n[{}]\n", section.doc, section.name);
         for key in section.keys {
             let _ = write!(
                 file,
                 "# {}\n{} = {}\n",
-                key.doc,
+                key.description(),
                 key.name(),
                 (key.toml)(&config)
             );
@@ -52,7 +53,7 @@ pub(super) fn file(config: &Config, comment: impl Fn(&Key) -> String) -> String 
 pub fn changes(config: &Config) -> String {
     let defaults = Config::server();
     let mut file = String::new();
-    for section in &SECTIONS {
+    for section in SECTIONS {
         let changed = section.keys.iter().filter_map(|key| {
             let value = (key.toml)(config);
             (value != (key.toml)(&defaults)).then(|| format!("{} = {value}\n", key.name()))
@@ -115,7 +116,7 @@ fn schema_of(key: &Key, default: &Value) -> Value {
         Value::String(_) | Value::Null => json!("string"),
     };
     json!({
-        "description": format!("{} It is {}.", key.doc, key.expected),
+        "description": format!("{} It is {}.", key.description(), key.expected),
         "type": kind,
         "default": default,
     })
@@ -125,7 +126,7 @@ fn schema_of(key: &Key, default: &Value) -> Value {
 #[must_use]
 pub fn reference_page() -> String {
     let mut page = String::from(INTRODUCTION);
-    for section in &SECTIONS {
+    for section in SECTIONS {
         section_table(&mut page, section);
     }
     page.push_str(
@@ -199,6 +200,6 @@ fn section_table(page: &mut String, section: &Section) {
         if of_dev != of_server {
             let _ = write!(page, ", `dev`: `{of_dev}`");
         }
-        let _ = writeln!(page, " | {} |", key.doc);
+        let _ = writeln!(page, " | {} |", key.description());
     }
 }

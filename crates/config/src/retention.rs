@@ -7,27 +7,11 @@ use longhaul_partition::{RetentionAges, RetentionPolicy};
 use longhaul_types::{HubId, HubName};
 use toml::de::{DeTable, DeValue};
 
+use super::Retention;
 use super::value::{Value, quoted};
 
 /// Maximum age. A longer one is most likely a mistake; `never` keeps instances without limit.
 pub const AGE_MAX: Duration = Duration::from_secs(100 * 366 * 86_400);
-
-/// The section `[retention]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Retention {
-    /// Age at which ended instances are deleted whose status has no age of its own.
-    pub default_after: Age,
-    /// The same for completed instances.
-    pub completed_after: OwnAge,
-    /// The same for failed instances.
-    pub failed_after: OwnAge,
-    /// The same for terminated instances.
-    pub terminated_after: OwnAge,
-    /// The same for canceled instances.
-    pub canceled_after: OwnAge,
-    /// Ages of single task hubs.
-    pub hubs: HubAges,
-}
 
 /// How long after its end an instance is deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

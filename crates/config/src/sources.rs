@@ -136,9 +136,7 @@ impl Loaded {
     /// # Errors
     /// Some are violated. The error lists all of them, with the keys and where their values were set.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        none_of(super::validate::problems(&self.config, |path| {
-            self.origin(path)
-        }))
+        none_of(super::validate::problems(self))
     }
 
     /// Prints the warnings to standard error, for commands that write no logs.
@@ -183,11 +181,11 @@ impl Loaded {
                 problems.push(unknown(&place(section.span()), section.get_ref(), keys));
                 continue;
             };
-            if !keys::SECTIONS
+            if !super::settings::SECTIONS
                 .iter()
                 .any(|known| known.name == section.get_ref())
             {
-                let names = keys::SECTIONS
+                let names = super::settings::SECTIONS
                     .iter()
                     .map(|known| format!("[{}]", known.name));
                 let found = format!("[{}]", section.get_ref());

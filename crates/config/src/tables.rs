@@ -42,6 +42,32 @@ impl<T: Table> super::value::Value for OptionalTable<T> {
     }
 }
 
+/// A list or a map of tables, which may be empty.
+pub(super) trait Collection: Default + Serialize + DeserializeOwned {
+    /// The accepted values, for messages.
+    const EXPECTED: &'static str;
+}
+
+impl<T: Collection> super::value::Value for T {
+    const EXPECTED: &'static str = <T as Collection>::EXPECTED;
+
+    fn from_text(text: &str) -> Option<Self> {
+        if text.is_empty() {
+            Some(Self::default())
+        } else {
+            parse(text)
+        }
+    }
+
+    fn from_toml(value: &DeValue<'_>) -> Option<Self> {
+        read(value)
+    }
+
+    fn to_toml(&self) -> String {
+        write(self)
+    }
+}
+
 /// Converts a value of the file. Returns `None` if it does not have the form of `T`.
 pub(super) fn read<T: DeserializeOwned>(value: &DeValue<'_>) -> Option<T> {
     plain(value)?.try_into().ok()

@@ -65,7 +65,7 @@ fn environment_wins_over_file_and_both_are_origins() {
         .hubs
         .create
         .iter()
-        .map(HubName::as_str)
+        .map(longhaul_types::HubName::as_str)
         .collect();
     assert_eq!(hubs, ["b", "c"]);
     assert!(loaded.config.wal.prewrite);
@@ -296,7 +296,7 @@ fn broken_relations_name_both_sides_and_their_origins() {
 #[test]
 fn limits_are_checked_and_named() {
     for (file, part) in [
-        ("[node]\nshutdown_grace = \"2h\"\n", "at most an hour"),
+        ("[node]\nshutdown_grace = \"2h\"\n", "at most 1h"),
         ("[cluster]\npartitions = 6\n", "power of two"),
         ("[cluster]\npartitions = 2048\n", "power of two"),
         ("[grpc]\nconnections_max = 0\n", "at least 1"),

@@ -28,6 +28,11 @@ pub trait Value: Sized {
     fn to_toml(&self) -> String;
 }
 
+/// Parses a default or a bound in `settings.rs`.
+pub(super) fn constant<V: Value>(text: &str) -> V {
+    V::from_text(text).unwrap_or_else(|| unreachable!("{text} is not {}", V::EXPECTED))
+}
+
 /// A number of bytes, written as `64MiB`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ByteCount(pub u64);
@@ -99,6 +104,14 @@ pub enum MemorySize {
     Auto,
     /// This size.
     Bytes(ByteCount),
+}
+
+/// `auto` is neither smaller nor larger than a size.
+impl PartialOrd for MemorySize {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        let (ours, theirs) = (self.set(), other.set());
+        (ours.is_some() == theirs.is_some()).then(|| ours.cmp(&theirs))
+    }
 }
 
 impl MemorySize {
