@@ -9,9 +9,8 @@ use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply};
 use longhaul_partition::NeededBlobs;
 use longhaul_types::{HubId, PartitionId};
 
+use crate::calls::blobs::{FindNeededBlobs, Tombstones};
 use crate::errors::{ProposeError, ReadError};
-use crate::operation::{Operation, Outcome};
-use crate::partition_client::another_call;
 use crate::router::Router;
 
 /// Identifies a tombstone within its task hub.
@@ -82,12 +81,9 @@ impl Router {
         let partitions = self.all();
         let asked = partitions
             .iter()
-            .map(|it| it.call(Operation::Tombstones { hub, limit }));
+            .map(|it| it.call(Tombstones { hub, limit }));
         let mut due = Vec::new();
-        for (client, outcome) in partitions.iter().zip(try_join_all(asked).await?) {
-            let Outcome::Tombstones(found) = outcome else {
-                return Err(another_call().into());
-            };
+        for (client, found) in partitions.iter().zip(try_join_all(asked).await?) {
             let partition = client.id();
             due.extend(
                 found
@@ -130,17 +126,14 @@ impl Router {
             let there = sharers
                 .iter()
                 .filter(|id| count.partition_of(hub, id) == client.id());
-            client.call(Operation::NeededBlobs {
+            client.call(FindNeededBlobs {
                 hub,
                 references: references.clone(),
                 sharers: there.copied().cloned().collect(),
             })
         });
         let mut all = NeededBlobs::default();
-        for outcome in try_join_all(asked).await? {
-            let Outcome::NeededBlobs(needed) = outcome else {
-                return Err(another_call().into());
-            };
+        for needed in try_join_all(asked).await? {
             all.kept.extend(needed.kept);
             all.in_use.extend(needed.in_use);
         }

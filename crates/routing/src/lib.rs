@@ -15,6 +15,7 @@
 //! This crate contains no code for gRPC, storage or consensus. It uses the storage crate only to encode commands.
 
 pub mod blobs;
+mod calls;
 pub mod claims;
 mod codec;
 mod completions;
@@ -25,7 +26,6 @@ mod idempotency;
 mod leader_cache;
 mod locks;
 mod older_nodes;
-mod operation;
 mod outbox_transport;
 mod partition_client;
 mod request_handler;

@@ -10,8 +10,8 @@ use longhaul_engine::{Command, Reply};
 use longhaul_partition::OutboxTransport;
 use longhaul_types::PartitionId;
 
+use crate::calls::propose::Propose;
 use crate::errors::Failure;
-use crate::operation::{Operation, Outcome};
 use crate::retry::RetryLimit;
 use crate::router::{Inner, Router};
 
@@ -35,14 +35,14 @@ impl Router {
         first: u64,
         messages: Vec<Message>,
     ) -> Result<u64, Failure> {
-        let deliver = Operation::Propose(Command::Deliver {
+        let deliver = Propose(Command::Deliver {
             source,
             first,
             messages,
         });
         let limit = RetryLimit::Timeout(Duration::ZERO);
         match self.partition(target).run(deliver, limit).await? {
-            Outcome::Reply(Reply::Received { through }) => Ok(through),
+            Reply::Received { through } => Ok(through),
             _ => Err(Failure::Fault(
                 "unexpected response to a delivery of messages".into(),
             )),

@@ -8,14 +8,14 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use longhaul_partition::Partitions;
 use longhaul_peer::{RpcCaller, RpcCallerId, RpcEndpoint, RpcError, RpcHandler};
-use longhaul_types::{NodeId, PartitionId};
+use longhaul_types::NodeId;
 
+use crate::calls::Leader;
 use crate::claims::{self, Claims};
 use crate::codec;
 use crate::completions::CompletionHandler;
 use crate::errors::Failure;
 use crate::leader_cache::LeaderCache;
-use crate::operation::{Operation, Outcome, perform};
 use crate::workers;
 
 /// First byte of a call to a partition that the receiver leads.
@@ -50,41 +50,33 @@ impl RequestHandler {
     }
 
     fn call(&self, request: Bytes, pass_on: bool) -> BoxFuture<'static, Bytes> {
-        let performed = match codec::decode_request(request) {
-            Ok((id, operation)) => self.perform(id, operation, pass_on),
+        let fail = |failure| ready(codec::encode_response(Err(failure))).boxed();
+        let (id, call) = match codec::decode_request(request.clone()) {
+            Ok(decoded) => decoded,
             Err(malformed) => {
                 tracing::error!(%malformed, "could not decode the call of another node");
-                let failure = Failure::Fault(
-                    format!("a node could not decode a call of another one: {malformed}").into(),
-                );
-                ready(Err(failure)).boxed()
+                let cause = format!("a node could not decode a call of another one: {malformed}");
+                return fail(Failure::Fault(cause.into()));
             }
         };
-        performed.map(codec::encode_response).boxed()
-    }
-
-    fn perform(
-        &self,
-        id: PartitionId,
-        operation: Operation,
-        pass_on: bool,
-    ) -> BoxFuture<'static, Result<Outcome, Failure>> {
         let led = self.partitions.hosted(id);
         let led = led.filter(|partition| partition.leadership().borrow().is_leader);
         let Some(partition) = led else {
-            let leader = self.leaders.leader(id);
-            return match (leader, self.claims.rpc()) {
-                (Some(leader), Some(rpc)) if pass_on => async move {
-                    let answered = ask(&rpc, leader, CALL, id, &operation).await;
-                    answered.unwrap_or_else(|error| Err(unanswered(leader, error)))
-                }
-                .boxed(),
-                _ => ready(Err(Failure::NotLeader { leader })).boxed(),
+            return match (self.leaders.leader(id), self.claims.rpc()) {
+                (Some(leader), Some(rpc)) if pass_on => forward(rpc, leader, request).boxed(),
+                (leader, _) => fail(Failure::NotLeader { leader }),
             };
         };
         let completions = self.completions.clone();
-        async move { perform(&partition, &*completions, operation, HISTORY_PAGE_BYTES).await }
-            .boxed()
+        async move {
+            let leader = Leader {
+                partition: &partition,
+                completions: &*completions,
+                page_bytes: HISTORY_PAGE_BYTES,
+            };
+            codec::encode_response(call.serve(&leader).await)
+        }
+        .boxed()
     }
 }
 
@@ -110,24 +102,12 @@ impl RpcHandler for RequestHandler {
     }
 }
 
-/// Sends a call to another node, and returns the result.
-pub(crate) async fn ask(
-    rpc: &RpcEndpoint,
-    node: NodeId,
-    kind: u8,
-    id: PartitionId,
-    operation: &Operation,
-) -> Result<Result<Outcome, Failure>, RpcError> {
-    let request = codec::encode_request(kind, id, operation);
-    let response = rpc.call(node, request).await?;
-    Ok(
-        codec::decode_response(response).unwrap_or_else(|malformed| {
-            tracing::error!(%malformed, %node, "could not decode the response of another node");
-            Err(Failure::Fault(
-                format!("could not decode the response of another node: {malformed}").into(),
-            ))
-        }),
-    )
+/// Passes a call on to the leader, and returns the response as it is.
+async fn forward(rpc: RpcEndpoint, leader: NodeId, request: Bytes) -> Bytes {
+    let response = rpc
+        .call(leader, [&[CALL], &request[..]].concat().into())
+        .await;
+    response.unwrap_or_else(|error| codec::encode_response(Err(unanswered(leader, error))))
 }
 
 /// Returns the failure of a call to which `node` did not respond.

@@ -53,7 +53,7 @@ pub(crate) struct RetryState {
     /// The failure of an earlier attempt that found a full disk.
     full: Option<Failure>,
     /// Number of failed attempts.
-    pub(crate) turn: usize,
+    pub(crate) failures: usize,
     /// The node that failed the previous attempt.
     pub(crate) avoid: Option<NodeId>,
 }
@@ -68,7 +68,7 @@ impl RetryState {
             followed: false,
             unknown: None,
             full: None,
-            turn: 0,
+            failures: 0,
             avoid: None,
         }
     }
@@ -81,7 +81,7 @@ impl RetryState {
         asked: Option<NodeId>,
         failure: Failure,
     ) -> RetryDecision {
-        self.turn += 1;
+        self.failures += 1;
         self.avoid = asked;
         match &failure {
             Failure::NotLeader { leader } => {

@@ -12,7 +12,7 @@ use super::values::{
     text_to_wire, timestamp, timestamp_to_wire,
 };
 
-pub(super) fn to_wire(inspection: Inspection) -> wire::Inspection {
+pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
     let record = inspection.record;
     wire::Inspection {
         at: Some(timestamp_to_wire(inspection.at)),
@@ -36,7 +36,7 @@ pub(super) fn to_wire(inspection: Inspection) -> wire::Inspection {
     }
 }
 
-pub(super) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malformed> {
+pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malformed> {
     let version = inspection.version.as_ref();
     let record = Recorded {
         name: shared(&inspection.name, "name")?,

@@ -8,55 +8,54 @@ use longhaul_types::HubId;
 use wire::wanted as w;
 
 use super::Malformed;
-use super::request::statuses;
-use super::values::{id, id_to_wire, span, span_to_wire, text, text_to_wire};
+use super::values::{id, id_to_wire, span, span_to_wire, statuses, text, text_to_wire};
 
-pub(super) fn to_wire(wanted: &InstanceSearch) -> wire::Wanted {
-    let version = wanted.version.as_ref();
+pub(crate) fn to_wire(search: &InstanceSearch) -> wire::Wanted {
+    let version = search.version.as_ref();
     wire::Wanted {
-        hub: wanted.hub.0,
-        statuses: wanted.statuses.bits().into(),
-        created: Some(span_to_wire(wanted.created)),
-        id_prefix: text_to_wire(&wanted.id_prefix),
-        names: wanted.names.iter().map(pattern_to_wire).collect(),
+        hub: search.hub.0,
+        statuses: search.statuses.bits().into(),
+        created: Some(span_to_wire(search.created)),
+        id_prefix: text_to_wire(&search.id_prefix),
+        names: search.names.iter().map(pattern_to_wire).collect(),
         version: version.map(|version| wire::WantedVersion {
             version: version.as_deref().map(text_to_wire),
         }),
-        tags: wanted.tags.iter().map(tag_to_wire).collect(),
-        parent: match &wanted.parent {
+        tags: search.tags.iter().map(tag_to_wire).collect(),
+        parent: match &search.parent {
             Parent::Any => None,
             Parent::None => Some(w::Parent::NoParent(w::Nothing {})),
             Parent::Is(parent) => Some(w::Parent::ParentId(id_to_wire(parent))),
         },
-        ended: (wanted.ended != Span::default()).then(|| span_to_wire(wanted.ended)),
-        error_texts: wanted.errors.iter().map(|it| text_to_wire(it)).collect(),
+        ended: (search.ended != Span::default()).then(|| span_to_wire(search.ended)),
+        error_texts: search.errors.iter().map(|it| text_to_wire(it)).collect(),
     }
 }
 
-pub(super) fn from_wire(wanted: wire::Wanted, order: Order) -> Result<InstanceSearch, Malformed> {
+pub(crate) fn from_wire(search: wire::Wanted, order: Order) -> Result<InstanceSearch, Malformed> {
     let version = |version: &wire::WantedVersion| {
         let version = version.version.as_ref();
         version.map(|it| owned(it, "version")).transpose()
     };
     Ok(InstanceSearch {
-        hub: HubId(wanted.hub),
-        statuses: statuses(wanted.statuses)?,
-        created: span(wanted.created)?,
-        id_prefix: owned(&wanted.id_prefix, "prefix")?,
-        names: wanted.names.iter().map(pattern).collect::<Result<_, _>>()?,
-        version: wanted.version.as_ref().map(version).transpose()?,
-        tags: wanted.tags.iter().map(tag).collect::<Result<_, _>>()?,
-        parent: match &wanted.parent {
+        hub: HubId(search.hub),
+        statuses: statuses(search.statuses)?,
+        created: span(search.created)?,
+        id_prefix: owned(&search.id_prefix, "prefix")?,
+        names: search.names.iter().map(pattern).collect::<Result<_, _>>()?,
+        version: search.version.as_ref().map(version).transpose()?,
+        tags: search.tags.iter().map(tag).collect::<Result<_, _>>()?,
+        parent: match &search.parent {
             None => Parent::Any,
             Some(w::Parent::NoParent(_)) => Parent::None,
             Some(w::Parent::ParentId(parent)) => Parent::Is(id(parent)?),
         },
-        ended: match wanted.ended {
+        ended: match search.ended {
             None => Span::default(),
             ended => span(ended)?,
         },
         order,
-        errors: wanted
+        errors: search
             .error_texts
             .iter()
             .map(|text| owned(text, "error text"))

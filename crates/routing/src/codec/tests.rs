@@ -2,22 +2,32 @@
 
 mod insight;
 
+use std::any::Any;
 use std::borrow::Cow;
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use longhaul_engine::query::{
     EndedFilter, EntityQuery, EntityView, InstanceFilter, Span, StatusSet, TimePosition,
 };
+use longhaul_engine::search::{Direction, SearchPage};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, RequestId, Status};
-use longhaul_partition::{ComputedOutcome, Load, WaitFor};
+use longhaul_partition::{ComputedOutcome, Load, NeededBlobs, WaitFor};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
-use proptest::collection::vec;
+use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::*;
 use proptest::{option, sample};
 
 use super::*;
+use crate::calls::blobs::{FindNeededBlobs, Tombstones};
+use crate::calls::entities::{Entity, QueryEntities};
+use crate::calls::history::{History, HistoryPage, HistorySent, KnownHistory};
+use crate::calls::hubs::{Count, GetLoad, RemoveHub};
+use crate::calls::instances::{Children, Inspect, View, Wait};
+use crate::calls::propose::Propose;
+use crate::calls::queries::{QueryEnded, QueryInstances, Search};
 use crate::completions::{CompletionKind, CompletionResult, ForwardedCompletion};
-use crate::operation::{HistoryPage, KnownHistory};
+use insight::{any_inspection, any_wanted};
 
 fn any_bytes() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..20).prop_map(Bytes::from)
@@ -97,92 +107,10 @@ fn any_completion() -> impl Strategy<Value = ForwardedCompletion> {
     })
 }
 
-fn any_query() -> impl Strategy<Value = Operation> {
-    let hub = || any::<u32>().prop_map(HubId);
-    let after = || option::of(any_position());
-    let instances = (
-        hub(),
-        any_statuses(),
-        any_span(),
-        any_text(),
-        after(),
-        any::<usize>(),
-    );
-    let ended = (hub(), any_statuses(), any_span(), after(), any::<usize>());
-    let entities = (
-        hub(),
-        any_text(),
-        any_span(),
-        any::<bool>(),
-        option::of(any_id()),
-        any::<usize>(),
-    );
-    prop_oneof![
-        instances.prop_map(|(hub, statuses, created, id_prefix, after, limit)| {
-            let filter = InstanceFilter {
-                hub,
-                statuses,
-                created,
-                id_prefix,
-            };
-            Operation::QueryInstances {
-                filter,
-                after,
-                limit,
-            }
-        }),
-        ended.prop_map(|(hub, statuses, completed, after, limit)| {
-            let filter = EndedFilter {
-                hub,
-                statuses,
-                completed,
-            };
-            Operation::QueryEnded {
-                filter,
-                after,
-                limit,
-            }
-        }),
-        entities.prop_map(|(hub, id_prefix, modified, transient, after, limit)| {
-            let query = EntityQuery {
-                hub,
-                id_prefix,
-                modified,
-                transient,
-            };
-            Operation::QueryEntities {
-                query,
-                after,
-                limit,
-            }
-        }),
-    ]
-}
-
-fn any_operation() -> impl Strategy<Value = Operation> {
-    let known = (any_execution(), any::<u64>())
-        .prop_map(|(execution, bytes)| KnownHistory { execution, bytes });
-    let until = sample::select(vec![WaitFor::Begun, WaitFor::Ended]);
-    prop_oneof![
-        any_command().prop_map(Operation::Propose),
-        any_key().prop_map(Operation::View),
-        (any_key(), any::<bool>())
-            .prop_map(|(key, transient)| Operation::Entity { key, transient }),
-        (any_key(), option::of(known)).prop_map(|(key, known)| Operation::History { key, known }),
-        (any_key(), until).prop_map(|(key, until)| Operation::Wait { key, until }),
-        any_key().prop_map(Operation::Children),
-        any_query(),
-        insight::any_question(),
-        any::<u32>().prop_map(|hub| Operation::RemoveHub(HubId(hub))),
-        any_completion().prop_map(Operation::Complete),
-        any::<u32>().prop_map(|hub| Operation::Load(HubId(hub))),
-    ]
-}
-
 fn any_view() -> impl Strategy<Value = InstanceView> {
     let payload = || option::of(any_bytes());
     let shared = || any_text().prop_map(|it| Arc::<str>::from(it.as_str()));
-    let tags = proptest::collection::btree_map(any_text(), any_text(), 0..3);
+    let tags = btree_map(any_text(), any_text(), 0..3);
     let who = (any_key(), shared(), option::of(shared()), any_execution());
     let when = (
         any_timestamp(),
@@ -291,67 +219,166 @@ fn any_load() -> impl Strategy<Value = Load> {
     })
 }
 
-fn any_outcome() -> impl Strategy<Value = Result<Outcome, Failure>> {
-    let outcome = prop_oneof![
-        any_reply().prop_map(Outcome::Reply),
-        option::of(any_view().prop_map(Box::new)).prop_map(Outcome::View),
-        option::of(any_entity()).prop_map(Outcome::Entity),
-        option::of(any_page()).prop_map(Outcome::History),
-        vec(any_id(), 0..3).prop_map(Outcome::Children),
-        vec(any_view(), 0..3).prop_map(Outcome::Instances),
-        vec(any_position(), 0..3).prop_map(Outcome::Ended),
-        vec(any_entity(), 0..3).prop_map(Outcome::Entities),
-        any_completion_result().prop_map(Outcome::CompletionResult),
-        any_load().prop_map(Outcome::Load),
-        insight::any_finding(),
-        Just(Outcome::Done),
-    ];
-    prop_oneof![4 => outcome.prop_map(Ok), 1 => any_failure().prop_map(Err)]
+fn any_hub() -> impl Strategy<Value = HubId> {
+    any::<u32>().prop_map(HubId)
 }
 
-proptest! {
-    #[test]
-    fn calls_are_decoded_as_encoded(
-        kind: u8,
-        partition: u16,
-        operation in any_operation(),
-    ) {
-        let mut request = encode_request(kind, PartitionId(partition), &operation);
+/// Decodes a request as a call of one kind.
+fn decode_as<C: Call>(request: Bytes) -> Option<(PartitionId, C)> {
+    let (partition, call) = decode_request(request).ok()?;
+    Some((partition, *(call as Box<dyn Any>).downcast().ok()?))
+}
+
+/// Checks that calls, replies and failures are decoded as they were encoded, and that any bytes are decoded or refused.
+fn check<C>(calls: impl Strategy<Value = C>, replies: impl Strategy<Value = C::Reply>)
+where
+    C: Call + Debug + PartialEq,
+    C::Reply: Clone + Debug + PartialEq,
+{
+    let results = proptest::result::maybe_ok_weighted(0.8, replies, any_failure());
+    let noise = vec(any::<u8>(), 0..60).prop_map(Bytes::from);
+    proptest!(|(kind: u8, id: u16, call in calls, result in results, noise in noise)| {
+        let mut request = encode_request(kind, PartitionId(id), call.encode());
         prop_assert_eq!(request.split_to(1)[0], kind);
-        prop_assert_eq!(decode_request(request), Ok((PartitionId(partition), operation)));
-    }
-
-    #[test]
-    fn results_are_decoded_as_encoded(outcome in any_outcome()) {
-        let response = encode_response(outcome.clone());
-        prop_assert_eq!(decode_response(response), Ok(outcome));
-    }
-
-    #[test]
-    fn any_bytes_are_decoded_or_refused(bytes in vec(any::<u8>(), 0..60)) {
-        let bytes = Bytes::from(bytes);
-        if let Ok((partition, operation)) = decode_request(bytes.clone()) {
-            let again = encode_request(0, partition, &operation).slice(1..);
-            prop_assert_eq!(decode_request(again), Ok((partition, operation)));
+        prop_assert_eq!(decode_as(request), Some((PartitionId(id), call)));
+        if let Some((id, call)) = decode_as::<C>(noise.clone()) {
+            let again = encode_request(0, id, call.encode()).slice(1..);
+            prop_assert_eq!(decode_as(again), Some((id, call)));
         }
-        if let Ok(outcome) = decode_response(bytes) {
-            prop_assert_eq!(decode_response(encode_response(outcome.clone())), Ok(outcome));
+        for result in [result].into_iter().chain(decode_response::<C>(noise).ok()) {
+            let response = encode_response(result.clone().map(C::encode_reply));
+            prop_assert_eq!(decode_response::<C>(response), Ok(result));
         }
-    }
+    });
+}
+
+#[test]
+fn commands_and_completions_are_decoded_as_encoded() {
+    check(any_command().prop_map(Propose), any_reply());
+    check(any_completion(), any_completion_result());
+}
+
+#[test]
+fn reads_of_one_instance_are_decoded_as_encoded() {
+    check(any_key().prop_map(View), option::of(any_view()));
+    let until = sample::select(vec![WaitFor::Begun, WaitFor::Ended]);
+    check(
+        (any_key(), until).prop_map(|(key, until)| Wait { key, until }),
+        any_view(),
+    );
+    check(any_key().prop_map(Children), vec(any_id(), 0..3));
+    check(any_key().prop_map(Inspect), option::of(any_inspection()));
+    let known = (any_execution(), any::<u64>())
+        .prop_map(|(execution, bytes)| KnownHistory { execution, bytes });
+    let history = (any_key(), option::of(known)).prop_map(|(key, known)| History { key, known });
+    check(history, option::of(any_page()));
+    check(any_key().prop_map(HistorySent), Just(()));
+}
+
+#[test]
+fn reads_of_entities_are_decoded_as_encoded() {
+    let entity = (any_key(), any::<bool>()).prop_map(|(key, transient)| Entity { key, transient });
+    check(entity, option::of(any_entity()));
+    let query = (any_hub(), any_text(), any_span(), any::<bool>());
+    let query = query.prop_map(|(hub, id_prefix, modified, transient)| EntityQuery {
+        hub,
+        id_prefix,
+        modified,
+        transient,
+    });
+    let call = (query, option::of(any_id()), any::<usize>());
+    let call = call.prop_map(|(query, after, limit)| QueryEntities {
+        query,
+        after,
+        limit,
+    });
+    check(call, vec(any_entity(), 0..3));
+}
+
+#[test]
+fn queries_are_decoded_as_encoded() {
+    let page = || (option::of(any_position()), any::<usize>());
+    let filter = (any_hub(), any_statuses(), any_span(), any_text());
+    let filter = filter.prop_map(|(hub, statuses, created, id_prefix)| InstanceFilter {
+        hub,
+        statuses,
+        created,
+        id_prefix,
+    });
+    let call = (filter, page()).prop_map(|(filter, (after, limit))| QueryInstances {
+        filter,
+        after,
+        limit,
+    });
+    check(call, vec(any_view(), 0..3));
+    let filter = (any_hub(), any_statuses(), any_span());
+    let filter = filter.prop_map(|(hub, statuses, completed)| EndedFilter {
+        hub,
+        statuses,
+        completed,
+    });
+    let call = (filter, page()).prop_map(|(filter, (after, limit))| QueryEnded {
+        filter,
+        after,
+        limit,
+    });
+    check(call, vec(any_position(), 0..3));
+    let direction = sample::select(vec![Direction::Forwards, Direction::Backwards]);
+    let call = (any_wanted(), direction, page());
+    let call = call.prop_map(|(search, direction, (beyond, limit))| Search {
+        search,
+        direction,
+        beyond,
+        limit,
+    });
+    let found = (vec(any_view(), 0..3), option::of(any_position()));
+    check(
+        call,
+        found.prop_map(|(found, reached)| SearchPage { found, reached }),
+    );
+}
+
+#[test]
+fn calls_about_a_task_hub_are_decoded_as_encoded() {
+    check(
+        any_hub().prop_map(Count),
+        btree_map(any_status(), any::<u64>(), 0..4),
+    );
+    check(any_hub().prop_map(GetLoad), any_load());
+    check(any_hub().prop_map(RemoveHub), Just(()));
+    let call = (any_hub(), any::<usize>()).prop_map(|(hub, limit)| Tombstones { hub, limit });
+    check(call, Just(vec![]));
+    let references = || btree_set(any_text().prop_map(Arc::<str>::from), 0..3);
+    let call = (any_hub(), references(), vec(any_id(), 0..3));
+    let call = call.prop_map(|(hub, references, sharers)| FindNeededBlobs {
+        hub,
+        references,
+        sharers,
+    });
+    let needed =
+        (references(), references()).prop_map(|(kept, in_use)| NeededBlobs { kept, in_use });
+    check(call, needed);
+}
+
+#[test]
+fn the_reply_to_another_call_is_refused() {
+    let response = encode_response(Ok(RemoveHub::encode_reply(())));
+    assert_eq!(
+        decode_response::<Count>(response),
+        Err(Malformed::Missing("Counts"))
+    );
 }
 
 #[test]
 fn payloads_are_slices_of_the_message() {
     let event = Bytes::from(vec![b'e'; 1_000]);
-    let operation = Operation::Propose(Command::RaiseEvent {
+    let call = Propose(Command::RaiseEvent {
         key: InstanceKey::new(HubId(1), InstanceId::trusted("a")),
         event,
     });
-    let request = encode_request(0, PartitionId(0), &operation).slice(1..);
+    let request = encode_request(0, PartitionId(0), call.encode()).slice(1..);
     let arrived = request.as_ptr_range();
-    let Ok((_, Operation::Propose(Command::RaiseEvent { event, .. }))) =
-        decode_request(request.clone())
-    else {
+    let Some((_, Propose(Command::RaiseEvent { event, .. }))) = decode_as(request.clone()) else {
         panic!("an event arrives");
     };
     assert!(arrived.contains(&event.as_ptr()));
@@ -359,7 +386,6 @@ fn payloads_are_slices_of_the_message() {
 
 #[test]
 fn missing_and_invalid_fields_are_refused() {
-    use longhaul_proto::routing::v1 as wire;
     let decoded = |operation| {
         let request = wire::Request {
             partition: 0,
@@ -382,11 +408,11 @@ fn missing_and_invalid_fields_are_refused() {
         operation: None,
     };
     assert_eq!(
-        decode_request(request.encode_to_vec().into()),
+        decode_request(request.encode_to_vec().into()).map(drop),
         Err(Malformed::Value("partition"))
     );
     assert_eq!(
-        decode_response(Bytes::new()),
+        decode_response::<Count>(Bytes::new()),
         Err(Malformed::Missing("outcome"))
     );
 }

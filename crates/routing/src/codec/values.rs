@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_engine::query::{EntityView, Span, TimePosition};
+use longhaul_engine::query::{EntityView, Span, StatusSet, TimePosition};
 use longhaul_engine::{InstanceKey, InstanceView, Status};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_proto::storage::v1 as stored;
@@ -13,62 +13,62 @@ use super::Malformed;
 
 const NANOS_PER_SECOND: u32 = 1_000_000_000;
 
-pub(super) fn required<T>(value: Option<T>, name: &'static str) -> Result<T, Malformed> {
+pub(crate) fn required<T>(value: Option<T>, name: &'static str) -> Result<T, Malformed> {
     value.ok_or(Malformed::Missing(name))
 }
 
 // === texts and ids ===
 
-pub(super) fn text_to_wire(text: &str) -> Bytes {
+pub(crate) fn text_to_wire(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-pub(super) fn text<'a>(bytes: &'a Bytes, name: &'static str) -> Result<&'a str, Malformed> {
+pub(crate) fn text<'a>(bytes: &'a Bytes, name: &'static str) -> Result<&'a str, Malformed> {
     std::str::from_utf8(bytes).map_err(|_| Malformed::Value(name))
 }
 
-pub(super) fn shared(bytes: &Bytes, name: &'static str) -> Result<Arc<str>, Malformed> {
+pub(crate) fn shared(bytes: &Bytes, name: &'static str) -> Result<Arc<str>, Malformed> {
     text(bytes, name).map(Arc::from)
 }
 
-pub(super) fn id_to_wire(id: &InstanceId) -> Bytes {
+pub(crate) fn id_to_wire(id: &InstanceId) -> Bytes {
     text_to_wire(id.as_str())
 }
 
-pub(super) fn id(bytes: &Bytes) -> Result<InstanceId, Malformed> {
+pub(crate) fn id(bytes: &Bytes) -> Result<InstanceId, Malformed> {
     Ok(InstanceId::trusted(shared(bytes, "instance id")?))
 }
 
-pub(super) fn execution_to_wire(execution: &ExecutionId) -> Bytes {
+pub(crate) fn execution_to_wire(execution: &ExecutionId) -> Bytes {
     text_to_wire(execution.as_str())
 }
 
-pub(super) fn execution(bytes: &Bytes) -> Result<ExecutionId, Malformed> {
+pub(crate) fn execution(bytes: &Bytes) -> Result<ExecutionId, Malformed> {
     Ok(ExecutionId::new(shared(bytes, "execution id")?))
 }
 
-pub(super) fn key_to_wire(key: &InstanceKey) -> stored::InstanceKey {
+pub(crate) fn key_to_wire(key: &InstanceKey) -> stored::InstanceKey {
     stored::InstanceKey {
         hub: key.hub.0,
         id: id_to_wire(&key.id),
     }
 }
 
-pub(super) fn key(key: Option<stored::InstanceKey>) -> Result<InstanceKey, Malformed> {
+pub(crate) fn key(key: Option<stored::InstanceKey>) -> Result<InstanceKey, Malformed> {
     let key = required(key, "instance key")?;
     Ok(InstanceKey::new(HubId(key.hub), id(&key.id)?))
 }
 
 // === times ===
 
-pub(super) fn timestamp_to_wire(at: Timestamp) -> stored::Timestamp {
+pub(crate) fn timestamp_to_wire(at: Timestamp) -> stored::Timestamp {
     stored::Timestamp {
         seconds: at.seconds,
         nanos: at.nanos,
     }
 }
 
-pub(super) fn optional_timestamp(
+pub(crate) fn optional_timestamp(
     at: Option<stored::Timestamp>,
 ) -> Result<Option<Timestamp>, Malformed> {
     match at {
@@ -80,18 +80,18 @@ pub(super) fn optional_timestamp(
     }
 }
 
-pub(super) fn timestamp(at: Option<stored::Timestamp>) -> Result<Timestamp, Malformed> {
+pub(crate) fn timestamp(at: Option<stored::Timestamp>) -> Result<Timestamp, Malformed> {
     required(optional_timestamp(at)?, "time")
 }
 
-pub(super) fn span_to_wire(span: Span) -> wire::Span {
+pub(crate) fn span_to_wire(span: Span) -> wire::Span {
     wire::Span {
         from: span.from.map(timestamp_to_wire),
         to: span.to.map(timestamp_to_wire),
     }
 }
 
-pub(super) fn span(span: Option<wire::Span>) -> Result<Span, Malformed> {
+pub(crate) fn span(span: Option<wire::Span>) -> Result<Span, Malformed> {
     let span = required(span, "span")?;
     Ok(Span {
         from: optional_timestamp(span.from)?,
@@ -99,14 +99,14 @@ pub(super) fn span(span: Option<wire::Span>) -> Result<Span, Malformed> {
     })
 }
 
-pub(super) fn position_to_wire(position: &TimePosition) -> wire::TimePosition {
+pub(crate) fn position_to_wire(position: &TimePosition) -> wire::TimePosition {
     wire::TimePosition {
         at: Some(timestamp_to_wire(position.at)),
         id: id_to_wire(&position.id),
     }
 }
 
-pub(super) fn position(position: wire::TimePosition) -> Result<TimePosition, Malformed> {
+pub(crate) fn position(position: wire::TimePosition) -> Result<TimePosition, Malformed> {
     Ok(TimePosition {
         at: timestamp(position.at)?,
         id: id(&position.id)?,
@@ -115,11 +115,11 @@ pub(super) fn position(position: wire::TimePosition) -> Result<TimePosition, Mal
 
 // === instances and entities ===
 
-pub(super) fn status(number: i32) -> Result<Status, Malformed> {
+pub(crate) fn status(number: i32) -> Result<Status, Malformed> {
     Status::from_wire(number).ok_or(Malformed::Value("status"))
 }
 
-pub(super) fn instance_to_wire(view: InstanceView) -> wire::Instance {
+pub(crate) fn instance_to_wire(view: InstanceView) -> wire::Instance {
     wire::Instance {
         key: Some(key_to_wire(&view.key)),
         name: text_to_wire(&view.name),
@@ -141,7 +141,7 @@ pub(super) fn instance_to_wire(view: InstanceView) -> wire::Instance {
     }
 }
 
-pub(super) fn instance(instance: wire::Instance) -> Result<InstanceView, Malformed> {
+pub(crate) fn instance(instance: wire::Instance) -> Result<InstanceView, Malformed> {
     let version = instance.version.as_ref();
     Ok(InstanceView {
         key: key(instance.key)?,
@@ -162,7 +162,7 @@ pub(super) fn instance(instance: wire::Instance) -> Result<InstanceView, Malform
     })
 }
 
-pub(super) fn entity_to_wire(view: EntityView) -> wire::Entity {
+pub(crate) fn entity_to_wire(view: EntityView) -> wire::Entity {
     wire::Entity {
         id: id_to_wire(&view.id),
         state: view.state,
@@ -172,7 +172,7 @@ pub(super) fn entity_to_wire(view: EntityView) -> wire::Entity {
     }
 }
 
-pub(super) fn entity(entity: wire::Entity) -> Result<EntityView, Malformed> {
+pub(crate) fn entity(entity: wire::Entity) -> Result<EntityView, Malformed> {
     Ok(EntityView {
         id: id(&entity.id)?,
         state: entity.state,
@@ -180,4 +180,13 @@ pub(super) fn entity(entity: wire::Entity) -> Result<EntityView, Malformed> {
         backlog: entity.backlog,
         locked_by: entity.locked_by.as_ref().map(id).transpose()?,
     })
+}
+
+pub(crate) fn statuses(bits: u32) -> Result<StatusSet, Malformed> {
+    let bits = u8::try_from(bits).map_err(|_| Malformed::Value("statuses"))?;
+    Ok(StatusSet::from_bits(bits))
+}
+
+pub(crate) fn limit(limit: u64) -> usize {
+    usize::try_from(limit).unwrap_or(usize::MAX)
 }

@@ -1,6 +1,6 @@
-//! Generates searches, counts and inspections, and their results.
+//! Generates searches and inspections.
 
-use longhaul_engine::search::{Direction, InstanceSearch, Order, Parent, SearchPage, Tag, Text};
+use longhaul_engine::search::{InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_partition::{Awaited, Inspection, ItemLocation, ItemStatus, Recorded, StreamAddress};
 
 use super::*;
@@ -12,7 +12,7 @@ fn any_pattern() -> impl Strategy<Value = Text> {
     ]
 }
 
-fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
+pub(super) fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
     let tag = (any_text(), option::of(any_pattern())).prop_map(|(key, value)| Tag { key, value });
     let parent = prop_oneof![
         Just(Parent::Any),
@@ -41,26 +41,6 @@ fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
         order: end.1,
         errors: end.2,
     })
-}
-
-pub(super) fn any_question() -> impl Strategy<Value = Operation> {
-    let direction = sample::select(vec![Direction::Forwards, Direction::Backwards]);
-    let browse = (
-        any_wanted(),
-        direction,
-        option::of(any_position()),
-        any::<usize>(),
-    );
-    prop_oneof![
-        browse.prop_map(|(wanted, direction, beyond, limit)| Operation::Search {
-            wanted,
-            direction,
-            beyond,
-            limit,
-        }),
-        any::<u32>().prop_map(|hub| Operation::Count(HubId(hub))),
-        any_key().prop_map(Operation::Inspect),
-    ]
 }
 
 fn any_standing() -> impl Strategy<Value = ItemStatus> {
@@ -147,7 +127,7 @@ fn any_record() -> impl Strategy<Value = Recorded> {
     })
 }
 
-fn any_inspection() -> impl Strategy<Value = Inspection> {
+pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
     let parts = (
         any_timestamp(),
         any_record(),
@@ -162,14 +142,4 @@ fn any_inspection() -> impl Strategy<Value = Inspection> {
         awaited,
         more,
     })
-}
-
-pub(super) fn any_finding() -> impl Strategy<Value = Outcome> {
-    let browsed = (vec(any_view(), 0..3), option::of(any_position()));
-    let counts = proptest::collection::btree_map(any_status(), any::<u64>(), 0..4);
-    prop_oneof![
-        browsed.prop_map(|(found, reached)| Outcome::SearchPage(SearchPage { found, reached })),
-        counts.prop_map(Outcome::Counts),
-        option::of(any_inspection().prop_map(Box::new)).prop_map(Outcome::Inspected),
-    ]
 }

@@ -1,0 +1,108 @@
+//! The calls that the leader of a partition handles. Each has one type with its reply, its codec and its handler, beside
+//! the function of [`crate::PartitionClient`] that makes it.
+
+pub(crate) mod blobs;
+pub(crate) mod complete;
+pub(crate) mod entities;
+pub(crate) mod history;
+pub(crate) mod hubs;
+pub(crate) mod instances;
+pub(crate) mod propose;
+pub(crate) mod queries;
+
+use std::any::Any;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use longhaul_engine::search::Order;
+use longhaul_partition::Partition;
+pub(crate) use longhaul_proto::routing::v1::request::Operation as Request;
+pub(crate) use longhaul_proto::routing::v1::response::Outcome as Response;
+
+use crate::codec::Malformed;
+use crate::completions::{CompletionHandler, ForwardedCompletion};
+use crate::errors::Failure;
+
+/// The replica on this node that handles a call.
+pub(crate) struct Leader<'a> {
+    pub(crate) partition: &'a Partition,
+    pub(crate) completions: &'a dyn CompletionHandler,
+    /// Size limit for the part of a history in one reply, in bytes.
+    pub(crate) page_bytes: usize,
+}
+
+/// A call to the leader of one partition. It may be repeated, so it must be idempotent.
+pub(crate) trait Call: Clone + Send + Sync + 'static {
+    type Reply: Send;
+    /// The content of its [`Request`].
+    type Message;
+
+    fn perform(
+        self,
+        leader: &Leader<'_>,
+    ) -> impl Future<Output = Result<Self::Reply, Failure>> + Send;
+
+    fn encode(&self) -> Request;
+
+    fn decode(message: Self::Message) -> Result<Self, Malformed>;
+
+    fn encode_reply(reply: Self::Reply) -> Response;
+
+    fn decode_reply(response: Response) -> Result<Self::Reply, Malformed>;
+}
+
+/// A call that another node has sent.
+pub(crate) trait Received: Any + Send {
+    fn serve<'a>(
+        self: Box<Self>,
+        leader: &'a Leader<'_>,
+    ) -> BoxFuture<'a, Result<Response, Failure>>;
+}
+
+impl<C: Call> Received for C {
+    fn serve<'a>(
+        self: Box<Self>,
+        leader: &'a Leader<'_>,
+    ) -> BoxFuture<'a, Result<Response, Failure>> {
+        async move { self.perform(leader).await.map(C::encode_reply) }.boxed()
+    }
+}
+
+/// Decodes a request as the call of its kind.
+pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
+    fn of<C: Call>(message: C::Message) -> Result<Box<dyn Received>, Malformed> {
+        Ok(Box::new(C::decode(message)?))
+    }
+    match request {
+        Request::Propose(it) => of::<propose::Propose>(it),
+        Request::Answer(it) => of::<ForwardedCompletion>(it),
+        Request::View(it) => of::<instances::View>(it),
+        Request::Wait(it) => of::<instances::Wait>(it),
+        Request::Children(it) => of::<instances::Children>(it),
+        Request::Inspect(it) => of::<instances::Inspect>(it),
+        Request::History(it) => of::<history::History>(it),
+        Request::HistorySent(it) => of::<history::HistorySent>(it),
+        Request::Entity(it) => of::<entities::Entity>(it),
+        Request::QueryEntities(it) => of::<entities::QueryEntities>(it),
+        Request::QueryInstances(it) => of::<queries::QueryInstances>(it),
+        Request::QueryEnded(it) => of::<queries::QueryEnded>(it),
+        Request::Browse(it) => of::<queries::Search>((it, Order::Created)),
+        Request::BrowseEnded(it) => of::<queries::Search>((it, Order::Ended)),
+        Request::Count(it) => of::<hubs::Count>(it),
+        Request::Load(it) => of::<hubs::GetLoad>(it),
+        Request::RemoveHub(it) => of::<hubs::RemoveHub>(it),
+        Request::Tombstones(it) => of::<blobs::Tombstones>(it),
+        Request::NeededBlobs(it) => of::<blobs::FindNeededBlobs>(it),
+    }
+}
+
+/// Returns the content of a [`Response`], or an error if it is of another kind.
+macro_rules! variant {
+    ($kind:ident, $response:expr) => {
+        match $response {
+            Response::$kind(content) => Ok(content),
+            _ => Err(Malformed::Missing(stringify!($kind))),
+        }
+    };
+}
+use variant;

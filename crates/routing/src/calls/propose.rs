@@ -1,0 +1,137 @@
+//! Proposes commands.
+
+use longhaul_engine::command::PurgeTarget;
+use longhaul_engine::query::EndedFilter;
+use longhaul_engine::{Command, InstanceKey, Reply, Status};
+use longhaul_proto::routing::v1 as wire;
+use longhaul_storage::records;
+use wire::reply::{self as p, Reply as ReplyBody};
+
+use super::{Call, Leader, Request, Response, variant};
+use crate::codec::Malformed;
+use crate::codec::values::{required, status};
+use crate::errors::{Failure, ProposeError};
+use crate::idempotency;
+use crate::partition_client::PartitionClient;
+
+/// Instances deleted in one command. Small, because other commands of the partition wait for it.
+const PURGE_TARGETS_MAX: usize = 128;
+
+impl PartitionClient {
+    /// Proposes a command and waits until it has been applied.
+    ///
+    /// # Errors
+    /// [`ProposeError`] says whether the command may have had an effect.
+    pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
+        if let Some(partition) = self.alone() {
+            return Ok(partition?.propose(command).await?);
+        }
+        let command = idempotency::with_request_id(command, &*self.router.0.randomness);
+        Ok(self
+            .call(Propose(self.router.for_all_nodes(command)))
+            .await?)
+    }
+
+    /// Deletes the ended instances that match a filter, in batches, until none is left or `should_continue` returns false.
+    /// Returns how many it has deleted.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: earlier batches may have been deleted.
+    pub async fn purge_ended(
+        &self,
+        filter: &EndedFilter,
+        mut should_continue: impl FnMut() -> bool + Send,
+    ) -> Result<u64, ProposeError> {
+        let mut deleted = 0;
+        while should_continue() {
+            let found = self.query_ended(filter.clone(), None, PURGE_TARGETS_MAX);
+            let found = found.await?;
+            if found.is_empty() {
+                break;
+            }
+            let targets = found.into_iter().map(|position| PurgeTarget {
+                key: InstanceKey::new(filter.hub, position.id),
+                completed_at: Some(position.at),
+            });
+            let targets = targets.collect();
+            match self.propose(Command::Purge { targets }).await? {
+                Reply::Purged { count, .. } => deleted += u64::from(count),
+                _ => break,
+            }
+        }
+        Ok(deleted)
+    }
+}
+
+/// Commits and applies a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Propose(pub(crate) Command);
+
+impl Call for Propose {
+    type Reply = Reply;
+    type Message = longhaul_proto::storage::v1::Command;
+
+    async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
+        Ok(leader.partition.propose(self.0).await?)
+    }
+
+    fn encode(&self) -> Request {
+        Request::Propose(records::command_to_wire(&self.0))
+    }
+
+    fn decode(message: Self::Message) -> Result<Self, Malformed> {
+        Ok(Self(records::command_from_wire(message)?))
+    }
+
+    fn encode_reply(reply: Self::Reply) -> Response {
+        Response::Reply(reply_to_wire(&reply))
+    }
+
+    fn decode_reply(response: Response) -> Result<Self::Reply, Malformed> {
+        reply(variant!(Reply, response)?)
+    }
+}
+
+fn reply_to_wire(reply: &Reply) -> wire::Reply {
+    let nothing = p::Nothing {};
+    let number = |status: &Status| status.to_wire();
+    let replaced = *reply == Reply::Replaced;
+    let reply = match reply {
+        Reply::Done | Reply::Replaced => ReplyBody::Done(nothing),
+        Reply::NotFound => ReplyBody::NotFound(nothing),
+        Reply::AlreadyExists(status) => ReplyBody::AlreadyExists(number(status)),
+        Reply::ContradictoryReuse => ReplyBody::ContradictoryReuse(nothing),
+        Reply::Stale => ReplyBody::Stale(nothing),
+        Reply::NotEnded(status) => ReplyBody::NotEnded(number(status)),
+        Reply::NotFailed(status) => ReplyBody::NotFailed(number(status)),
+        Reply::Refused => ReplyBody::Refused(nothing),
+        Reply::Purged { count, live } => ReplyBody::Purged(p::Purged {
+            count: *count,
+            live: *live,
+        }),
+        Reply::Received { through } => ReplyBody::Received(*through),
+    };
+    wire::Reply {
+        reply: Some(reply),
+        replaced,
+    }
+}
+
+fn reply(reply: wire::Reply) -> Result<Reply, Malformed> {
+    Ok(match required(reply.reply, "reply")? {
+        ReplyBody::Done(_) if reply.replaced => Reply::Replaced,
+        ReplyBody::Done(_) => Reply::Done,
+        ReplyBody::NotFound(_) => Reply::NotFound,
+        ReplyBody::AlreadyExists(number) => Reply::AlreadyExists(status(number)?),
+        ReplyBody::ContradictoryReuse(_) => Reply::ContradictoryReuse,
+        ReplyBody::Stale(_) => Reply::Stale,
+        ReplyBody::NotEnded(number) => Reply::NotEnded(status(number)?),
+        ReplyBody::NotFailed(number) => Reply::NotFailed(status(number)?),
+        ReplyBody::Refused(_) => Reply::Refused,
+        ReplyBody::Purged(purged) => Reply::Purged {
+            count: purged.count,
+            live: purged.live,
+        },
+        ReplyBody::Received(through) => Reply::Received { through },
+    })
+}
