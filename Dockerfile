@@ -8,6 +8,7 @@
 FROM node:22-bookworm-slim AS dashboard
 WORKDIR /src/ui
 COPY ui ./
+COPY docs/reference/openapi.json /src/docs/reference/
 RUN --mount=type=cache,target=/root/.npm bash build.sh
 
 FROM rust:1-bookworm AS build

@@ -13,7 +13,7 @@ if [ "$(cat node_modules/.complete 2>/dev/null)" != "$packages" ]; then
     echo "$packages" > node_modules/.complete
 fi
 
-sources="$({ echo "$packages"; find src public ./*.* -type f -print0 | sort -z | xargs -0 sha256sum; } | hash)"
+sources="$({ echo "$packages"; find src public ./*.* ../docs/reference/openapi.json -type f ! -name schemas.ts -print0 | sort -z | xargs -0 sha256sum; } | hash)"
 if [ "$(cat node_modules/.built 2>/dev/null)" != "$sources" ] || [ ! -e dist/index.html ]; then
     npm run --silent build >&2
     echo "$sources" > node_modules/.built

@@ -29,6 +29,7 @@ pub struct Why {
 }
 
 /// One of several instances and entities that wait for each other.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChainLink {
@@ -38,6 +39,8 @@ pub struct ChainLink {
     pub kind: WorkKind,
     /// Why it is waiting.
     pub text: String,
+    /// Kind of the work item, if it waits because no worker takes one.
+    pub work: Option<WorkKind>,
 }
 
 /// Whether a wait needs an operator's attention.

@@ -10,9 +10,7 @@ import {
   QueryClient,
   queryOptions,
 } from "@tanstack/react-query";
-import type { Key, LockOut, Session } from "./access";
 import { ApiError, get, path } from "./client";
-import type * as scheduler from "./scheduler";
 import type * as api from "./types";
 
 /** Asks who is signed in as soon as a request is refused, because the session may have ended. */
@@ -49,38 +47,38 @@ const every = (interval: number) => (query: { state: { error: Error | null } }) 
 
 export const session = queryOptions({
   queryKey: ["session"],
-  queryFn: ({ signal }) => get<Session>("/session", {}, signal),
+  queryFn: ({ signal }) => get<api.Session>("/session", {}, signal),
   refetchInterval: 30_000,
 });
 
 export const keys = queryOptions({
   queryKey: ["keys"],
-  queryFn: ({ signal }) => get<{ items: Key[] }>("/keys", {}, signal),
+  queryFn: ({ signal }) => get<{ items: api.Key[] }>("/keys", {}, signal),
   refetchInterval: every(LATER),
 });
 
 export const lockOuts = queryOptions({
   queryKey: ["lock-outs"],
-  queryFn: ({ signal }) => get<{ items: LockOut[] }>("/lock-outs", {}, signal),
+  queryFn: ({ signal }) => get<{ items: api.LockOut[] }>("/lock-outs", {}, signal),
   refetchInterval: every(LATER),
 });
 
 export const about = queryOptions({
   queryKey: ["about"],
-  queryFn: ({ signal }) => get<scheduler.About>("/about", {}, signal),
+  queryFn: ({ signal }) => get<api.About>("/about", {}, signal),
   staleTime: 60_000,
 });
 
 export const health = queryOptions({
   queryKey: ["health"],
-  queryFn: ({ signal }) => get<scheduler.Health>("/health", {}, signal),
+  queryFn: ({ signal }) => get<api.Health>("/health", {}, signal),
   refetchInterval: every(LATER),
 });
 
 export const connect = (hub: string) =>
   queryOptions({
     queryKey: [hub, "connect"],
-    queryFn: ({ signal }) => get<scheduler.Connect>("/connect", { hub, host: window.location.hostname }, signal),
+    queryFn: ({ signal }) => get<api.Connect>("/connect", { hub, host: window.location.hostname }, signal),
     staleTime: Infinity,
   });
 
@@ -88,14 +86,14 @@ export const connect = (hub: string) =>
 export const overview = (period: string, minutes: () => number) =>
   queryOptions({
     queryKey: ["overview", period],
-    queryFn: ({ signal }) => get<scheduler.Overview>("/overview", { minutes: minutes() }, signal),
+    queryFn: ({ signal }) => get<api.Overview>("/overview", { minutes: minutes() }, signal),
     refetchInterval: every(5_000),
     placeholderData: keepPreviousData,
   });
 
 export const hubs = queryOptions({
   queryKey: ["hubs"],
-  queryFn: ({ signal }) => get<{ items: scheduler.Hub[]; dynamic: boolean }>("/hubs", {}, signal),
+  queryFn: ({ signal }) => get<{ items: api.Hub[]; dynamic: boolean }>("/hubs", {}, signal),
   refetchInterval: every(LATER),
 });
 
@@ -144,7 +142,7 @@ export const breakdown = (hub: string, selection: Selection) =>
 export const names = (hub: string) =>
   queryOptions({
     queryKey: [hub, "names"],
-    queryFn: ({ signal }) => get<scheduler.Names>(`${path("hubs", hub)}/names`, {}, signal),
+    queryFn: ({ signal }) => get<api.Names>(`${path("hubs", hub)}/names`, {}, signal),
     staleTime: 30_000,
   });
 
@@ -271,19 +269,19 @@ export const schedules = (hub: string, cursor?: string) =>
 export const workers = (hub: string) =>
   queryOptions({
     queryKey: [hub, "workers"],
-    queryFn: ({ signal }) => get<scheduler.Workers>(`${path("hubs", hub)}/workers`, {}, signal),
+    queryFn: ({ signal }) => get<api.Workers>(`${path("hubs", hub)}/workers`, {}, signal),
     refetchInterval: every(SOON),
   });
 
 export const backlog = (hub: string) =>
   queryOptions({
     queryKey: [hub, "backlog"],
-    queryFn: ({ signal }) => get<scheduler.Backlog>(`${path("hubs", hub)}/backlog`, {}, signal),
+    queryFn: ({ signal }) => get<api.Backlog>(`${path("hubs", hub)}/backlog`, {}, signal),
     refetchInterval: every(SOON),
   });
 
 export const cluster = queryOptions({
   queryKey: ["cluster"],
-  queryFn: ({ signal }) => get<scheduler.Cluster>("/cluster", {}, signal),
+  queryFn: ({ signal }) => get<api.Cluster>("/cluster", {}, signal),
   refetchInterval: every(SOON),
 });

@@ -1,5 +1,5 @@
 /** Replicas by partition (columns) and node (rows): leader (filled), follower (outlined) or catching up (dotted). */
-import type { ClusterNode, ClusterPartition } from "../api/scheduler";
+import type { ClusterNode, ClusterPartition } from "../api/types";
 import { count } from "../logic/numbers";
 import { useObstacle } from "../parts/useObstacle";
 

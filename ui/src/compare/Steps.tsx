@@ -1,7 +1,7 @@
 /** The steps of two runs side by side. It begins at the first difference, and buttons lead to the others. */
 import { Link } from "@tanstack/react-router";
 import { useEffect, useMemo, useRef, useState } from "react";
-import type { ComparedStep, Comparison, Difference, OrchestrationRow, RunStep } from "../api/types";
+import type { ComparedStep, Comparison, Difference, OrchestrationRow, Step } from "../api/types";
 import { split } from "../logic/attempts";
 import { count, plural } from "../logic/numbers";
 import { duration } from "../logic/time";
@@ -89,7 +89,7 @@ function Step({ hub, step, comparison, isCurrent }: StepProps) {
 const COLOURS = { completed: "completed", failed: "failed", pending: "running" };
 
 /** One run of a step, with a link to its event in the history. */
-function Run({ hub, of, step }: { hub: string; of: OrchestrationRow; step: RunStep | undefined }) {
+function Run({ hub, of, step }: { hub: string; of: OrchestrationRow; step: Step | undefined }) {
   if (!step) return <span className="faint">–</span>;
   return (
     <span className="wrap">
@@ -108,7 +108,7 @@ function Run({ hub, of, step }: { hub: string; of: OrchestrationRow; step: RunSt
   );
 }
 
-function timeOf({ scheduledAt, startedAt, endedAt }: RunStep): string {
+function timeOf({ scheduledAt, startedAt, endedAt }: Step): string {
   if (!scheduledAt || !endedAt) return "";
   const { total, queued, ran } = split(
     Date.parse(scheduledAt),

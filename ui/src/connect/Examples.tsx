@@ -1,5 +1,5 @@
 /** The connection string of a task hub, and an example program in the selected language. */
-import type { Connect } from "../api/scheduler";
+import type { Connect } from "../api/types";
 import { CommandLine, Copy } from "../parts/Copy";
 
 interface Props {

@@ -64,7 +64,6 @@ function Answered({ asked, answered }: { asked: HistoryEvent; answered: HistoryE
       ) : (
         <Fact name={isActivity ? "Queued or running" : "Duration"}>{duration(attempt.total)}</Fact>
       )}
-      {"attempt" in answered && (answered.attempt ?? 1) > 1 && <Fact name="Attempt">{answered.attempt}</Fact>}
     </>
   );
 }

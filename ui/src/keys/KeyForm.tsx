@@ -1,7 +1,7 @@
 /** The dialog that creates a key. */
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
-import type { NewKey, Role } from "../api/access";
+import type { NewKey, Role } from "../api/types";
 import { change } from "../api/client";
 import { keys } from "../api/queries";
 import { command } from "../logic/cli";

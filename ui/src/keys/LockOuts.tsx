@@ -1,7 +1,7 @@
 /** The people and pods that are locked out, with dialogs that begin and end a lock-out. */
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useMemo, useState } from "react";
-import type { LockOut } from "../api/access";
+import type { LockOut } from "../api/types";
 import { change, path } from "../api/client";
 import { lockOuts, session } from "../api/queries";
 import { command } from "../logic/cli";

@@ -1,7 +1,7 @@
 /** The dialog that replaces a key. */
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
-import type { NewKey } from "../api/access";
+import type { NewKey } from "../api/types";
 import { change, path } from "../api/client";
 import { keys } from "../api/queries";
 import { command } from "../logic/cli";

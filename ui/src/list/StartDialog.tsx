@@ -4,7 +4,7 @@ import { useNavigate } from "@tanstack/react-router";
 import { useEffect, useState } from "react";
 import { change, path } from "../api/client";
 import { names, orchestration } from "../api/queries";
-import type { Orchestration, Start } from "../api/types";
+import type { Orchestration, StartRequest } from "../api/types";
 import { command, inputOptions } from "../logic/cli";
 import { readable } from "../logic/json";
 import { usePreference } from "../logic/preferences";
@@ -120,7 +120,7 @@ function copied({ name, version = "", tags, input }: Orchestration) {
 function asStart(
   form: { name: string; id: string; version: string; input: string; at: string; replace: boolean },
   tags: Record<string, string>,
-): Start {
+): StartRequest {
   return {
     name: form.name.trim(),
     ...(form.id.trim() && { instanceId: form.id.trim() }),

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Key, Session } from "../api/access";
+import type { Key, Session } from "../api/types";
 import {
   fits,
   gainsBySignIn,

@@ -1,5 +1,5 @@
 /** What the caller may do. The server checks each request too; these functions only explain it before. */
-import type { ClusterRight, HubRight, Key, Role, Session } from "../api/access";
+import type { ClusterRight, HubRight, Key, Role, Session } from "../api/types";
 
 /** The right that an action needs: in a task hub, or on the cluster. */
 export type Need = { right: HubRight; hub: string } | { right: ClusterRight };

@@ -3,7 +3,7 @@ import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
 import { change } from "../api/client";
 import { cluster } from "../api/queries";
-import type { Cluster, ClusterNode } from "../api/scheduler";
+import type { Cluster, ClusterNode } from "../api/types";
 import { Matrix, type Move } from "../cluster/Matrix";
 import { command } from "../logic/cli";
 import { bytes, compact } from "../logic/numbers";

@@ -4,7 +4,7 @@ import { Link } from "@tanstack/react-router";
 import { useMemo, useState } from "react";
 import { change, path } from "../api/client";
 import { hubs } from "../api/queries";
-import type { Hub } from "../api/scheduler";
+import type { Hub } from "../api/types";
 import { command } from "../logic/cli";
 import { count } from "../logic/numbers";
 import { ChangeButton } from "../parts/Button";

@@ -1,7 +1,7 @@
 /** The page for the keys with which programs and people sign in, and for lock-outs. */
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useMemo, useState } from "react";
-import type { Key, NewKey } from "../api/access";
+import type { Key, NewKey } from "../api/types";
 import { change, path } from "../api/client";
 import { keys, session } from "../api/queries";
 import { KeyForm } from "../keys/KeyForm";

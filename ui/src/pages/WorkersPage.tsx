@@ -2,8 +2,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { backlog, workers } from "../api/queries";
-import type { BacklogRow, NameFilter, Worker } from "../api/scheduler";
-import type { WorkKind } from "../api/types";
+import type { BacklogRow, NameFilter, WorkKind, Worker } from "../api/types";
 import { compact, plural } from "../logic/numbers";
 import { type Column, DataTable } from "../parts/DataTable";
 import { Loaded } from "../parts/ErrorNote";

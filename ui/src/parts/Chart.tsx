@@ -2,13 +2,13 @@
 import { useEffect, useMemo, useRef, useState } from "react";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import type { Series } from "../api/scheduler";
+import type { Values } from "../api/types";
 import { usePreference } from "../logic/preferences";
 import { absolute, type TimeStyle } from "../logic/time";
 
 export interface Line {
   label: string;
-  values: Series;
+  values: Values;
   /** Name of a custom property of styles/tokens.css. */
   colour: string;
   filled?: boolean;

@@ -1,6 +1,6 @@
 /** The problems of the cluster with advice, worst first. */
 import { Prose } from "./Prose";
-import type { Finding } from "../api/scheduler";
+import type { Finding } from "../api/types";
 
 export function Findings({ findings }: { findings: Finding[] }) {
   if (findings.length === 0) return null;

@@ -5,7 +5,7 @@
 import { focusManager, useQuery, useQueryClient } from "@tanstack/react-query";
 import { type ReactNode, useEffect, useState } from "react";
 import { Dialog, Heading, Modal, ModalOverlay } from "react-aria-components";
-import type { Session } from "../api/access";
+import type { Session } from "../api/types";
 import { session } from "../api/queries";
 import { isLockedOut, whyLockedOut } from "../logic/rights";
 import { Button } from "../parts/Button";

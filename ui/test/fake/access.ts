@@ -1,6 +1,6 @@
 /** Sign-in, rights, keys and lock-outs of the fake server. */
 import type { IncomingMessage } from "node:http";
-import type { ClusterRight, HubRight, Key, LockOut, NewKey, Role, Session } from "../../src/api/access";
+import type { ClusterRight, HubRight, Key, LockOut, NewKey, Role, Session } from "../../src/api/types";
 import { fits, has, isOfCluster, type Need, ROLES } from "../../src/logic/rights";
 import { Refused } from "./shop";
 

@@ -1,6 +1,13 @@
 /** Batch jobs of the fake server. They take some time, so that tests can observe progress and cancel them. */
-import type { Session } from "../../src/api/access";
-import type { ActionPermit, Batch, BatchOutcome, BatchPlan, BatchRequest, OrchestrationRow } from "../../src/api/types";
+import type {
+  ActionPermit,
+  Batch,
+  BatchOutcome,
+  BatchPlan,
+  BatchRequest,
+  OrchestrationRow,
+  Session,
+} from "../../src/api/types";
 import { iso, permits, Refused, type Shop } from "./shop";
 
 const STEP_MS = 40;

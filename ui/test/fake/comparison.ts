@@ -1,5 +1,5 @@
 /** Compares two runs step by step: the n-th activity, timer or call with a name belongs to the n-th one of the other run. */
-import type { ComparedStep, Comparison, Difference, HistoryEvent, RunStep } from "../../src/api/types";
+import type { ComparedStep, Comparison, Difference, HistoryEvent, Step } from "../../src/api/types";
 import { type Bar, past } from "../../src/logic/bars";
 import { errorsOf } from "./filter";
 import type { Instance } from "./instances";
@@ -39,7 +39,7 @@ export function compare(left: Instance, right: Instance): Comparison {
 
 const barsOf = ({ events }: Instance) => past(events).all.filter(({ kind }) => KINDS[kind]);
 
-function stepOf({ index, start, handed, end, answer, state, instanceId }: Bar, { events }: Instance): RunStep {
+function stepOf({ index, start, handed, end, answer, state, instanceId }: Bar, { events }: Instance): Step {
   const failure = answer && "failure" in answer ? errorsOf(answer.failure).at(-1) : undefined;
   return {
     taskId: events[index]!.eventId,
@@ -58,7 +58,7 @@ function differenceOf({ left, right }: ComparedStep, a: HistoryEvent[], b: Histo
   if (left.outcome !== right.outcome) return "outcome";
   const input = (event: HistoryEvent | undefined) => (event && "input" in event ? event.input?.text : undefined);
   if (input(a[left.index]) !== input(b[right.index])) return "input";
-  const length = ({ scheduledAt = "", endedAt = scheduledAt }: RunStep) =>
+  const length = ({ scheduledAt = "", endedAt = scheduledAt }: Step) =>
     Date.parse(endedAt) - Date.parse(scheduledAt) + 100;
   const [short, long] = [length(left), length(right)].sort((one, other) => one - other) as [number, number];
   return long > SLOWER * short ? "duration" : undefined;

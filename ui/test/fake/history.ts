@@ -53,7 +53,7 @@ export class HistoryBuilder {
     const startedAt = this.iso();
     this.at += ran;
     this.turn();
-    return this.push(-1, { type: "TaskCompleted", scheduledId: id, result: payload(result), startedAt, attempt: 1 });
+    return this.push(-1, { type: "TaskCompleted", scheduledId: id, result: payload(result), startedAt });
   }
 
   failing(name: string, input: unknown, ran: number, failure: Failure): this {
@@ -62,7 +62,7 @@ export class HistoryBuilder {
     const startedAt = this.iso();
     this.at += ran;
     this.turn();
-    return this.push(-1, { type: "TaskFailed", scheduledId: id, failure, startedAt, attempt: 1 });
+    return this.push(-1, { type: "TaskFailed", scheduledId: id, failure, startedAt });
   }
 
   /** Adds parallel activities, each given as `[input, ms until its result]`. */

@@ -1,5 +1,5 @@
 /** Overview, workers, backlog and cluster of the fake server, with plausible figures that change over time. */
-import type { Backlog, Cluster, Health, Overview, Series, Workers } from "../../src/api/scheduler";
+import type { Backlog, Cluster, Health, Overview, Values, Workers } from "../../src/api/types";
 import { breakdown } from "./breakdown";
 import { generator } from "./instances";
 import { iso, type Shop } from "./shop";
@@ -33,7 +33,7 @@ export function overview(shop: Shop, minutes: number): Overview {
   const stepSeconds = minutes <= 60 ? 5 : 30;
   const points = (minutes * 60) / stepSeconds;
   const last = Math.floor(Date.now() / 1_000 / stepSeconds);
-  const series = (shape: (t: number, random: number) => number, seed: number, digits = 1): Series =>
+  const series = (shape: (t: number, random: number) => number, seed: number, digits = 1): Values =>
     Array.from({ length: points }, (_, n) =>
       n < points * 0.06
         ? null
@@ -54,7 +54,7 @@ export function overview(shop: Shop, minutes: number): Overview {
     queued,
     out: series((t, r) => 62 + 14 * wave(t, 190) + 8 * r, 10, 0),
   };
-  const end = (values: Series) => values.at(-1) ?? 0;
+  const end = (values: Values) => values.at(-1) ?? 0;
   return {
     asOf: iso(),
     health,

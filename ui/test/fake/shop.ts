@@ -1,6 +1,4 @@
 /** The state of the fake server. */
-import type { Session } from "../../src/api/access";
-import type { StatusCounts } from "../../src/api/scheduler";
 import type {
   ActionName,
   ActionPermit,
@@ -13,7 +11,9 @@ import type {
   OrchestrationRow,
   Order,
   Schedule,
+  Session,
   Status,
+  StatusCounts,
 } from "../../src/api/types";
 import { has } from "../../src/logic/rights";
 import { Access } from "./access";

@@ -54,6 +54,12 @@ pub(crate) async fn instance(
 }
 
 fn link(id: &InstanceId, why: &Why) -> ChainLink {
+    let lacks_worker = |it: &&Reason| {
+        matches!(
+            it.kind,
+            ReasonKind::NoWorker | ReasonKind::NotTaken | ReasonKind::WorkersBusy
+        )
+    };
     ChainLink {
         instance_id: id.as_str().to_owned(),
         kind: match id.is_entity() {
@@ -61,6 +67,11 @@ fn link(id: &InstanceId, why: &Why) -> ChainLink {
             false => WorkKind::Orchestration,
         },
         text: why.summary.clone(),
+        work: why
+            .reasons
+            .first()
+            .filter(lacks_worker)
+            .and_then(|it| it.work),
     }
 }
 
