@@ -1,17 +1,28 @@
-//! A node's disk: the log's files and the store behind the tables. It outlives every process.
+//! A node's disk: its files and the store behind the tables. It outlives every process.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use longhaul_storage::MemStore;
+use longhaul_engine::TableFault;
+use longhaul_storage::{MemStore, Store};
 use longhaul_wal::testing::SimFiles;
+use longhaul_wal::{Files, Identity, OpenError, Progress, Wal, Writer};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::rng::Rng;
+use crate::sabotage::cluster::SabotagedStore;
+use crate::sabotage::{DeafFiles, Sabotage};
 use crate::trace_event::Ending;
+use crate::world::{ProcessId, World};
 
 /// Storage that a machine keeps when its processes end.
 #[derive(Clone, Default)]
 pub struct Disk {
-    /// Files of the log.
+    /// The log, the identity and the catalog.
     pub files: SimFiles,
     /// Rows of the tables.
     pub store: MemStore,
@@ -46,4 +57,88 @@ impl Disk {
 
 fn path_bytes(path: &Path) -> &[u8] {
     path.as_os_str().as_encoded_bytes()
+}
+
+/// A disk as one process uses it. The writer of its log is a task of the process's runtime.
+pub(crate) struct ProcessDisk {
+    world: World,
+    process: ProcessId,
+    disk: Disk,
+    rng: Rng,
+    writer: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl ProcessDisk {
+    pub(crate) fn new(world: &World, process: ProcessId, disk: Disk, rng: Rng) -> Self {
+        Self {
+            world: world.clone(),
+            process,
+            disk,
+            rng,
+            writer: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn files(&self) -> Arc<dyn Files> {
+        let files = Arc::new(self.disk.files.clone());
+        match self.world.sabotage() {
+            Sabotage::DeafDisk => Arc::new(DeafFiles::new(files)),
+            _ => files,
+        }
+    }
+
+    pub(crate) async fn until_log_is_closed(&self) {
+        let writer = self.writer.lock().take().expect("the log was opened");
+        writer.await.expect("the log's writer ends well");
+    }
+}
+
+impl longhaul_node::Disk for ProcessDisk {
+    fn open_log(
+        &self,
+        mut config: longhaul_wal::Config,
+        identity: Identity,
+    ) -> Result<Wal, OpenError> {
+        let (plan, work) = (self.world.plan(), Arc::new(Notify::new()));
+        let wake = work.clone();
+        config.watermark_batches = plan.watermark_batches;
+        config.hooks.wake = Arc::new(move || wake.notify_one());
+        // A full disk has room again after a number of attempts, not after a time.
+        config.hooks.pause = Arc::new(|_| {});
+        let (wal, writer) = Wal::open_unthreaded(config, identity, self.files())?;
+        let writing = write(writer, work, self.rng.clone(), plan.sync_millis);
+        *self.writer.lock() = Some(tokio::spawn(writing));
+        Ok(wal)
+    }
+
+    fn open_store(
+        &self,
+        _: &Path,
+        _: &longhaul_storage::Config,
+    ) -> Result<Arc<dyn Store>, TableFault> {
+        Ok(Arc::new(SabotagedStore {
+            world: self.world.clone(),
+            node: self.process.node,
+            inner: Arc::new(self.disk.store.clone()),
+        }))
+    }
+}
+
+/// Runs the log's writer. Each sync is delayed by less than `sync_millis`, and one in a hundred by 300 ms.
+async fn write(mut writer: Writer, work: Arc<Notify>, mut rng: Rng, sync_millis: u64) {
+    loop {
+        let stalled = rng.percent(1);
+        let sync = if stalled { 300 } else { rng.below(sync_millis) };
+        tokio::time::sleep(Duration::from_millis(sync)).await;
+        match writer.run_once() {
+            Progress::Worked => {}
+            Progress::Idle => {
+                if rng.percent(50) {
+                    writer.settle();
+                }
+                work.notified().await;
+            }
+            Progress::Closed => return,
+        }
+    }
 }

@@ -1,10 +1,10 @@
-//! Deterministic simulation of Longhaul: the real log, storage, replication, engine, partition runtime and routing on
+//! Deterministic simulation of Longhaul: the node that a server runs, on
 //! one thread, over simulated disks, clocks, randomness and links, through kills, losses of power and failing disks.
 //!
 //! One node:
 //!
 //! ```text
-//!   seed ─► plan ─► simulation ─┬─ node      the real crates           ┐
+//!   seed ─► plan ─► simulation ─┬─ node      the real one              ┐
 //!                               ├─ clients   follow scripts            ├─► events ──► trace, invariants
 //!                               └─ workers   run orchestrations, entities ┘
 //! ```
@@ -22,7 +22,7 @@ pub mod entities;
 pub mod history;
 mod idleness;
 pub mod invariants;
-pub mod node;
+mod node;
 pub mod orchestrations;
 pub mod plan;
 pub mod randomness;

@@ -1,40 +1,54 @@
-//! One process of the node: the real log, store, groups and partitions over a simulated disk, clock and randomness.
+//! One process of a node: the node of a server, over a simulated disk, clock and source of randomness.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_engine::tables::PartitionState;
-use longhaul_partition::testing::start_single_node;
-use longhaul_partition::{Clock, Config, Partitions, Randomness, Setup};
-use longhaul_peer::MemoryLinks;
-use longhaul_replication::{CheckpointThread, GroupConfig, GroupId, Network, NodeId, RemoteConfig};
-use longhaul_routing::{Router, RouterSetup};
-use longhaul_storage::testing::Altered;
-use longhaul_storage::{PartitionTables, Rows, Store};
-use longhaul_types::{PartitionCount, PartitionId};
-use longhaul_wal::{Files, Hooks, Identity, Progress, Wal, Writer};
+use longhaul_config::{ByteCount, Config, MemorySize};
+use longhaul_node::component_configs::WorkerProtocol;
+use longhaul_node::data_dir::DataDir;
+use longhaul_node::fault::FaultHandler;
+use longhaul_node::peer_port::PeerPort;
+use longhaul_node::readiness::Readiness;
+use longhaul_node::{Components, Endpoints, Machine, NodeSetup, memory};
+use longhaul_partition::Partitions;
+use longhaul_replication::{BlockingThread, HeartbeatClock, RemoteConfig};
+use longhaul_routing::Router;
+use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 
+use crate::disk::ProcessDisk;
 use crate::plan::Plan;
 use crate::randomness::SimRandomness;
 use crate::rng::Rng;
-use crate::sabotage::{DeafFiles, HastyClock, Lazy, Leaky, Sabotage, Stale, StuckRandomness};
+use crate::sabotage::{self, HastyClock, Sabotage, StuckRandomness};
 use crate::workers::WorkerTransport;
-use crate::world::{Machine, World};
+use crate::world::{ProcessId, World};
+
+/// The data directory of every node.
+pub(crate) const DATA: &str = "/data";
+
+/// How often a process checks whether it has got a replica.
+const HOSTED_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A process before its start.
+pub(crate) struct Boot {
+    pub(crate) config: Config,
+    pub(crate) machine: Machine,
+    pub(crate) components: Components,
+    disk: Arc<ProcessDisk>,
+}
 
 /// A running process.
-pub struct Node {
-    /// Routes calls to its partitions.
-    pub router: Router,
-    wal: Wal,
-    writer: JoinHandle<()>,
+pub(crate) struct Node {
+    pub(crate) node: longhaul_node::Node,
+    disk: Arc<ProcessDisk>,
 }
 
 /// The first fault that makes a process give up.
 #[derive(Clone, Default)]
-pub struct Faults {
+pub(crate) struct Faults {
     first: Arc<Mutex<Option<String>>>,
     raised: Arc<Notify>,
 }
@@ -47,12 +61,12 @@ impl Faults {
 
     /// Returns the first fault so far.
     #[must_use]
-    pub fn seen(&self) -> Option<String> {
+    pub(crate) fn seen(&self) -> Option<String> {
         self.first.lock().clone()
     }
 
     /// Waits for the first fault.
-    pub async fn first(&self) -> String {
+    pub(crate) async fn first(&self) -> String {
         loop {
             if let Some(reason) = self.first.lock().clone() {
                 return reason;
@@ -62,212 +76,170 @@ impl Faults {
     }
 }
 
-impl Node {
-    /// Starts the process with the number `life`.
+/// Returns the configuration of a node that is alone.
+pub(crate) fn config(plan: &Plan) -> Config {
+    let bytes = |bytes| MemorySize::Bytes(ByteCount(bytes));
+    let mut config = Config::server();
+    config.cluster.name.0 = Some("alone".to_owned());
+    config.cluster.partitions = plan.partitions.into();
+    config.memory.limit = bytes(1 << 30);
+    config.wal.segment_size = ByteCount(plan.segment_bytes);
+    config.wal.cache_size = bytes(plan.cache_bytes);
+    config.storage.checkpoint_interval = plan.checkpoint_interval;
+    config.storage.instance_memory =
+        bytes((plan.resident_bytes_max as u64).saturating_mul(plan.partitions.into()));
+    config.work_items.early_turns = plan.early_turns;
+    config.work_items.orchestration_lease_max = Duration::from_secs(30);
+    config.work_items.entity_lease_max = Duration::from_secs(30);
+    config
+}
+
+impl Boot {
+    /// Prepares a process on the machine with this index.
+    pub(crate) fn new(
+        world: &World,
+        (id, machine): (ProcessId, usize),
+        config: Config,
+        faults: &Faults,
+    ) -> Self {
+        let (plan, sabotage) = (world.plan(), world.sabotage());
+        let rng = Rng::new(plan.seed, &format!("node {} {}", id.node, id.life));
+        let (hardware, faults) = (world.machine(machine), faults.clone());
+        let disk = Arc::new(ProcessDisk::new(world, id, hardware.disk, rng.clone()));
+        let clock = Arc::new(hardware.clock);
+        let machine = Machine {
+            disk: disk.clone(),
+            blocking: BlockingThread::Caller,
+            clock: match sabotage {
+                Sabotage::HastyClock => Arc::new(HastyClock(clock)),
+                _ => clock,
+            },
+            randomness: match sabotage {
+                Sabotage::StuckRandomness => Arc::new(StuckRandomness),
+                _ => Arc::new(SimRandomness::new(rng)),
+            },
+            on_fault: FaultHandler::new(move |reason| faults.raise(reason.to_owned())),
+            memory: memory::Plan::of_process(&config),
+            removed: Default::default(),
+        };
+        let components = components(world, id, Components::of(&config, &machine));
+        Self {
+            config,
+            machine,
+            components,
+            disk,
+        }
+    }
+
+    /// Starts the node. Must be called within its runtime.
     ///
     /// # Errors
     /// Why it cannot start.
-    pub async fn start(world: &World, life: u32, faults: &Faults) -> Result<Self, String> {
-        let plan = world.plan();
-        let machine = world.machine(0);
-        let count = PartitionCount::new(plan.partitions).expect("a power of two");
-        let rng = Rng::new(plan.seed, &format!("node {life}"));
-        let log = Log::open(world, &machine, 1, faults)?;
-        let (wal, writer) = log.run(rng.clone(), plan.sync_millis);
-        let replicas = count
-            .all()
-            .map(|id| {
-                let rows = machine.disk.store.partition(id)?;
-                let new = PartitionState::new(id, count);
-                let rows = sabotaged(world.sabotage(), rows);
-                let tables = PartitionTables::open(rows, new, plan.resident_bytes_max)?;
-                Ok((tables, wal.group(group_of(id))))
-            })
-            .collect::<Result<Vec<_>, longhaul_engine::TableFault>>()
-            .map_err(|fault| fault.to_string())?;
-        let on_fault = faults.clone();
-        let randomness = randomness(world.sabotage(), rng);
-        let setup = Setup {
-            count,
-            node: NodeId(1),
-            config: config(plan),
-            group_config: GroupConfig {
-                checkpoint_thread: CheckpointThread::Caller,
-                ..GroupConfig::default()
+    pub(crate) async fn start(self, peers: impl PeerPort + 'static) -> Result<Node, String> {
+        let Self {
+            config,
+            machine,
+            components,
+            disk,
+        } = self;
+        let data = DataDir::simulated(disk.files(), Path::new(DATA), machine.fresh_directory());
+        let mut data = data.map_err(|error| error.to_string())?;
+        let setup = NodeSetup {
+            config: &config,
+            machine: &machine,
+            components,
+            readiness: &Readiness::default(),
+        };
+        let endpoints = Endpoints {
+            peers: Box::new(peers),
+            clients: config.listen.grpc.clone(),
+        };
+        let node = longhaul_node::Node::start(setup, &mut data, endpoints).await;
+        let node = node.map_err(|error| format!("{error:#}"))?;
+        Ok(Node { node, disk })
+    }
+}
+
+/// Changes the components of a server as the plan says, and lets them speak with the simulated workers.
+fn components(world: &World, process: ProcessId, usual: Components) -> Components {
+    let (world, plan, sabotage) = (world.clone(), world.plan(), world.sabotage());
+    Components {
+        partition: longhaul_partition::Config {
+            entries_in_flight_max: plan.entries_in_flight_max,
+            entry_commands_max: plan.entry_commands_max,
+            queue_bytes_max: plan.queue_bytes_max,
+            durable_checkpoint_bytes: plan.durable_checkpoint_bytes,
+            // With one node, a caller that waits for a search blocks the simulation's only thread meanwhile (see
+            // `searches.rs`).
+            search_thread: if plan.alone {
+                BlockingThread::Pool
+            } else {
+                BlockingThread::Caller
             },
-            network: Network::remote(
-                NodeId(1),
-                MemoryLinks::new().of(NodeId(1)),
-                RemoteConfig::default(),
-            ),
-            clock: clock(world.sabotage(), &machine),
-            randomness: randomness.clone(),
-            token_key: [7; 32],
-            on_fault: Arc::new(move |id, reason| {
-                on_fault.raise(format!("partition {id}: {reason}"));
-            }),
-        };
-        let partitions = start_single_node(setup, replicas)
-            .await
-            .map_err(|error| format!("{error:?}"))?;
-        let completions = WorkerTransport {
-            world: world.clone(),
-            process: None,
-            partitions: partitions.clone(),
-        };
-        let router = Router::new(RouterSetup {
-            node: NodeId(1),
-            partitions,
-            cluster: None,
-            completions: Arc::new(completions),
-            retry_timeout: Duration::ZERO,
-            randomness,
-        });
-        Ok(Self {
-            router,
-            wal,
-            writer,
-        })
-    }
-
-    /// Returns its partitions.
-    #[must_use]
-    pub fn partitions(&self) -> &Partitions {
-        self.router.partitions()
-    }
-
-    /// Stops the process gracefully.
-    pub async fn stop(self) {
-        self.partitions().stop().await;
-        drop(self.router);
-        drop(self.wal);
-        self.writer.await.expect("the log's writer ends well");
-    }
-}
-
-/// Returns the Raft group of a partition.
-pub(crate) fn group_of(id: PartitionId) -> GroupId {
-    GroupId(u32::from(id.0) + 1)
-}
-
-/// Returns the configuration of partitions.
-pub(crate) fn config(plan: &Plan) -> Config {
-    Config {
-        entries_in_flight_max: plan.entries_in_flight_max,
-        entry_commands_max: plan.entry_commands_max,
-        queue_bytes_max: plan.queue_bytes_max,
-        checkpoint_interval: plan.checkpoint_interval,
-        checkpoint_thread: CheckpointThread::Caller,
-        // With one node, a caller that waits for a search blocks the simulation's only thread meanwhile (see
-        // `searches.rs`).
-        search_thread: match plan.alone {
-            true => CheckpointThread::Blocking,
-            false => CheckpointThread::Caller,
+            // Workers may fail any number of times without an operation being given up.
+            batch_failures_max: u32::MAX,
+            ..usual.partition
         },
-        durable_checkpoint_bytes: plan.durable_checkpoint_bytes,
-        early_turns: plan.early_turns,
-        turn_lease_max: Duration::from_secs(30),
-        entity_lease_max: Duration::from_secs(30),
-        // Workers may fail any number of times without an operation being given up.
-        batch_failures_max: u32::MAX,
-        ..Config::default()
-    }
-}
-
-/// Returns the clock that a node uses.
-pub(crate) fn clock(sabotage: Sabotage, machine: &Machine) -> Arc<dyn Clock> {
-    let clock = Arc::new(machine.clock.clone());
-    match sabotage {
-        Sabotage::HastyClock => Arc::new(HastyClock(clock)),
-        _ => clock,
-    }
-}
-
-/// Returns the source of randomness of a process.
-pub(crate) fn randomness(sabotage: Sabotage, rng: Rng) -> Arc<dyn Randomness> {
-    match sabotage {
-        Sabotage::StuckRandomness => Arc::new(StuckRandomness),
-        _ => Arc::new(SimRandomness::new(rng)),
-    }
-}
-
-/// An open log whose writer is not running yet.
-pub(crate) struct Log {
-    wal: Wal,
-    writer: Writer,
-    work: Arc<Notify>,
-}
-
-impl Log {
-    pub(crate) fn open(
-        world: &World,
-        machine: &Machine,
-        node: u64,
-        faults: &Faults,
-    ) -> Result<Self, String> {
-        let plan = world.plan();
-        let work = Arc::new(Notify::new());
-        let (wake, on_fault) = (work.clone(), faults.clone());
-        let mut files: Arc<dyn Files> = Arc::new(machine.disk.files.clone());
-        if world.sabotage() == Sabotage::DeafDisk {
-            files = Arc::new(DeafFiles::new(files));
-        }
-        let config = longhaul_wal::Config {
-            segment_bytes: plan.segment_bytes,
-            cache_bytes: plan.cache_bytes,
-            watermark_batches: plan.watermark_batches,
-            must_exist: machine.opened(),
-            hooks: Hooks {
-                wake: Arc::new(move || wake.notify_one()),
-                on_fault: Arc::new(move |fault| on_fault.raise(format!("the log: {fault}"))),
-                // A full disk has room again after a number of attempts, not after a time.
-                pause: Arc::new(|_| {}),
-                ..Hooks::default()
-            },
-            ..longhaul_wal::Config::new("/data/wal")
-        };
-        let identity = Identity {
-            cluster_id: [7; 16],
-            node_id: node,
-        };
-        let (wal, writer) = Wal::open_unthreaded(config, identity, files)
-            .map_err(|error| format!("the log cannot be opened: {error}"))?;
-        machine.note_opened();
-        Ok(Self { wal, writer, work })
-    }
-
-    /// Runs the log's writer as a task of this runtime.
-    pub(crate) fn run(self, rng: Rng, sync_millis: u64) -> (Wal, JoinHandle<()>) {
-        let writing = write(self.writer, self.work, rng, sync_millis);
-        (self.wal, tokio::spawn(writing))
-    }
-}
-
-/// Runs the log's writer. Each sync is delayed by less than `sync_millis`, and one in a hundred by 300 ms.
-async fn write(mut writer: Writer, work: Arc<Notify>, mut rng: Rng, sync_millis: u64) {
-    loop {
-        let stalled = rng.percent(1);
-        let sync = if stalled { 300 } else { rng.below(sync_millis) };
-        tokio::time::sleep(Duration::from_millis(sync)).await;
-        match writer.run_once() {
-            Progress::Worked => {}
-            Progress::Idle => {
-                if rng.percent(50) {
-                    writer.settle();
+        remote: RemoteConfig {
+            beat_clock: HeartbeatClock::Own,
+            ..usual.remote
+        },
+        worker_protocol: Box::new(move |partitions, _| {
+            let transport = Arc::new(WorkerTransport::new(&world, process, partitions));
+            if !world.plan().alone {
+                for id in partitions.count().all() {
+                    tokio::spawn(watch_leadership(
+                        world.clone(),
+                        process,
+                        partitions.clone(),
+                        id,
+                    ));
                 }
-                work.notified().await;
             }
-            Progress::Closed => return,
-        }
+            WorkerProtocol {
+                encoder: transport.clone(),
+                completions: transport,
+            }
+        }),
+        outbox_transport: Box::new(move |router| {
+            sabotage::cluster::outbox_transport(sabotage, router.outbox_transport())
+        }),
+        ..usual
     }
 }
 
-/// Adds the bug of `sabotage` to the rows of a replica, if it is a bug of the store.
-pub(crate) fn sabotaged(sabotage: Sabotage, rows: Arc<dyn Rows>) -> Arc<dyn Rows> {
-    match sabotage {
-        Sabotage::LeakyStore => Altered::new(rows, Leaky::default()),
-        Sabotage::StaleEntities => Altered::new(rows, Stale::default()),
-        Sabotage::LazyStore => Altered::new(rows, Lazy),
-        _ => rows,
+/// Records each change of a replica's leadership, whenever the node has one.
+async fn watch_leadership(
+    world: World,
+    process: ProcessId,
+    partitions: Partitions,
+    id: PartitionId,
+) {
+    loop {
+        if let Some(mut leadership) = partitions.hosted(id).map(|it| it.leadership()) {
+            leadership.mark_changed();
+            while leadership.changed().await.is_ok() {
+                let seen = *leadership.borrow_and_update();
+                world.observe(process, id, &seen);
+            }
+        }
+        tokio::time::sleep(HOSTED_INTERVAL).await;
+    }
+}
+
+impl Node {
+    pub(crate) fn router(&self) -> &Router {
+        &self.node.router
+    }
+
+    pub(crate) fn partitions(&self) -> &Partitions {
+        &self.node.partitions
+    }
+
+    /// Stops the process gracefully, as a server does.
+    pub(crate) async fn stop(self) {
+        self.node.hand_over().await;
+        self.node.stop().await;
+        self.disk.until_log_is_closed().await;
     }
 }

@@ -1,7 +1,8 @@
 //! Bugs in the simulated surroundings of the node, to test that an invariant notices them. The node's own code stays as
-//! it is.
+//! it is, but for the steps of its controller.
 
 pub(crate) mod cluster;
+pub(crate) mod controller;
 
 use std::io;
 use std::path::Path;
@@ -14,7 +15,7 @@ use longhaul_engine::{Command, TableFault};
 use longhaul_partition::{Clock, Randomness};
 use longhaul_storage::keys;
 use longhaul_storage::rows::{Operation, RowBatch, Rows};
-use longhaul_storage::testing::Alteration;
+use longhaul_storage::testing::{Alteration, Altered};
 use longhaul_types::Timestamp;
 use longhaul_wal::{File, Files, Lock};
 
@@ -78,6 +79,14 @@ pub enum Sabotage {
     HalfSnapshot,
     /// Snapshots lack the rows that mark instances with pending work, such as timers.
     SnapshotWithoutTimers,
+    /// The controller ends a move before the group has changed its voters.
+    MoveEndsEarly,
+    /// The controller never gives up a node that is down.
+    LostNodeIsKept,
+    /// The controller takes a draining node for an active one.
+    DrainIsIgnored,
+    /// The controller moves replicas, but does not let the node that had them leave.
+    NodeNeverLeaves,
 }
 
 /// Files of which only some syncs are done.
@@ -294,5 +303,15 @@ pub(crate) struct StuckRandomness;
 impl Randomness for StuckRandomness {
     fn fill(&self, out: &mut [u8]) {
         out.fill(7);
+    }
+}
+
+/// Adds the bug of `sabotage` to the rows of a replica, if it is a bug of the store.
+pub(crate) fn sabotaged(sabotage: Sabotage, rows: Arc<dyn Rows>) -> Arc<dyn Rows> {
+    match sabotage {
+        Sabotage::LeakyStore => Altered::new(rows, Leaky::default()),
+        Sabotage::StaleEntities => Altered::new(rows, Stale::default()),
+        Sabotage::LazyStore => Altered::new(rows, Lazy),
+        _ => rows,
     }
 }

@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use longhaul_node::peer_port::NoPeerPort;
 use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
 use tokio::time::{Instant, timeout};
 
 use crate::clients::{self, Client};
 use crate::idleness;
-use crate::node::{Faults, Node};
+use crate::node::{self, Boot, Faults, Node};
 use crate::orchestrations::child_id;
 use crate::plan::{CHILDREN_MAX, ClientScript, Plan};
 use crate::rng::Rng;
@@ -22,7 +23,7 @@ use crate::sabotage::Sabotage;
 use crate::script_progress::Stories;
 use crate::trace_event::{Ending, TraceEvent};
 use crate::workers::{Worker, WorkerTransport};
-use crate::world::{Violation, World};
+use crate::world::{ProcessId, Violation, World};
 
 /// Simulated time after the last fault in which everything must have ended.
 const TIMEOUT: Duration = Duration::from_secs(1_800);
@@ -270,11 +271,24 @@ impl Life {
     }
 
     async fn start(&self) -> Result<Node, String> {
-        let starting = Node::start(&self.world, self.number, &self.faults);
+        let config = node::config(self.world.plan());
+        let boot = Boot::new(&self.world, (self.id(), 0), config, &self.faults);
+        let starting = async {
+            let node = boot.start(NoPeerPort).await?;
+            node.node.wait_for_leaders().await;
+            Ok::<_, String>(node)
+        };
         let started = timeout(START_TIMEOUT, starting).await;
         let node = started.map_err(|_| "it does not come up".to_owned())??;
         self.world.note(TraceEvent::Up { life: self.number });
         Ok(node)
+    }
+
+    fn id(&self) -> ProcessId {
+        ProcessId {
+            node: 1,
+            life: self.number,
+        }
     }
 
     fn populate(&self, node: &Node) {
@@ -282,12 +296,8 @@ impl Life {
         for _ in 0..rng.between(1, 4) {
             let worker = Worker {
                 world: self.world.clone(),
-                router: node.router.clone(),
-                desk: WorkerTransport {
-                    world: self.world.clone(),
-                    process: None,
-                    partitions: node.partitions().clone(),
-                },
+                router: node.router().clone(),
+                transport: WorkerTransport::new(&self.world, self.id(), node.partitions()),
                 rng: Rng::new(rng.roll(), "worker"),
             };
             tokio::spawn(worker.live());
@@ -298,7 +308,7 @@ impl Life {
             }
             let client = Client {
                 world: self.world.clone(),
-                router: node.router.clone(),
+                router: node.router().clone(),
                 rng: Rng::new(rng.roll(), "client"),
                 story: story.clone(),
                 number,
@@ -352,9 +362,9 @@ impl Life {
         let _ = timeout(TIMEOUT, rested).await;
         self.look_at_everything(&node).await;
         self.world.note(rest(&node));
-        clients::list(&self.world, &node.router).await;
-        clients::age(&self.world, &node.router).await;
-        clients::list(&self.world, &node.router).await;
+        clients::list(&self.world, node.router()).await;
+        clients::age(&self.world, node.router()).await;
+        clients::list(&self.world, node.router()).await;
         states(&node)
     }
 
@@ -370,7 +380,7 @@ impl Life {
     async fn look_at_everything(&self, node: &Node) {
         let plan = self.world.plan();
         let look = async |instance: &str| {
-            clients::look(&self.world, &node.router, instance).await;
+            clients::look(&self.world, node.router(), instance).await;
         };
         for story in plan.stories.iter().filter(|it| it.starts_its_instance()) {
             look(&story.instance).await;
@@ -382,7 +392,7 @@ impl Life {
             look(born).await;
         }
         for entity in &plan.entities {
-            clients::look_at_entity(&self.world, &node.router, entity).await;
+            clients::look_at_entity(&self.world, node.router(), entity).await;
         }
     }
 }

@@ -290,24 +290,24 @@ pub enum InjectedFault {
         /// The new leader's node.
         to: u64,
     },
-    /// A replica is being moved.
-    Moving {
-        /// The partition.
-        partition: u16,
-        /// The old node.
-        from: u64,
-        /// The new node.
-        to: u64,
-    },
-    /// The replica of this partition has been moved.
+    /// A new node is switched on.
+    Added(u64),
+    /// An operator drains a node.
+    Drained(u64),
+    /// An operator decommissions a node.
+    Decommissioned(u64),
+    /// A node has noticed that it is no longer a member, and stops.
+    Left(u64),
+    /// A node loses power, and never comes back.
+    Lost(u64),
+    /// The controller moves a replica of this partition.
+    Moving(u16),
+    /// It has ended the move.
     Moved(u16),
-    /// A node has lost everything, and comes back as a new one.
-    Wiped {
-        /// The node.
-        node: u64,
-        /// The new node.
-        comes_back: u64,
-    },
+    /// It has given up the move.
+    MoveDropped(u16),
+    /// A node has lost everything, and comes back under its name.
+    Wiped(u64),
     /// A client connects to another node.
     ClientMoved(u64),
 }

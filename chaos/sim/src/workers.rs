@@ -30,7 +30,7 @@ pub(crate) use worker_transport::{Locked, WorkerTransport};
 pub(crate) struct Worker {
     pub(crate) world: World,
     pub(crate) router: Router,
-    pub(crate) desk: WorkerTransport,
+    pub(crate) transport: WorkerTransport,
     pub(crate) rng: Rng,
 }
 
@@ -83,7 +83,7 @@ impl Worker {
                 rng: Rng::new(self.rng.roll(), "handler"),
                 ..self.clone()
             };
-            let handed = match self.desk.take(&item) {
+            let handed = match self.transport.take(&item) {
                 Ok(handed) => handed,
                 Err(problem) => return self.world.broken("work items can be read", problem),
             };

@@ -51,9 +51,9 @@ struct Inner {
 /// Identifies a process of a node of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProcessId {
-    /// The node.
+    /// The number of its host, from 1. The cluster may give the node another id.
     pub node: u64,
-    /// Number of the process, counted for each node.
+    /// Number of the process, counted for each host.
     pub life: u32,
 }
 
@@ -70,7 +70,6 @@ pub struct Machine {
     pub disk: Disk,
     /// Its clock.
     pub clock: SimClock,
-    opened: Arc<AtomicBool>,
 }
 
 impl Machine {
@@ -80,19 +79,7 @@ impl Machine {
         Self {
             disk: Disk::default(),
             clock,
-            opened: Arc::default(),
         }
-    }
-
-    /// Returns whether the log was ever opened. From then on, the disk must have one.
-    #[must_use]
-    pub fn opened(&self) -> bool {
-        self.opened.load(Ordering::Relaxed)
-    }
-
-    /// Records that the log was opened.
-    pub fn note_opened(&self) {
-        self.opened.store(true, Ordering::Relaxed);
     }
 }
 
@@ -380,9 +367,15 @@ fn coverage_of_mishap(mishap: &InjectedFault) -> &'static str {
         InjectedFault::DiskBroken(_) => "disk broken",
         InjectedFault::ClockSet(..) => "clock of a node set",
         InjectedFault::Transfer { .. } => "leadership transferred",
-        InjectedFault::Moving { .. } => "replica moving",
+        InjectedFault::Added(_) => "node added",
+        InjectedFault::Drained(_) => "node drained",
+        InjectedFault::Decommissioned(_) => "node decommissioned",
+        InjectedFault::Left(_) => "node left",
+        InjectedFault::Lost(_) => "node lost",
+        InjectedFault::Moving(_) => "replica moving",
         InjectedFault::Moved(_) => "replica moved",
-        InjectedFault::Wiped { .. } => "node wiped",
+        InjectedFault::MoveDropped(_) => "move dropped",
+        InjectedFault::Wiped(_) => "node wiped",
         InjectedFault::ClientMoved(_) => "client moved",
     }
 }

@@ -9,14 +9,15 @@ use longhaul_sim::{Sabotage, cluster};
 const SEEDS: u64 = 200;
 
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
-const REMEMBERED: [u64; 3] = [
+const REMEMBERED: [u64; 4] = [
+    57, // A lost replica was never replaced, because another replica of its partition was to move first.
     59, // A started instance was not handed out after the clock was set back to before its planned start.
     200_121, // The log was purged up to an index that was not durable in storage.
     301_505, // A delayed start was not handed out after the clock was set back.
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
-const MUST_HAPPEN: [&str; 36] = [
+const MUST_HAPPEN: [&str; 42] = [
     "stopped",
     "killed",
     "power lost",
@@ -33,6 +34,12 @@ const MUST_HAPPEN: [&str; 36] = [
     "leadership transferred",
     "elected",
     "replica moved",
+    "move dropped",
+    "node added",
+    "node drained",
+    "node decommissioned",
+    "node left",
+    "node lost",
     "node wiped",
     "snapshot installed",
     "client moved",

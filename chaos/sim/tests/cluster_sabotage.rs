@@ -3,6 +3,7 @@
 mod common;
 
 use common::expect_caught;
+use longhaul_sim::cluster::Trouble;
 use longhaul_sim::{Sabotage, cluster};
 
 /// Promises of which one is broken when something durable or acknowledged is lost.
@@ -34,7 +35,8 @@ fn check(sabotage: Sabotage, promises: &[&str]) {
 
 /// Does the same for bugs in snapshots.
 fn check_moves(sabotage: Sabotage, promises: &[&str]) {
-    let seeds = (0..SEEDS).filter(|seed| cluster::moves_replicas(*seed));
+    let seeds = (0..SEEDS)
+        .filter(|seed| cluster::has_trouble(*seed, &[Trouble::Move, Trouble::Loss, Trouble::Wipe]));
     expect_caught(cluster::run, seeds, sabotage, promises);
 }
 
@@ -115,4 +117,31 @@ fn a_snapshot_without_what_is_due_later() {
 #[test]
 fn a_result_that_is_taken_and_thrown_away() {
     check(Sabotage::LostResult, &LOSS);
+}
+
+/// Expects that a bug of the controller is caught in a run with a fault that needs the controller.
+fn check_controller(sabotage: Sabotage, trouble: Trouble) {
+    let seeds = (0..SEEDS).filter(|seed| cluster::has_trouble(*seed, &[trouble]));
+    let promise = "replicas and leaders are where the operator wants them";
+    expect_caught(cluster::run, seeds, sabotage, &[promise]);
+}
+
+#[test]
+fn a_controller_that_ends_a_move_before_the_voters_have_changed() {
+    check_controller(Sabotage::MoveEndsEarly, Trouble::Move);
+}
+
+#[test]
+fn a_controller_that_never_replaces_a_lost_node() {
+    check_controller(Sabotage::LostNodeIsKept, Trouble::Loss);
+}
+
+#[test]
+fn a_controller_that_lets_a_draining_node_lead() {
+    check_controller(Sabotage::DrainIsIgnored, Trouble::Drain);
+}
+
+#[test]
+fn a_controller_that_never_lets_a_node_leave() {
+    check_controller(Sabotage::NodeNeverLeaves, Trouble::Move);
 }

@@ -38,7 +38,7 @@ pub(super) fn finding(first_nodes: &[String], catalog: &Catalog) -> Option<Findi
         format!(
             "{} of cluster.peers {have} never joined the cluster; partitions have {copies} of {} replicas",
             names.join(" and "),
-            catalog.founding.replicas
+            catalog.spec.replicas
         ),
         "start each with an empty data directory; if it is not meant to run, remove it from cluster.peers",
     ))

@@ -217,7 +217,7 @@ struct IgnoredEvents;
 
 impl ConnectionEvents for IgnoredEvents {
     fn opened(&self, _: NodeId) {}
-    fn told(&self, _: NodeId, _: Bytes) {}
+    fn on_notice(&self, _: NodeId, _: Bytes) {}
     fn lost(&self, _: NodeId) {}
 }
 

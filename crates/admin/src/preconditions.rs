@@ -188,7 +188,7 @@ impl Cluster<'_> {
         (node, member): (NodeId, &Member),
     ) -> Result<PartitionId, Refused> {
         let name = &member.described.name;
-        let count = self.catalog.founding.partitions;
+        let count = self.catalog.spec.partitions;
         let id = count.all().find(|it| u32::from(it.0) == partition);
         let id = id.ok_or_else(|| {
             Refused::Unknown(format!(

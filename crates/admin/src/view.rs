@@ -24,7 +24,7 @@ pub(super) struct ClusterView<'a> {
 
 impl ClusterView<'_> {
     pub(super) fn cluster(&self) -> wire::Cluster {
-        let spec = &self.catalog.founding;
+        let spec = &self.catalog.spec;
         let partitions: Vec<_> = self
             .plans()
             .map(|(id, plan)| self.partition(id, plan))
@@ -48,7 +48,7 @@ impl ClusterView<'_> {
     }
 
     fn plans(&self) -> impl Iterator<Item = (PartitionId, &Plan)> {
-        let partitions = self.catalog.founding.partitions.all();
+        let partitions = self.catalog.spec.partitions.all();
         partitions.zip(&self.catalog.plans)
     }
 

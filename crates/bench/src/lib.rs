@@ -48,7 +48,6 @@ pub mod idle;
 pub mod load;
 mod orchestrators;
 mod output;
-mod process;
 pub mod restart;
 pub mod sequence;
 pub mod stored;

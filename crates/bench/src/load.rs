@@ -33,6 +33,7 @@ use longhaul_client::{
     Client,
     worker::{Slots, Totals},
 };
+use longhaul_process::Process;
 use tokio::time::interval;
 
 pub use args::RunArgs;
@@ -48,7 +49,7 @@ pub(super) use window::Window;
 
 use longhaul_cli::session::Session;
 
-use super::{interrupted, process::Process, target::Target, unless_interrupted};
+use super::{interrupted, target::Target, unless_interrupted};
 use report::Report;
 use service::{Caller, Host, Service};
 

@@ -14,6 +14,7 @@ use longhaul_client::{
     Client, Detail, Worker,
     worker::{History, Slots},
 };
+use longhaul_process::Process;
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationStatus};
 use serde::Serialize;
 use tokio::time::sleep;
@@ -22,7 +23,6 @@ use super::{
     load::run_prefix,
     orchestrators::{self, Plan},
     output::{Output, Rows, mebibytes, or_dash, ratio, rounded},
-    process::Process,
     target::{ScratchArgs, ScratchServer, Stop},
 };
 

@@ -23,6 +23,7 @@ use longhaul_client::{
     Client, Detail, Endpoint, Worker,
     worker::{History, Slots},
 };
+use longhaul_process::Process;
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationStatus};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
@@ -32,7 +33,6 @@ use super::{
     load::{Units, run_prefix},
     orchestrators::{self, Plan},
     output::{Output, Rows, or_dash, ratio, rounded},
-    process::Process,
     target::{ScratchArgs, ScratchServer, Stop},
 };
 

@@ -36,6 +36,7 @@ use longhaul_client::{
     Client, Endpoint, Worker,
     worker::{History, Slots},
 };
+use longhaul_process::Process;
 use observer::{Calls, repeat};
 use pages::Pages;
 use tokio::{runtime, task::spawn_blocking, time::sleep};
@@ -47,7 +48,6 @@ use super::{
     },
     orchestrators::{self, Plan},
     output::Output,
-    process::Process,
     target::{ScratchArgs, ScratchServer, Stop},
 };
 pub use report::Report;

@@ -8,14 +8,13 @@ use std::{net::TcpStream, time::Duration};
 use anyhow::Context;
 use clap::Args;
 use longhaul_client::{Client, Endpoint};
+use longhaul_process::Process;
 use tokio::time::timeout;
 
 use own_hub::OwnHub;
 pub(super) use scratch::{ScratchArgs, ScratchServer, Stop, free_ports};
 
 use longhaul_cli::SignInArgs;
-
-use super::process::{Process, listening_on};
 
 const DEFAULT_ENDPOINT: &str = "http://localhost:8080";
 const HELLO_MAX: Duration = Duration::from_secs(10);
@@ -108,7 +107,7 @@ impl Target {
         eprintln!("using the server at {}", endpoint.url());
         let process = match args.server_pid {
             Some(pid) => Some(Process { pid }),
-            None => local_port(endpoint.url()).and_then(listening_on),
+            None => local_port(endpoint.url()).and_then(Process::listening_on),
         };
         Ok(Self {
             endpoint,

@@ -37,7 +37,7 @@ pub struct ClusterSpec {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Catalog {
     /// The settings of the cluster, which never change.
-    pub founding: ClusterSpec,
+    pub spec: ClusterSpec,
     /// The nodes.
     pub members: Members,
     /// The task hubs.
@@ -58,7 +58,7 @@ pub enum Command {
     /// Founds the cluster. All other commands are refused before this one.
     Found {
         /// The settings that are fixed from then on.
-        founding: ClusterSpec,
+        spec: ClusterSpec,
         /// The first nodes; their ids count from 1 in this order.
         nodes: Vec<Join>,
     },
@@ -203,10 +203,10 @@ pub enum Refusal {
 impl Catalog {
     /// Creates the catalog of a cluster without members.
     #[must_use]
-    pub fn new(founding: ClusterSpec) -> Self {
-        let plans = founding.partitions.all().map(|_| Plan::default()).collect();
+    pub fn new(spec: ClusterSpec) -> Self {
+        let plans = spec.partitions.all().map(|_| Plan::default()).collect();
         Self {
-            founding,
+            spec,
             members: Members::default(),
             hubs: Hubs::default(),
             plans,
@@ -217,8 +217,8 @@ impl Catalog {
 
     /// Creates the catalog of a cluster with its first members.
     #[must_use]
-    pub fn found(founding: ClusterSpec, nodes: Vec<Join>) -> Self {
-        let mut catalog = Self::new(founding);
+    pub fn found(spec: ClusterSpec, nodes: Vec<Join>) -> Self {
+        let mut catalog = Self::new(spec);
         for node in nodes {
             // A second node with the same name is refused, and left out.
             drop(catalog.members.join(node));
@@ -229,9 +229,9 @@ impl Catalog {
     /// Applies one command. The result depends only on the catalog and the command, so all replicas agree.
     pub fn apply(&mut self, command: Command) -> Reply {
         let outcome = match command {
-            Command::Found { founding, .. } => {
-                let ours = self.founding.cluster_id;
-                match founding.cluster_id == ours {
+            Command::Found { spec, .. } => {
+                let ours = self.spec.cluster_id;
+                match spec.cluster_id == ours {
                     true => Ok(Reply::Done),
                     false => Err(Refusal::Founded(u128::from_be_bytes(ours))),
                 }
@@ -315,7 +315,7 @@ impl Catalog {
 
     /// Returns the partitions with a replica on `node`, including one that is being added.
     pub fn held_by(&self, node: NodeId) -> impl Iterator<Item = PartitionId> {
-        let plans = self.founding.partitions.all().zip(&self.plans);
+        let plans = self.spec.partitions.all().zip(&self.plans);
         plans
             .filter(move |(_, plan)| plan.holds(node))
             .map(|(it, _)| it)

@@ -24,18 +24,20 @@ use std::time::Duration;
 use longhaul_placement::{Candidate, Placement};
 use longhaul_types::{NodeId, PartitionId};
 
-use crate::catalog::{Catalog, Command, MemberState, Phase, Plan, same};
+use crate::catalog::{Catalog, Command, MemberState, Move, Phase, Plan, same};
 
 /// Entries that a learner may still lack when it becomes a voter. They are few enough to be sent in one round.
 pub const LAG_MAX: u64 = 1_000;
 
 /// Settings of the controller.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Config {
     /// A node that is silent for this long loses its replicas to other nodes.
     pub replace_after: Duration,
     /// Leadership moves to the wanted leader once both nodes have been up for this long.
     pub steady_after: Duration,
+    /// Computes the steps of a pass: [`steps`], unless a simulation plants a bug.
+    pub steps: fn(&Catalog, &Observed, &Config) -> Vec<Step>,
 }
 
 impl Default for Config {
@@ -43,6 +45,7 @@ impl Default for Config {
         Self {
             replace_after: Duration::from_secs(600),
             steady_after: Duration::from_secs(30),
+            steps,
         }
     }
 }
@@ -112,48 +115,48 @@ pub enum Step {
 /// Returns the next steps. No step needs the result of another one.
 #[must_use]
 pub fn steps(catalog: &Catalog, observed: &Observed, config: &Config) -> Vec<Step> {
-    let look = Look {
+    let pass = Pass {
         catalog,
         observed,
         config,
     };
-    if let Some(replicas) = look.replacement() {
+    if let Some(replicas) = pass.replacement() {
         return vec![Step::Decide(Command::Want { replicas })];
     }
-    let mut steps: Vec<Step> = look
+    let mut steps: Vec<Step> = pass
         .plans()
-        .filter_map(|(partition, plan)| look.next_of_move(partition, plan))
+        .filter_map(|(partition, plan)| pass.next_of_move(partition, plan))
         .collect();
-    steps.extend(look.new_moves());
-    steps.extend(look.transfer());
-    steps.extend(look.departures());
+    steps.extend(pass.new_moves());
+    steps.extend(pass.transfer());
+    steps.extend(pass.departures());
     steps
 }
 
-struct Look<'a> {
+struct Pass<'a> {
     catalog: &'a Catalog,
     observed: &'a Observed,
     config: &'a Config,
 }
 
-impl Look<'_> {
+impl Pass<'_> {
     fn plans(&self) -> impl Iterator<Item = (PartitionId, &Plan)> {
-        let partitions = self.catalog.founding.partitions.all();
+        let partitions = self.catalog.spec.partitions.all();
         partitions.zip(&self.catalog.plans)
     }
 
     /// Returns another placement, if the usable nodes call for one.
     fn replacement(&self) -> Option<Vec<Vec<NodeId>>> {
-        let founding = &self.catalog.founding;
+        let spec = &self.catalog.spec;
         let candidates = self.candidates();
-        let replicas = usize::from(founding.replicas);
+        let replicas = usize::from(spec.replicas);
         // If too few nodes are usable, no replica moves: a replica on an unreachable node is better than none.
         let holding = self.plans().map(|(_, plan)| plan.wanted.len()).max();
         if candidates.len() < replicas.min(holding.unwrap_or_default()) {
             return None;
         }
-        let placement = Placement::new(founding.partitions, replicas, &candidates);
-        let wanted = founding.partitions.all();
+        let placement = Placement::new(spec.partitions, replicas, &candidates);
+        let wanted = spec.partitions.all();
         let wanted: Vec<_> = wanted.map(|it| placement.replicas(it).to_vec()).collect();
         let differs = wanted.iter().zip(&self.catalog.plans);
         let mut differs = differs.filter(|(wanted, plan)| **wanted != plan.wanted);
@@ -161,12 +164,16 @@ impl Look<'_> {
         changed.then_some(wanted)
     }
 
+    /// Returns whether a node may hold replicas: it is neither leaving, nor has it been down for too long.
+    fn is_usable(&self, node: NodeId) -> bool {
+        let lost = matches!(self.observed.nodes.get(&node), Some(Contact::Down(since)) if *since >= self.config.replace_after);
+        let member = self.catalog.members.get(node);
+        member.is_some_and(|member| member.state.may_hold()) && !lost
+    }
+
     fn candidates(&self) -> Vec<Candidate> {
         let members = self.catalog.members.present();
-        let usable = members.filter(|(node, member)| {
-            let lost = matches!(self.observed.nodes.get(node), Some(Contact::Down(since)) if *since >= self.config.replace_after);
-            member.state.may_hold() && !lost
-        });
+        let usable = members.filter(|(node, _)| self.is_usable(*node));
         let candidate = usable.map(|(node, member)| Candidate {
             node,
             zone: member.described.zone.clone(),
@@ -208,8 +215,7 @@ impl Look<'_> {
         }
     }
 
-    /// Returns the moves to begin. A node takes part in one move at a time. No move begins while a node that keeps or
-    /// gets a replica is down.
+    /// Returns the moves to begin. A node takes part in one move at a time.
     fn new_moves(&self) -> Vec<Step> {
         let moving = self.plans().filter_map(|(_, plan)| plan.moving);
         let nodes = moving.flat_map(|(change, _)| [change.add, change.remove]);
@@ -220,20 +226,28 @@ impl Look<'_> {
                 continue;
             };
             let nodes: Vec<NodeId> = [change.add, change.remove].into_iter().flatten().collect();
-            let mut stay = plan
-                .voters
-                .iter()
-                .filter(|node| Some(**node) != change.remove);
             let free = nodes.iter().all(|node| !busy.contains(node));
-            if free
-                && stay.all(|node| self.is_up(*node))
-                && change.add.is_none_or(|it| self.is_up(it))
-            {
+            if free && self.may_begin(plan, change) {
                 busy.extend(nodes);
                 steps.push(Step::Decide(Command::Move { partition, change }));
             }
         }
         steps
+    }
+
+    /// Returns whether the nodes that keep or get a replica in a move are up. A node that loses its replica in a later move
+    /// because it is lost or leaving may be down, while the others are a majority. Otherwise that move would never begin.
+    fn may_begin(&self, plan: &Plan, change: Move) -> bool {
+        let voters = plan.voters.iter().copied();
+        let stay = voters.filter(|node| Some(*node) != change.remove);
+        let after: Vec<NodeId> = stay.chain(change.add).collect();
+        let mut down = after.iter().filter(|node| !self.is_up(**node));
+        let is_replaced = |node: &NodeId| !self.is_usable(*node) && !plan.wanted.contains(node);
+        let has_majority = |voters: &[NodeId]| {
+            voters.iter().filter(|node| self.is_up(**node)).count() * 2 > voters.len()
+        };
+        let has_majorities = has_majority(&plan.voters) && has_majority(&after);
+        down.all(|node| is_replaced(node) && has_majorities)
     }
 
     /// Returns one transfer at most, so that a call is delayed by one transfer at most.

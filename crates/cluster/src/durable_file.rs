@@ -1,9 +1,10 @@
 //! Small files that are replaced atomically: after a crash, they have either the old or the new content.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use longhaul_wal::{Files, RealFiles};
 
 /// A file operation that failed.
 #[derive(Debug, thiserror::Error)]
@@ -46,65 +47,90 @@ pub enum Sync {
     Never,
 }
 
-impl Sync {
-    /// Returns [`Sync::Always`] if data has to survive a power failure.
-    #[must_use]
-    pub fn when(durable: bool) -> Self {
-        match durable {
-            true => Self::Always,
-            false => Self::Never,
+/// A small file, which need not exist.
+#[derive(Debug, Clone)]
+pub struct DurableFile {
+    /// Its file system.
+    pub files: Arc<dyn Files>,
+    /// Its path.
+    pub path: PathBuf,
+    /// Whether changes are synced.
+    pub sync: Sync,
+}
+
+impl DurableFile {
+    /// Returns a file of the operating system.
+    pub fn real(path: impl Into<PathBuf>, sync: Sync) -> Self {
+        Self {
+            files: Arc::new(RealFiles),
+            path: path.into(),
+            sync,
         }
     }
-}
 
-/// Returns the content of `path`; `None` if there is no such file.
-///
-/// # Errors
-/// [`FileError`].
-pub fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
-    match fs::read(path) {
-        Ok(content) => Ok(Some(content)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(failed("read", path)(error)),
+    /// Returns its content; `None` if there is no such file.
+    ///
+    /// # Errors
+    /// [`FileError`].
+    pub fn read(&self) -> Result<Option<Vec<u8>>, FileError> {
+        match self.files.read(&self.path) {
+            Ok(content) => Ok(Some(content)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(failed("read", &self.path)(error)),
+        }
     }
-}
 
-/// Replaces the content of `path`: writes and syncs a temporary file in the same directory, renames it to `path`, and
-/// syncs the directory.
-///
-/// # Errors
-/// [`FileError`].
-pub fn replace(path: &Path, content: &[u8], sync: Sync) -> Result<(), FileError> {
-    let draft = path.with_extension("draft");
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&draft)
-        .map_err(failed("create", &draft))?;
-    file.write_all(content).map_err(failed("write", &draft))?;
-    if sync == Sync::Always {
-        file.sync_all().map_err(failed("sync", &draft))?;
+    /// Returns whether there is a file or a directory with its name.
+    #[must_use]
+    pub fn exists(&self) -> bool {
+        let names = self.files.list(self.directory()).unwrap_or_default();
+        names.iter().any(|name| self.path.ends_with(name))
     }
-    fs::rename(&draft, path).map_err(failed("rename", &draft))?;
-    sync_directory_of(path, sync)
-}
 
-/// Syncs the directory of `path`, so that created and renamed files survive a crash.
-///
-/// # Errors
-/// [`FileError`].
-pub fn sync_directory_of(path: &Path, sync: Sync) -> Result<(), FileError> {
-    if sync == Sync::Never {
-        return Ok(());
+    /// Replaces its content: writes and syncs a temporary file in the same directory, renames it, and syncs the
+    /// directory.
+    ///
+    /// # Errors
+    /// [`FileError`].
+    pub fn replace(&self, content: &[u8]) -> Result<(), FileError> {
+        let draft = self.path.with_extension("draft");
+        let file = self.files.create_private(&draft);
+        let file = file.map_err(failed("create", &draft))?;
+        file.write_at(content, 0).map_err(failed("write", &draft))?;
+        if self.sync == Sync::Always {
+            file.sync().map_err(failed("sync", &draft))?;
+        }
+        let renamed = self.files.rename(&draft, &self.path);
+        renamed.map_err(failed("rename", &draft))?;
+        self.sync_directory()
     }
-    let directory = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
-    let synced = File::open(directory).and_then(|directory| directory.sync_all());
-    synced.map_err(failed("sync", directory))
+
+    /// Creates it without content, as a mark.
+    ///
+    /// # Errors
+    /// [`FileError`].
+    pub fn create_empty(&self) -> Result<(), FileError> {
+        let created = self.files.create(&self.path);
+        created.map_err(failed("write in", self.directory()))?;
+        self.sync_directory()
+    }
+
+    /// Syncs its directory, so that created, renamed and removed files survive a crash.
+    ///
+    /// # Errors
+    /// [`FileError`].
+    pub fn sync_directory(&self) -> Result<(), FileError> {
+        if self.sync == Sync::Never {
+            return Ok(());
+        }
+        let synced = self.files.sync_dir(self.directory());
+        synced.map_err(failed("sync", self.directory()))
+    }
+
+    fn directory(&self) -> &Path {
+        let parent = self.path.parent().filter(|it| !it.as_os_str().is_empty());
+        parent.unwrap_or(Path::new("."))
+    }
 }
 
 #[cfg(test)]
@@ -114,18 +140,21 @@ mod tests {
     #[test]
     fn replacing_leaves_one_file_with_the_new_content() {
         let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("a.json");
-        assert_eq!(read(&path).expect("readable"), None);
+        let file = DurableFile::real(dir.path().join("a.json"), Sync::Always);
+        assert_eq!(file.read().expect("readable"), None);
         for content in [b"one".as_slice(), b"two"] {
-            replace(&path, content, Sync::Always).expect("written");
-            assert_eq!(read(&path).expect("readable").as_deref(), Some(content));
+            file.replace(content).expect("written");
+            assert_eq!(file.read().expect("readable").as_deref(), Some(content));
         }
-        assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 1);
+        assert_eq!(std::fs::read_dir(dir.path()).expect("listed").count(), 1);
+        let found = std::fs::metadata(&file.path).expect("it exists");
+        assert_eq!(std::os::unix::fs::MetadataExt::mode(&found) & 0o777, 0o600);
     }
 
     #[test]
     fn errors_name_the_file() {
-        let error = replace(Path::new("/nowhere/at/all.json"), b"", Sync::Always)
+        let error = DurableFile::real("/nowhere/at/all.json", Sync::Always)
+            .replace(b"")
             .expect_err("no directory");
         assert!(
             error.to_string().contains("/nowhere/at/all.draft"),

@@ -19,7 +19,6 @@ mod transport;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,16 +33,15 @@ use tonic::service::Routes;
 
 use self::{
     decide::{Seen, Verdict, decide},
-    handler::FormationHandler,
     record::Record,
 };
 pub use self::{
-    handler::{Admission, Denied},
+    handler::{Denied, FormationHandler},
     transport::{CallFailure, FormationTransport, GrpcFormationTransport},
 };
 use crate::catalog::{ClusterSpec, Join};
 use crate::codec::DecodeFault;
-use crate::durable_file::FileError;
+use crate::durable_file::{DurableFile, FileError};
 use crate::meta::{FirstNodes, Meta};
 
 /// Time between two rounds of calls to the peers.
@@ -93,7 +91,7 @@ pub struct Description {
     /// The names of the first nodes, as configured on this node.
     pub peers: Vec<Box<str>>,
     /// Its identity, if it belongs to a cluster.
-    pub belongs: Option<ClusterMembership>,
+    pub membership: Option<ClusterMembership>,
 }
 
 /// A call by which the founder of a cluster makes another first node a member.
@@ -109,7 +107,7 @@ pub struct Invitation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
     /// The identity of the node.
-    pub belonging: ClusterMembership,
+    pub membership: ClusterMembership,
     /// The settings and the first nodes of the cluster, if the node is one of them.
     pub first: Option<FirstNodes>,
     /// The addresses of the members.
@@ -127,13 +125,11 @@ pub struct FormationSetup {
     /// When this node may found a cluster.
     pub begin: Begin,
     /// The settings of the cluster that this node may found.
-    pub founding: ClusterSpec,
-    /// Path of the formation record, a file in the data directory.
-    pub record: PathBuf,
-    /// Whether the file has to survive a power failure.
-    pub sync: bool,
+    pub spec: ClusterSpec,
+    /// The formation record, a file in the data directory.
+    pub record: DurableFile,
     /// Makes the calls to other nodes.
-    pub way: Arc<dyn FormationTransport>,
+    pub transport: Arc<dyn FormationTransport>,
 }
 
 /// The result of [`Formation::settle`].
@@ -225,13 +221,13 @@ pub enum FormationError {
 pub struct Formation(Arc<Forming>);
 
 struct Forming {
-    desk: Arc<FormationHandler>,
+    handler: Arc<FormationHandler>,
     peers: Vec<Peer>,
     begin: Begin,
-    founding: ClusterSpec,
-    way: Arc<dyn FormationTransport>,
+    spec: ClusterSpec,
+    transport: Arc<dyn FormationTransport>,
     known: bool,
-    standing: watch::Sender<FormationStatus>,
+    status: watch::Sender<FormationStatus>,
     jobs: Mutex<JoinSet<()>>,
 }
 
@@ -241,30 +237,27 @@ impl Formation {
     /// # Errors
     /// [`FormationError::File`], [`FormationError::Record`] and [`FormationError::OtherRecord`].
     pub fn new(setup: FormationSetup) -> Result<Self, FormationError> {
-        let file = record::RecordFile {
-            path: setup.record,
-            sync: setup.sync,
-        };
-        let mut belongs = file.read()?;
+        let file = setup.record;
+        let mut stored = Record::read(&file)?;
         if let Some(known) = setup.known {
-            let recorded = belongs.take().unwrap_or_else(|| Record::of(known));
-            if recorded.belonging != known {
+            let recorded = stored.take().unwrap_or_else(|| Record::of(known));
+            if recorded.membership != known {
                 return Err(FormationError::OtherRecord {
                     known: known.cluster_id,
-                    recorded: recorded.belonging.cluster_id,
+                    recorded: recorded.membership.cluster_id,
                 });
             }
-            belongs = Some(recorded);
+            stored = Some(recorded);
         }
         let names = setup.peers.iter().map(|peer| peer.name.clone()).collect();
         Ok(Self(Arc::new(Forming {
-            known: belongs.is_some(),
-            desk: Arc::new(FormationHandler::new(setup.me, names, file, belongs)),
+            known: stored.is_some(),
+            handler: Arc::new(FormationHandler::new(setup.me, names, file, stored)),
             peers: setup.peers,
             begin: setup.begin,
-            founding: setup.founding,
-            way: setup.way,
-            standing: watch::Sender::new(FormationStatus::Asking),
+            spec: setup.spec,
+            transport: setup.transport,
+            status: watch::Sender::new(FormationStatus::Asking),
             jobs: Mutex::default(),
         })))
     }
@@ -276,9 +269,9 @@ impl Formation {
     /// # Errors
     /// [`FormationError`], if an operator has to change something first.
     pub async fn settle(&self) -> Result<Settled, FormationError> {
-        let mut belongs = self.0.desk.belongs();
+        let mut stored = self.0.handler.record();
         let record = loop {
-            if let Some(record) = belongs.borrow_and_update().clone() {
+            if let Some(record) = stored.borrow_and_update().clone() {
                 break record;
             }
             let round = async {
@@ -289,15 +282,16 @@ impl Formation {
             };
             tokio::select! {
                 // An invitation may have arrived.
-                changed = belongs.changed() => changed.expect("the handler keeps the sender"),
+                changed = stored.changed() => changed.expect("the handler keeps the sender"),
                 round = round => round?,
             }
         };
-        self.0.stand(FormationStatus::Settled(record.belonging));
+        self.0
+            .set_status(FormationStatus::Settled(record.membership));
         self.begin_jobs(&record);
         Ok(Settled {
-            cluster_id: record.belonging.cluster_id,
-            node_id: record.belonging.node,
+            cluster_id: record.membership.cluster_id,
+            node_id: record.membership.node,
             first: record.first,
         })
     }
@@ -305,32 +299,38 @@ impl Formation {
     /// Returns the service that other nodes call, for this node's port for other nodes.
     #[must_use]
     pub fn routes(&self) -> Routes {
-        service::routes(self.0.desk.clone())
+        service::routes(self.0.handler.clone())
+    }
+
+    /// Returns the handler behind [`Formation::routes`], for a network without gRPC.
+    #[must_use]
+    pub fn handler(&self) -> Arc<FormationHandler> {
+        self.0.handler.clone()
     }
 
     /// Returns the status of the formation, and every change of it.
     #[must_use]
     pub fn status(&self) -> watch::Receiver<FormationStatus> {
-        self.0.standing.subscribe()
+        self.0.status.subscribe()
     }
 
     /// Returns the addresses at which other members were seen, and every change of them. They serve a node that has no
     /// catalog yet, or an old one.
     #[must_use]
     pub fn addresses_seen(&self) -> watch::Receiver<BTreeMap<NodeId, Box<str>>> {
-        self.0.desk.addresses_seen()
+        self.0.handler.addresses_seen()
     }
 
     /// Returns the peers that have responded since this node started, with their addresses. They may have moved while
     /// this node was down.
     #[must_use]
     pub fn found(&self) -> watch::Receiver<BTreeMap<NodeId, Box<str>>> {
-        self.0.desk.found()
+        self.0.handler.found()
     }
 
     /// Admits nodes that want to join from now on.
-    pub fn admit_by(&self, meta: Meta) {
-        self.0.desk.admit_by(Arc::new(meta));
+    pub fn admit_by(&self, meta: &Meta) {
+        self.0.handler.admit_by(meta);
     }
 
     /// Starts the background jobs. The founder invites the other first nodes. A node that was a member before looks up
@@ -343,7 +343,7 @@ impl Formation {
         if let Some(first) = record
             .first
             .as_ref()
-            .filter(|_| record.belonging.node.0 == 1)
+            .filter(|_| record.membership.node.0 == 1)
         {
             for (node, join) in first.ids().zip(&first.nodes).skip(1) {
                 let peer = self.0.peers.iter().find(|peer| peer.name == join.name);
@@ -352,14 +352,19 @@ impl Formation {
                     first: first.clone(),
                     node,
                 };
-                let (way, desk) = (self.0.way.clone(), self.0.desk.clone());
-                jobs.spawn(invite(way, desk, address.clone(), invitation));
+                let (transport, handler) = (self.0.transport.clone(), self.0.handler.clone());
+                jobs.spawn(invite(transport, handler, address.clone(), invitation));
             }
         }
         if self.0.known {
             for peer in self.0.others() {
-                let (way, desk) = (self.0.way.clone(), self.0.desk.clone());
-                jobs.spawn(look_for(way, desk, peer.clone(), record.belonging));
+                let (transport, handler) = (self.0.transport.clone(), self.0.handler.clone());
+                jobs.spawn(look_for(
+                    transport,
+                    handler,
+                    peer.clone(),
+                    record.membership,
+                ));
             }
         }
     }
@@ -368,18 +373,18 @@ impl Formation {
 impl Forming {
     /// Returns the peers except this node.
     fn others(&self) -> impl Iterator<Item = &Peer> {
-        let me = &self.desk.me().name;
+        let me = &self.handler.me().name;
         self.peers.iter().filter(move |peer| peer.name != *me)
     }
 
     /// Calls all peers once. Returns whether this node belongs to a cluster afterwards.
     async fn round(&self) -> Result<bool, FormationError> {
-        let me = self.desk.me();
+        let me = self.handler.me();
         if self.begin == Begin::Alone || self.others().next().is_none() {
             return self.found(vec![me.clone()]);
         }
         let asked = self.others().map(|peer| async {
-            let asked = self.way.describe(&peer.address);
+            let asked = self.transport.describe(&peer.address);
             let answer = match time::timeout(DESCRIBE_TIMEOUT, asked).await {
                 Ok(answer) => answer.map_err(|failure| failure.to_string()),
                 Err(_) => Err("no response in time".to_owned()),
@@ -392,23 +397,23 @@ impl Forming {
             Verdict::Found(nodes) => self.found(nodes),
             Verdict::Join(members) => self.join(&members).await,
             Verdict::Wait(reasons) => {
-                self.stand(FormationStatus::Waiting(reasons));
+                self.set_status(FormationStatus::Waiting(reasons));
                 Ok(false)
             }
         }
     }
 
     fn found(&self, nodes: Vec<Join>) -> Result<bool, FormationError> {
-        let belonging = ClusterMembership {
-            cluster_id: self.founding.cluster_id,
+        let membership = ClusterMembership {
+            cluster_id: self.spec.cluster_id,
             node: NodeId(1),
         };
         let first = FirstNodes {
-            founding: self.founding.clone(),
+            spec: self.spec.clone(),
             nodes,
         };
-        self.desk.adopt(Record::first(belonging, first))?;
-        tracing::info!(cluster = %ClusterId(belonging.cluster_id), "founded a cluster");
+        self.handler.adopt(Record::first(membership, first))?;
+        tracing::info!(cluster = %ClusterId(membership.cluster_id), "founded a cluster");
         Ok(true)
     }
 
@@ -416,11 +421,13 @@ impl Forming {
     async fn join(&self, members: &[&Peer]) -> Result<bool, FormationError> {
         let mut reasons = Vec::new();
         for peer in members {
-            let asked = self.way.join(&peer.address, self.desk.me().clone());
+            let asked = self
+                .transport
+                .join(&peer.address, self.handler.me().clone());
             let answer = time::timeout(JOIN_TIMEOUT, asked).await;
             match answer {
                 Ok(Ok(admitted)) => {
-                    self.desk.adopt(Record::admitted(admitted))?;
+                    self.handler.adopt(Record::admitted(admitted))?;
                     return Ok(true);
                 }
                 Ok(Err(failure)) => {
@@ -432,16 +439,16 @@ impl Forming {
                 )),
             }
         }
-        self.stand(FormationStatus::Waiting(reasons));
+        self.set_status(FormationStatus::Waiting(reasons));
         Ok(false)
     }
 
-    fn stand(&self, standing: FormationStatus) {
-        self.standing.send_if_modified(|current| {
-            let modified = *current != standing;
+    fn set_status(&self, status: FormationStatus) {
+        self.status.send_if_modified(|current| {
+            let modified = *current != status;
             if modified {
-                tracing::info!("{standing}");
-                *current = standing;
+                tracing::info!("{status}");
+                *current = status;
             }
             modified
         });
@@ -450,15 +457,15 @@ impl Forming {
 
 /// Invites a node until it responds. Stops if the cluster works without that node, because the node then asks to join.
 async fn invite(
-    way: Arc<dyn FormationTransport>,
-    desk: Arc<FormationHandler>,
+    transport: Arc<dyn FormationTransport>,
+    handler: Arc<FormationHandler>,
     address: Box<str>,
     invitation: Invitation,
 ) {
     let mut pause = INTERVAL;
-    while !desk.is_founded() {
+    while !handler.is_founded() {
         let node = invitation.node;
-        let asked = way.invite(&address, invitation.clone());
+        let asked = transport.invite(&address, invitation.clone());
         match time::timeout(DESCRIBE_TIMEOUT, asked).await {
             Ok(Ok(())) => return,
             Ok(Err(CallFailure::Refused(reason))) => {
@@ -482,19 +489,19 @@ async fn invite(
 
 /// Calls a peer until it responds as a member of this node's cluster, and records its address.
 async fn look_for(
-    way: Arc<dyn FormationTransport>,
-    desk: Arc<FormationHandler>,
+    transport: Arc<dyn FormationTransport>,
+    handler: Arc<FormationHandler>,
     peer: Peer,
     ours: ClusterMembership,
 ) {
     let mut pause = INTERVAL;
     loop {
-        let asked = time::timeout(DESCRIBE_TIMEOUT, way.describe(&peer.address));
+        let asked = time::timeout(DESCRIBE_TIMEOUT, transport.describe(&peer.address));
         if let Ok(Ok(found)) = asked.await
-            && let Some(theirs) = found.belongs
+            && let Some(theirs) = found.membership
             && theirs.cluster_id == ours.cluster_id
         {
-            return desk.found_at(theirs.node, found.node.addresses.peers);
+            return handler.found_at(theirs.node, found.node.addresses.peers);
         }
         time::sleep(pause).await;
         pause = PAUSE_MAX.min(pause * 2);
@@ -506,11 +513,3 @@ type Call<T> = BoxFuture<'static, Result<T, CallFailure>>;
 
 #[cfg(test)]
 pub(crate) mod tests;
-
-#[cfg(test)]
-impl Formation {
-    /// Returns the handler of other nodes' calls, so that tests can call it without a network.
-    fn desk(&self) -> Arc<FormationHandler> {
-        self.0.desk.clone()
-    }
-}

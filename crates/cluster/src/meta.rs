@@ -24,9 +24,8 @@ mod tests;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use longhaul_peer::{Class, Links, RpcEndpoint, RpcSetup};
@@ -42,10 +41,11 @@ use tokio::time::Instant;
 pub(crate) use self::state::{RequestId, State};
 use self::{
     control::{Control, Silent},
-    machine::{CatalogMachine, Copy, StateFile},
+    machine::{CatalogMachine, Copy},
 };
 use crate::catalog::{Catalog, ClusterSpec, Command, Join, Reply};
 use crate::controller::{self, Contact};
+use crate::durable_file::DurableFile;
 
 /// Id of the meta group.
 pub const GROUP: GroupId = GroupId(0);
@@ -66,7 +66,7 @@ pub struct Me {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FirstNodes {
     /// The settings that are fixed from then on.
-    pub founding: ClusterSpec,
+    pub spec: ClusterSpec,
     /// The first nodes; their ids count from 1 in this order.
     pub nodes: Vec<Join>,
 }
@@ -120,9 +120,7 @@ pub struct MetaSetup {
     /// The settings and the first nodes of the cluster. Set on each of the first nodes until the catalog has arrived.
     pub first: Option<FirstNodes>,
     /// The file of this node's copy of the catalog.
-    pub state_file: PathBuf,
-    /// Whether the file has to survive a power failure.
-    pub sync: bool,
+    pub state_file: DurableFile,
     /// The log of [`GROUP`].
     pub log: GroupLog,
     /// Connects this replica to the group's other replicas.
@@ -202,6 +200,15 @@ pub struct MetaStatus {
 #[derive(Clone)]
 pub struct Meta(Arc<Running>);
 
+/// Refers to a [`Meta`] without keeping it running.
+pub(crate) struct WeakMeta(Weak<Running>);
+
+impl WeakMeta {
+    pub(crate) fn upgrade(&self) -> Option<Meta> {
+        self.0.upgrade().map(Meta)
+    }
+}
+
 struct Running {
     inner: Arc<Inner>,
     jobs: Mutex<JoinSet<()>>,
@@ -232,10 +239,7 @@ impl Meta {
     /// # Errors
     /// [`StartError`].
     pub async fn start(setup: MetaSetup) -> Result<Self, StartError> {
-        let machine = CatalogMachine::open(StateFile {
-            path: setup.state_file,
-            sync: setup.sync,
-        })?;
+        let machine = CatalogMachine::open(setup.state_file)?;
         let copy = machine.copy();
         let group = Group::start(GroupSetup {
             id: GROUP,
@@ -285,6 +289,10 @@ impl Meta {
             inner,
             jobs: Mutex::new(jobs),
         })))
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakMeta {
+        WeakMeta(Arc::downgrade(&self.0))
     }
 
     /// Returns this node's copy of the catalog, and every change of it; `None` until the first one has arrived.

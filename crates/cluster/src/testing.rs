@@ -10,9 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_peer::{Links, MemoryLinks};
-use longhaul_replication::{
-    CheckpointThread, GroupConfig, GroupId, GroupLog, Network, RemoteConfig,
-};
+use longhaul_replication::{BlockingThread, GroupConfig, GroupId, GroupLog, Network, RemoteConfig};
 use longhaul_types::{NodeId, PartitionId};
 use longhaul_wal::{Config, Identity, Progress, Wal, testing::SimFiles};
 use parking_lot::Mutex;
@@ -23,6 +21,7 @@ use tokio::time;
 
 use crate::catalog::{Catalog, Join};
 use crate::controller::{self, Group};
+use crate::durable_file::{DurableFile, Sync};
 use crate::meta::{FirstNodes, GROUP, Me, Meta, MetaSetup, ReplicaOps};
 
 /// Far longer than anything here takes.
@@ -101,7 +100,7 @@ impl Groups {
     /// Starts the groups of partitions that have been placed, and replaces leaders that are down.
     pub(crate) fn settle(&self, catalog: &Catalog, up: &BTreeSet<NodeId>) {
         let mut groups = self.0.lock();
-        for (partition, plan) in catalog.founding.partitions.all().zip(&catalog.plans) {
+        for (partition, plan) in catalog.spec.partitions.all().zip(&catalog.plans) {
             let Some(first) = plan.founders.first() else {
                 continue;
             };
@@ -224,18 +223,17 @@ impl Disk {
         static STARTS: AtomicU64 = AtomicU64::new(1);
         let node = me.node;
         let remote = RemoteConfig {
-            snapshot_thread: CheckpointThread::Caller,
+            snapshot_thread: BlockingThread::Caller,
             ..RemoteConfig::default()
         };
         let setup = MetaSetup {
             first,
-            state_file: self.file("catalog.bin"),
-            sync: false,
+            state_file: DurableFile::real(self.file("catalog.bin"), Sync::Never),
             log: self.log.open(),
             network: Network::remote(node, links.clone(), remote),
             links,
             group_config: GroupConfig {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 keeps_log: false,
                 ..GroupConfig::default()
             },

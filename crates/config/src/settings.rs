@@ -109,7 +109,7 @@ settings! {
     /// Who may do what, and how callers sign in; see docs/operate/security.md and docs/reference/rights.md. Files with
     /// keys are read again when they change.
     auth: Auth {
-        /// What callers may do without a credential: `none`, or the rights of a role in all task hubs, such as
+        /// The rights of callers without a credential: `none`, or those of a role in all task hubs, such as
         /// `reader`. With `admin`, everyone may do everything. With `auto`, this is so if only this machine reaches the
         /// ports; otherwise the node refuses to start until another value is set.
         anonymous: Anonymous = "auto";
@@ -137,7 +137,7 @@ settings! {
         /// client_secret_file = "…", scopes = ["groups"] }`. The address to register there is `/sign-in/callback` of
         /// the dashboard. With `off`, they sign in with a key.
         sign_in: OptionalTable<SignIn> = "off";
-        /// What is written to the audit log, at every log level: `changes` for sign-ins, refusals, calls that end,
+        /// The events that are written to the audit log, at every log level: `changes` for sign-ins, refusals, calls that end,
         /// replace or manage something, and all changes in the dashboard; `all` for every call; or `off`.
         audit: Audit = "changes";
         /// File to which the audit log is appended, as lines of JSON. It can be rotated at any time. Without it, the

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context;
 use longhaul_config::Config;
 use longhaul_node::findings::finding;
-use longhaul_node::membership;
+use longhaul_node::peer_port;
 use longhaul_partition::Clock;
 use longhaul_peer::{TlsError, TlsFiles, WatchedFiles, authorities, certificates};
 use longhaul_proto::admin::v1::{Finding, Severity};
@@ -51,7 +51,7 @@ impl CertificateWatch {
     pub fn load(config: &Config) -> anyhow::Result<Self> {
         let watched = [
             ("listen.tls", for_clients(config)),
-            ("cluster.tls", membership::tls_files(config).map(for_nodes)),
+            ("cluster.tls", peer_port::tls_files(config).map(for_nodes)),
         ];
         let settings = watched.into_iter().filter_map(|(key, files)| {
             let refused = Mutex::default();

@@ -11,9 +11,10 @@ use anyhow::Context;
 use axum::Router;
 use longhaul_config::Config;
 use longhaul_http_api::{Connecting, LateApi};
+use longhaul_node::Endpoints;
 use longhaul_node::Machine;
 use longhaul_node::data_dir::{DataDir, hex};
-use longhaul_node::membership::Place;
+use longhaul_node::peer_port::{GrpcPeerPort, NoPeerPort};
 use longhaul_node::readiness::{NotReady, Readiness, ReadinessProbe};
 use longhaul_node::{Node, RETRY_TIMEOUT};
 use longhaul_partition::{Clock, WorkerStreams};
@@ -111,7 +112,7 @@ impl BoundGateway {
         data: &DataDir,
         machine: &Machine,
         page: MetricsPage,
-    ) -> anyhow::Result<(Gateway, Place)> {
+    ) -> anyhow::Result<(Gateway, Endpoints)> {
         let Self {
             sockets,
             tls,
@@ -138,9 +139,13 @@ impl BoundGateway {
             gate,
         };
         let Served { grpc, peers, http } = sockets.serve_http(pages.clone(), tls.clone());
-        let place = Place {
-            // A node has only one address for other nodes.
-            peers: peers.and_then(|it| Some((it.sockets.into_iter().next()?, it.address))),
+        // A node has only one address for other nodes.
+        let peers = peers.and_then(|it| Some((it.sockets.into_iter().next()?, it.address)));
+        let endpoints = Endpoints {
+            peers: match peers {
+                Some((socket, address)) => Box::new(GrpcPeerPort::open(config, socket, address)?),
+                None => Box::new(NoPeerPort),
+            },
             clients: ports.grpc.clone(),
         };
         let Pages {
@@ -168,7 +173,7 @@ impl BoundGateway {
             reserved: grpc,
             http,
         };
-        Ok((gateway, place))
+        Ok((gateway, endpoints))
     }
 }
 

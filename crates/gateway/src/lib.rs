@@ -17,7 +17,6 @@ mod open_waits;
 pub mod ports;
 mod proxy_timeouts;
 pub mod sdk_service;
-mod tcp_table;
 pub mod tls;
 mod wrong_port;
 

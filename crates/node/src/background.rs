@@ -10,7 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::data_dir::DataDir;
 use crate::hubs::{deletion, retention};
 use crate::node::Node;
-use crate::reclaim::Files;
+use crate::reclaim::Reclaimer;
 use crate::{full_disk, membership};
 
 /// The running jobs. They end when this is dropped.
@@ -41,14 +41,16 @@ impl Background {
             let partitions = partitions.clone();
             async move { partitions.purge_aged(hub, &policy).await }
         });
-        let reserve =
-            full_disk::maintain_reserve(data.reserve(), node.partitions.clone(), node.lacks_room());
-        let files = Files {
+        let reserve = full_disk::maintain_reserve(
+            data.reserve(),
+            node.partitions.clone(),
+            node.files.clone(),
+        );
+        let reclaimer = Reclaimer {
             partitions: node.partitions.clone(),
-            store: node.store.clone(),
-            wal: node.wal.clone(),
+            files: node.files.clone(),
         };
-        let erasing = files
+        let erasing = reclaimer
             .clone()
             .erase_regularly(config.storage.erase_within, node.machine.clock.clone());
         let asking = node.second_cluster.clone().watch(
@@ -61,7 +63,7 @@ impl Background {
                 AbortOnDropHandle::new(tokio::spawn(asking)),
                 AbortOnDropHandle::new(tokio::spawn(deletion)),
                 AbortOnDropHandle::new(tokio::spawn(retention)),
-                AbortOnDropHandle::new(tokio::spawn(files.make_room())),
+                AbortOnDropHandle::new(tokio::spawn(reclaimer.make_room())),
                 AbortOnDropHandle::new(tokio::spawn(erasing)),
                 reserve,
             ],

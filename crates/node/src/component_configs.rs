@@ -1,11 +1,16 @@
 //! Derives the settings of each component from the configuration of the node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use longhaul_cluster::controller;
 use longhaul_config::Config;
 use longhaul_engine::FeatureLevel;
-use longhaul_frontend::Limits;
-use longhaul_replication::{GroupConfig, HeartbeatClock, RemoteConfig};
+use longhaul_frontend::{CompletionContext, Limits, PayloadLimits, RemoteEncoder};
+use longhaul_partition::{OutboxTransport, Partitions};
+use longhaul_replication::{BlockingThread, GroupConfig, HeartbeatClock, RemoteConfig};
+use longhaul_routing::claims::Encoder;
+use longhaul_routing::{CompletionHandler, Router};
 
 use crate::data_dir::{DataDir, Sync};
 use crate::descriptors::Shares;
@@ -13,8 +18,66 @@ use crate::gauges::WalMeters;
 use crate::machine::Machine;
 use crate::memory::Plan;
 
+/// How long a call is retried while its partition has no leader.
+pub const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The settings of a node's components, and the parts between them. The simulation varies those that users cannot set.
+pub struct Components {
+    /// Timing of every Raft group.
+    pub group: GroupConfig,
+    /// Heartbeats and snapshots between nodes.
+    pub remote: RemoteConfig,
+    /// Settings of the partitions.
+    pub partition: longhaul_partition::Config,
+    /// The controller.
+    pub controller: controller::Config,
+    /// Creates the protocol of workers for this node's partitions.
+    pub worker_protocol: Box<CreateProtocol>,
+    /// Returns the transport for messages between partitions.
+    pub outbox_transport: Box<CreateTransport>,
+}
+
+type CreateProtocol =
+    dyn Fn(&Partitions, &PayloadLimits) -> WorkerProtocol + Send + std::marker::Sync;
+type CreateTransport = dyn Fn(&Router) -> Arc<dyn OutboxTransport> + Send + std::marker::Sync;
+
+/// The messages of workers that are connected to other nodes.
+pub struct WorkerProtocol {
+    /// Encodes their work items.
+    pub encoder: Arc<dyn Encoder>,
+    /// Decodes and commits their completions.
+    pub completions: Arc<dyn CompletionHandler>,
+}
+
+impl Components {
+    /// Returns those of a server.
+    #[must_use]
+    pub fn of(config: &Config, machine: &Machine) -> Self {
+        let (clock, limits) = (machine.clock.clone(), content_limits(config));
+        Self {
+            group: group_config(config, machine.blocking),
+            remote: remote_config(config, machine.blocking),
+            partition: partition_config(config, machine),
+            controller: controller::Config {
+                replace_after: config.cluster.replace_after,
+                ..controller::Config::default()
+            },
+            worker_protocol: Box::new(move |partitions, payload_limits| WorkerProtocol {
+                encoder: Arc::new(RemoteEncoder),
+                completions: Arc::new(CompletionContext {
+                    partitions: partitions.clone(),
+                    clock: clock.clone(),
+                    limits: limits.clone(),
+                    payload_limits: payload_limits.clone(),
+                }),
+            }),
+            outbox_transport: Box::new(Router::outbox_transport),
+        }
+    }
+}
+
 /// Returns the timing of every Raft group.
-pub(crate) fn group_config(config: &Config) -> GroupConfig {
+fn group_config(config: &Config, checkpoint_thread: BlockingThread) -> GroupConfig {
     // The failure detector finds silent nodes for all groups at once. The timeouts of a group only have to detect that
     // a single replica has failed, and must be long enough that the leader's lease survives a late heartbeat.
     let silence_max = config.cluster.election_timeout;
@@ -23,23 +86,27 @@ pub(crate) fn group_config(config: &Config) -> GroupConfig {
         election_timeout_min: silence_max * 5 / 2,
         election_timeout_max: silence_max * 3,
         quorum_loss_probe_interval: silence_max * 6,
+        checkpoint_thread,
         ..GroupConfig::default()
     }
 }
 
 /// Returns the timing of the heartbeats between nodes.
-pub(crate) fn remote_config(config: &Config) -> RemoteConfig {
+fn remote_config(config: &Config, snapshot_thread: BlockingThread) -> RemoteConfig {
     RemoteConfig {
         beat: config.cluster.election_timeout / 5,
         beat_clock: HeartbeatClock::System,
+        snapshot_thread,
         ..RemoteConfig::default()
     }
 }
 
 /// Returns the settings of the partitions.
-pub(crate) fn partition_config(config: &Config, memory: &Plan) -> longhaul_partition::Config {
-    let usual = longhaul_partition::Config::default();
+fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::Config {
+    let (usual, memory) = (longhaul_partition::Config::default(), &machine.memory);
     longhaul_partition::Config {
+        checkpoint_thread: machine.blocking,
+        search_thread: machine.blocking,
         unwritten_bytes_max: memory.unwritten,
         queue_bytes_max: bytes(memory.messages).min(usual.queue_bytes_max),
         checkpoint_interval: config.storage.checkpoint_interval,
@@ -125,7 +192,7 @@ mod tests {
     fn configured_defaults_equal_those_of_the_crates() {
         let config = Config::server();
         assert_eq!(content_limits(&config), Limits::default());
-        let partitions = partition_config(&config, &Plan::of_process(&config));
+        let partitions = partition_config(&config, &Machine::of_process(&config));
         let default = longhaul_partition::Config::default();
         assert_eq!(partitions.pending_events_max, default.pending_events_max);
         assert_eq!(partitions.history_events_max, default.history_events_max);
@@ -163,7 +230,7 @@ mod tests {
             actions: 8,
         };
         assert_eq!(content_limits(&config), expected);
-        let partitions = partition_config(&config, &Plan::of_process(&config));
+        let partitions = partition_config(&config, &Machine::of_process(&config));
         assert_eq!(partitions.pending_events_max, 9);
         assert_eq!(partitions.history_events_max, 10);
         assert_eq!(partitions.history_bytes_max, 11);

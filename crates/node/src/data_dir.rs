@@ -32,9 +32,11 @@ mod tests;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use longhaul_types::NodeId;
+use longhaul_wal::{Files, RealFiles};
 use tempfile::TempDir;
 
 pub use identity::{FORMAT, Identity, IdentityError, Membership, hex};
@@ -44,18 +46,36 @@ pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve};
 pub(crate) use restoring::{Restoring, has_data};
 
 use lock::DirLock;
-use longhaul_cluster::durable_file::{failed, sync_directory_of};
+use longhaul_cluster::durable_file::{DurableFile, failed};
 
 /// A data directory that this process has locked. Dropping it releases the lock, and deletes the directory if it is
 /// ephemeral.
 #[derive(Debug)]
 pub struct DataDir {
-    path: PathBuf,
+    dir: Directory,
     identity: Identity,
-    sync: Sync,
-    /// Declared before the directory, so that it is dropped first.
-    _lock: DirLock,
+    reserve: Reserve,
+    /// Declared before the temporary directory, so that it is dropped first.
+    _lock: Option<DirLock>,
     ephemeral: Option<TempDir>,
+}
+
+/// A directory in a file system.
+#[derive(Debug, Clone)]
+struct Directory {
+    files: Arc<dyn Files>,
+    path: PathBuf,
+    sync: Sync,
+}
+
+impl Directory {
+    fn file(&self, name: &str) -> DurableFile {
+        DurableFile {
+            files: self.files.clone(),
+            path: self.path.join(name),
+            sync: self.sync,
+        }
+    }
 }
 
 /// The reason why a directory cannot be used.
@@ -176,23 +196,44 @@ impl DataDir {
             removed::set_aside(&path, fresh.now, sync)?;
         }
         removed::clean(&path, fresh.now)?;
-        let mut identity = match Identity::read(&path)? {
+        let (files, reserve) = (Arc::new(RealFiles), Reserve::of(&path));
+        Ok(Self {
+            reserve,
+            _lock: Some(lock),
+            ephemeral,
+            ..Self::begin(Directory { files, path, sync }, fresh)?
+        })
+    }
+
+    /// Opens a directory of a simulated file system, which needs neither a lock nor a reserve.
+    ///
+    /// # Errors
+    /// It has another format, or is damaged: see [`OpenError`].
+    pub fn simulated(files: Arc<dyn Files>, path: &Path, fresh: Fresh) -> Result<Self, OpenError> {
+        let (path, sync) = (path.to_owned(), Sync::Always);
+        Self::begin(Directory { files, path, sync }, fresh)
+    }
+
+    /// Reads or creates the identity, and counts this start.
+    fn begin(dir: Directory, fresh: Fresh) -> Result<Self, OpenError> {
+        let file = dir.file(identity::FILE_NAME);
+        let mut identity = match Identity::read(&file)? {
             Some(identity) => identity,
             None => {
-                check_empty(&path)?;
-                fs::write(path.join(ASKS_FOR_SIGN_IN), "").map_err(failed("write in", &path))?;
+                check_empty(&dir)?;
+                dir.file(ASKS_FOR_SIGN_IN).create_empty()?;
                 Identity::create(fresh.directory, fresh.now)
             }
         };
         // Written before it is used, so that no two starts have the same incarnation.
         identity.incarnation += 1;
-        identity.write(&path, sync)?;
+        identity.write(&file)?;
         Ok(Self {
-            path,
+            dir,
             identity,
-            sync,
-            _lock: lock,
-            ephemeral,
+            reserve: Reserve::default(),
+            _lock: None,
+            ephemeral: None,
         })
     }
 
@@ -210,7 +251,7 @@ impl DataDir {
         match self.identity.membership {
             Some(known) if known == membership => Ok(()),
             Some(known) => Err(OpenError::Taken {
-                dir: self.path.clone(),
+                dir: self.dir.path.clone(),
                 node: known.node,
                 cluster: hex(&known.cluster_id),
             }),
@@ -232,46 +273,44 @@ impl DataDir {
     /// Returns a handle that raises the format. The identity must not change in other ways from now on.
     pub(crate) fn format_raiser(&self) -> FormatRaiser {
         FormatRaiser {
-            path: self.path.clone(),
+            file: self.dir.file(identity::FILE_NAME),
             identity: self.identity.clone(),
-            sync: self.sync,
         }
     }
 
     fn change(&mut self, change: impl FnOnce(&mut Identity)) -> Result<(), FileError> {
         let mut identity = self.identity.clone();
         change(&mut identity);
-        identity.write(&self.path, self.sync)?;
+        identity.write(&self.dir.file(identity::FILE_NAME))?;
         self.identity = identity;
         Ok(())
     }
 
     /// Returns whether the data was restored from a backup, and has not been served yet.
     pub(crate) fn is_newly_restored(&self) -> bool {
-        restoring::is_marked(&self.path)
+        self.dir.file(restoring::MARK).exists()
     }
 
     /// Records that the restored data is served from now on.
     pub(crate) fn keep_restored(&self) -> Result<(), FileError> {
-        restoring::unmark(&self.path, self.sync)
+        restoring::unmark(&self.dir.path, self.dir.sync)
     }
 
     /// Deletes the restored data, so that the directory is that of a new node. After a crash, it is still newly restored.
     pub(crate) fn discard_restored(&mut self, fresh: Fresh) -> Result<(), FileError> {
-        restoring::remove_data(&self.path)?;
+        restoring::remove_data(&self.dir.path)?;
         self.change(|identity| {
             *identity = Identity {
                 incarnation: 1,
                 ..Identity::create(fresh.directory, fresh.now)
             };
         })?;
-        restoring::unmark(&self.path, self.sync)
+        restoring::unmark(&self.dir.path, self.dir.sync)
     }
 
-    /// Returns a function that records that this node was removed from its cluster. The next start does not use the data.
-    pub(crate) fn on_removal(&self) -> impl FnOnce() -> Result<(), FileError> + Send + 'static {
-        let (path, sync) = (self.path.clone(), self.sync);
-        move || removed::mark(&path, sync)
+    /// Returns the file to create when this node is removed from its cluster. The next start does not use the data then.
+    pub(crate) fn removal_mark(&self) -> DurableFile {
+        self.dir.file(removed::MARK)
     }
 
     /// Returns whether it is deleted at the end.
@@ -283,57 +322,56 @@ impl DataDir {
     /// Returns whether its files are synced.
     #[must_use]
     pub fn sync(&self) -> Sync {
-        self.sync
+        self.dir.sync
     }
 
     /// Returns whether it was created by a release that let everyone do everything.
     pub fn precedes_sign_in(&self) -> bool {
-        !self.path.join(ASKS_FOR_SIGN_IN).exists()
+        !self.dir.file(ASKS_FOR_SIGN_IN).exists()
     }
 
     /// Returns its path.
     #[must_use]
     pub fn path(&self) -> &Path {
-        &self.path
+        &self.dir.path
     }
 
     /// Returns the disk space that is reserved for a start on a full disk.
     #[must_use]
     pub(crate) fn reserve(&self) -> Reserve {
-        Reserve::of(&self.path)
+        self.reserve.clone()
     }
 
-    /// Returns the path of the record of how this node joined or formed its cluster.
+    /// Returns the record of how this node joined or formed its cluster.
     #[must_use]
-    pub fn formation_record(&self) -> PathBuf {
-        self.path.join(FORMATION_RECORD)
+    pub fn formation_record(&self) -> DurableFile {
+        self.dir.file(FORMATION_RECORD)
     }
 
-    /// Returns the path of this node's copy of the catalog.
+    /// Returns this node's copy of the catalog.
     #[must_use]
-    pub fn catalog_file(&self) -> PathBuf {
-        self.path.join("catalog")
+    pub fn catalog_file(&self) -> DurableFile {
+        self.dir.file("catalog")
     }
 
     /// Returns the directory of the write-ahead log.
     #[must_use]
     pub fn wal_dir(&self) -> PathBuf {
-        self.path.join("wal")
+        self.dir.path.join("wal")
     }
 
     /// Returns the directory of the state.
     #[must_use]
     pub fn state_dir(&self) -> PathBuf {
-        self.path.join("state")
+        self.dir.path.join("state")
     }
 }
 
 /// Raises the format of a data directory to [`FORMAT`], after which earlier releases refuse it.
 #[derive(Clone)]
 pub(crate) struct FormatRaiser {
-    path: PathBuf,
+    file: DurableFile,
     identity: Identity,
-    sync: Sync,
 }
 
 impl FormatRaiser {
@@ -341,7 +379,7 @@ impl FormatRaiser {
         if std::mem::replace(&mut self.identity.format, FORMAT) == FORMAT {
             return Ok(());
         }
-        self.identity.write(&self.path, self.sync)
+        self.identity.write(&self.file)
     }
 }
 
@@ -355,20 +393,20 @@ fn create(path: &Path) -> Result<(), FileError> {
         .mode(0o700)
         .create(path);
     created.map_err(failed("create", path))?;
-    sync_directory_of(path, Sync::Always)
+    DurableFile::real(path, Sync::Always).sync_directory()
 }
 
 /// Checks that a directory without an identity has no data of a node. Other files are allowed, because volumes have
 /// directories of their own, such as `lost+found`.
-fn check_empty(dir: &Path) -> Result<(), OpenError> {
-    if restoring::was_interrupted(dir) {
+fn check_empty(dir: &Directory) -> Result<(), OpenError> {
+    if dir.file(restoring::DRAFT).exists() {
         return Err(OpenError::HalfRestored {
-            dir: dir.to_owned(),
+            dir: dir.path.clone(),
         });
     }
-    match DATA.into_iter().find(|name| dir.join(name).exists()) {
+    match DATA.into_iter().find(|name| dir.file(name).exists()) {
         Some(found) => Err(OpenError::Orphaned {
-            dir: dir.to_owned(),
+            dir: dir.path.clone(),
             found,
         }),
         None => Ok(()),

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use longhaul_config::Config;
 use longhaul_peer::Identity;
-use longhaul_storage::{RocksStore, Store};
-use longhaul_wal::{RealFiles, Wal};
+use longhaul_replication::BlockingThread;
+use longhaul_storage::Store;
+use longhaul_wal::Wal;
 
 use crate::component_configs::{storage_config, wal_config};
 use crate::data_dir::{DataDir, Fresh, Reserve};
@@ -43,60 +44,91 @@ impl DataPlace {
                 Self::Ephemeral => DataDir::ephemeral(fresh)?,
             })
         };
-        full_disk::repeat(&Reserve::of(&config.node.data_dir), None, open).await
+        full_disk::repeat(
+            machine.blocking,
+            &Reserve::of(&config.node.data_dir),
+            None,
+            open,
+        )
+        .await
     }
 }
 
-/// Opens the log and the state, or creates them.
-pub(crate) async fn open(
-    config: &Config,
-    data: &DataDir,
-    identity: Identity,
-    machine: &Machine,
-    readiness: &Readiness,
-) -> anyhow::Result<(Arc<Wal>, Arc<RocksStore>)> {
-    let reserve = data.reserve();
-    let opening_wal = {
-        let config = wal_config(config, data, machine);
-        let identity = longhaul_wal::Identity {
+/// The open log and state of a node.
+#[derive(Clone)]
+pub(crate) struct Files {
+    pub(crate) wal: Arc<Wal>,
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) blocking: BlockingThread,
+}
+
+impl Files {
+    /// Opens the log and the state, or creates them. With a `readiness` that shows it, waits while the disk is full.
+    pub(crate) async fn open(
+        config: &Config,
+        data: &DataDir,
+        identity: Identity,
+        machine: &Machine,
+        readiness: Option<&Readiness>,
+    ) -> anyhow::Result<Self> {
+        let (disk, wal_config) = (machine.disk.clone(), wal_config(config, data, machine));
+        let owner = longhaul_wal::Identity {
             cluster_id: identity.cluster.0,
             node_id: identity.node.0,
         };
-        let open = move || Ok(Wal::open(config.clone(), identity, Arc::new(RealFiles))?);
-        full_disk::repeat(&reserve, Some(readiness), open)
-    };
-    let opening_store = {
+        let open_log = move || Ok(disk.open_log(wal_config.clone(), owner)?);
+        let (disk, storage) = (
+            machine.disk.clone(),
+            storage_config(config, &machine.memory),
+        );
         let (dir, has_log) = (data.state_dir(), data.identity().has_log);
-        let storage = storage_config(config, &machine.memory);
-        let open = move || {
-            let store = RocksStore::open(&dir, &storage)?;
-            check_owner(&store, &identity, has_log)
+        let open_store = move || {
+            let store = disk.open_store(&dir, &storage)?;
+            check_owner(&*store, &identity, has_log)
                 .with_context(|| format!("the state in {}", dir.display()))?;
             anyhow::Ok(store)
         };
-        full_disk::repeat(&reserve, Some(readiness), open)
-    };
-    // In parallel, because they read different files.
-    let (wal, store) = tokio::join!(opening_wal, opening_store);
-    Ok((Arc::new(wal?), Arc::new(store?)))
-}
+        let (reserve, blocking) = (data.reserve(), machine.blocking);
+        let (wal, store) = match readiness {
+            // In parallel, because they read different files.
+            Some(_) => tokio::join!(
+                full_disk::repeat(blocking, &reserve, readiness, open_log),
+                full_disk::repeat(blocking, &reserve, readiness, open_store),
+            ),
+            None => (
+                blocking.run(open_log).await?,
+                blocking.run(open_store).await?,
+            ),
+        };
+        Ok(Self {
+            wal: Arc::new(wal?),
+            store: store?,
+            blocking,
+        })
+    }
 
-/// Returns a function that tells whether writes wait for free disk space.
-pub(crate) fn lacks_room(
-    wal: &Arc<Wal>,
-    store: &Arc<RocksStore>,
-) -> impl Fn() -> bool + Send + use<> {
-    let (wal, store) = (wal.clone(), store.clone());
-    move || wal.lacks_room() || store.lacks_room()
+    /// Returns whether writes wait for free disk space.
+    pub(crate) fn lacks_room(&self) -> bool {
+        self.wal.lacks_room() || self.store.lacks_room()
+    }
+
+    /// Closes both, unless they are still in use.
+    ///
+    /// # Errors
+    /// The log had failed.
+    pub(crate) async fn close(self) -> anyhow::Result<()> {
+        self.store.end_compactions();
+        drop(self.store);
+        if let Some(wal) = Arc::into_inner(self.wal) {
+            self.blocking.run(move || wal.close()).await??;
+        }
+        Ok(())
+    }
 }
 
 /// Stores the node's identity in a new state. Returns an error if the state belongs to another node, or is missing
 /// although the node has a log.
-pub(crate) fn check_owner(
-    store: &RocksStore,
-    identity: &Identity,
-    has_log: bool,
-) -> anyhow::Result<()> {
+fn check_owner(store: &dyn Store, identity: &Identity, has_log: bool) -> anyhow::Result<()> {
     let ours = [
         identity.cluster.0.as_slice(),
         &identity.node.0.to_be_bytes(),

@@ -7,11 +7,12 @@ use std::time::Duration;
 use anyhow::Context;
 use longhaul_engine::TableFault;
 use longhaul_partition::Partitions;
+use longhaul_replication::BlockingThread;
 use longhaul_wal::OpenError;
-use tokio::task::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::data_dir::{RESERVE_PAUSE, Reserve};
+use crate::files::Files;
 use crate::readiness::{NotReady, Readiness};
 
 /// How often a running node checks whether it can fill its reserve.
@@ -22,21 +23,23 @@ const FILL_INTERVAL: Duration = Duration::from_secs(30);
 /// # Errors
 /// Those of `step`, except for a full disk.
 pub(crate) async fn repeat<T: Send + 'static>(
+    blocking: BlockingThread,
     reserve: &Reserve,
     readiness: Option<&Readiness>,
     step: impl Fn() -> anyhow::Result<T> + Clone + Send + 'static,
 ) -> anyhow::Result<T> {
-    let mut is_told = false;
+    let mut is_logged = false;
     loop {
-        let done = spawn_blocking(step.clone())
+        let done = blocking
+            .run(step.clone())
             .await
             .context("a thread of the start has ended")?;
         let error = match done {
             Err(error) if error.chain().any(is_full) => error,
             done => return done,
         };
-        if !is_told {
-            is_told = true;
+        if !is_logged {
+            is_logged = true;
             tracing::error!(
                 error = format!("{error:#}"),
                 "the disk is full; the start continues by itself once there is free space"
@@ -45,15 +48,15 @@ pub(crate) async fn repeat<T: Send + 'static>(
                 readiness.set(Some(NotReady::DiskFull)).await;
             }
         }
-        give(reserve).await;
+        give(blocking, reserve).await;
         tokio::time::sleep(RESERVE_PAUSE / 2).await;
     }
 }
 
-async fn give(reserve: &Reserve) {
+async fn give(blocking: BlockingThread, reserve: &Reserve) {
     let reserve = reserve.clone();
     // Joining fails only if the runtime ends.
-    drop(spawn_blocking(move || reserve.give()).await);
+    drop(blocking.run(move || reserve.give()).await);
 }
 
 /// Returns whether an error means that the disk is full, or that a quota is used up.
@@ -76,23 +79,24 @@ fn is_full(error: &(dyn Error + 'static)) -> bool {
 pub(crate) fn maintain_reserve(
     reserve: Reserve,
     partitions: Partitions,
-    lacks_room: impl Fn() -> bool + Send + 'static,
+    files: Files,
 ) -> AbortOnDropHandle<()> {
+    let blocking = files.blocking;
     let is_led = move || {
-        let runtime = partitions.all_hosted();
-        let mut leaders = runtime.iter().map(|it| it.leadership().borrow().leader);
+        let hosted = partitions.all_hosted();
+        let mut leaders = hosted.iter().map(|it| it.leadership().borrow().leader);
         leaders.all(|leader| leader.is_some())
     };
     AbortOnDropHandle::new(tokio::spawn(async move {
         while !is_led() {
-            if lacks_room() {
-                give(&reserve).await;
+            if files.lacks_room() {
+                give(blocking, &reserve).await;
             }
             tokio::time::sleep(RESERVE_PAUSE).await;
         }
         loop {
             let reserve = reserve.clone();
-            if let Ok(Err(error)) = spawn_blocking(move || reserve.fill()).await {
+            if let Ok(Err(error)) = blocking.run(move || reserve.fill()).await {
                 tracing::debug!(%error, "the reserve for a full disk cannot be filled; the next attempt is in 30 s");
             }
             tokio::time::sleep(FILL_INTERVAL).await;
@@ -132,9 +136,13 @@ mod tests {
                 _ => Err(anyhow!("broken")),
             }
         };
-        repeat(&reserve, None, step.clone()).await.expect("room");
+        repeat(BlockingThread::Pool, &reserve, None, step.clone())
+            .await
+            .expect("room");
         assert_eq!(attempts.load(Ordering::Relaxed), 4);
-        repeat(&reserve, None, step).await.expect_err("broken");
+        repeat(BlockingThread::Pool, &reserve, None, step)
+            .await
+            .expect_err("broken");
         assert_eq!(attempts.load(Ordering::Relaxed), 5);
     }
 

@@ -99,7 +99,7 @@ struct View {
 #[derive(Default)]
 struct Hubs {
     by_folded_name: BTreeMap<String, Hub>,
-    doomed: BTreeSet<HubId>,
+    being_deleted: BTreeSet<HubId>,
     /// Folded names of deleted hubs, at most [`HUBS_MAX`].
     deleted: BTreeSet<String>,
 }
@@ -230,8 +230,14 @@ impl HubRegistry {
 
     /// Returns the deleted hubs whose content may not be completely removed yet.
     #[must_use]
-    pub fn doomed(&self) -> Vec<HubId> {
-        self.view.hubs.read().doomed.iter().copied().collect()
+    pub fn being_deleted(&self) -> Vec<HubId> {
+        self.view
+            .hubs
+            .read()
+            .being_deleted
+            .iter()
+            .copied()
+            .collect()
     }
 
     /// Records that the content of a deleted hub has been removed.
@@ -286,7 +292,11 @@ impl HubRegistry {
         // Or the hub has been deleted again meanwhile.
         self.seen(|catalog| {
             let listed = catalog.hubs.get(name).is_some_and(|hub| hub.id == id);
-            listed || catalog.hubs.doomed().any(|doomed| doomed == id)
+            listed
+                || catalog
+                    .hubs
+                    .being_deleted()
+                    .any(|being_deleted| being_deleted == id)
         })
         .await?;
         Ok(id)
@@ -319,7 +329,7 @@ impl View {
         let catalog = self.catalog.borrow().clone();
         let Hubs {
             by_folded_name,
-            doomed,
+            being_deleted,
             deleted,
         } = &mut *hubs;
         let mut fresh: BTreeMap<String, Hub> = BTreeMap::new();
@@ -349,7 +359,7 @@ impl View {
             }
             deleted.insert(folded);
         }
-        *doomed = catalog.hubs.doomed().collect();
+        *being_deleted = catalog.hubs.being_deleted().collect();
         let names = by_folded_name.values().map(|hub| (hub.id, &hub.name));
         let mut policy = self.retention.policy(names);
         let own = catalog

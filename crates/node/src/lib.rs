@@ -1,14 +1,15 @@
 //! One node of a cluster, without ports for clients.
 //!
 //! ```text
-//! Machine, DataDir ─► Node::start ─┬─► membership      forms or joins the cluster, and follows its catalog
-//!                                  ├─► files           the write-ahead log and the state
-//!                                  ├─► replicas        starts and removes partitions as the catalog says
-//!                                  ├─► hubs            the task hubs
+//! DataDir    ─┐                    ┌─► membership      forms or joins the cluster, and follows its catalog
+//! Machine    ─┤                    ├─► files           the write-ahead log and the state
+//! PeerPort   ─┼─► Node::start ─────┼─► replicas        starts and removes partitions as the catalog says
+//! Components ─┘                    ├─► hubs            the task hubs
 //!                                  └─► background      retention, erasing, and the reserve on the disk
 //! restore                          fills a data directory from a backup
 //! ```
 //!
+//! Files, store, links, clock and randomness are arguments, so the simulation starts the same node as a server.
 //! Several nodes can run in one process: only the recorder of metrics and the logs are global.
 
 mod background;
@@ -16,6 +17,7 @@ mod clock;
 pub mod component_configs;
 pub mod data_dir;
 pub mod descriptors;
+mod disk;
 pub mod fault;
 mod files;
 pub mod findings;
@@ -28,7 +30,7 @@ pub mod membership;
 pub mod memory;
 mod node;
 mod other_peers;
-pub mod process_name;
+pub mod peer_port;
 pub mod readiness;
 mod reclaim;
 mod replicas;
@@ -36,6 +38,9 @@ pub mod restore;
 pub mod second_cluster;
 pub mod upgrade;
 
+pub use component_configs::{Components, RETRY_TIMEOUT};
+pub use disk::Disk;
 pub use files::DataPlace;
 pub use machine::Machine;
-pub use node::{Node, RETRY_TIMEOUT};
+pub use membership::Endpoints;
+pub use node::{Node, NodeSetup};

@@ -5,17 +5,23 @@ use std::time::UNIX_EPOCH;
 
 use longhaul_config::Config;
 use longhaul_partition::{Clock, Randomness, SystemRandomness};
+use longhaul_replication::BlockingThread;
 use longhaul_types::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::NodeClock;
 use crate::data_dir::Fresh;
+use crate::disk::{Disk, RealDisk};
 use crate::fault::FaultHandler;
 use crate::memory::Plan;
 
-/// Dependencies that are passed to all parts of a node, so that tests can replace them.
+/// Dependencies that are passed to all parts of a node, so that the simulation can replace them.
 #[derive(Clone)]
 pub struct Machine {
+    /// Opens the log and the state.
+    pub disk: Arc<dyn Disk>,
+    /// Runs work that may block.
+    pub blocking: BlockingThread,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
     /// Randomness for ids and tokens.
@@ -33,6 +39,8 @@ impl Machine {
     #[must_use]
     pub fn of_process(config: &Config) -> Self {
         Self {
+            disk: Arc::new(RealDisk),
+            blocking: BlockingThread::Pool,
             clock: Arc::new(NodeClock::new()),
             randomness: Arc::new(SystemRandomness::default()),
             on_fault: FaultHandler::abort(),
@@ -42,7 +50,8 @@ impl Machine {
     }
 
     /// Returns the identity for a new data directory.
-    pub(crate) fn fresh_directory(&self) -> Fresh {
+    #[must_use]
+    pub fn fresh_directory(&self) -> Fresh {
         let mut directory = [0; 16];
         self.randomness.fill(&mut directory);
         Fresh {

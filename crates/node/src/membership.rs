@@ -10,40 +10,32 @@ use anyhow::Context;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_cluster::catalog::{Addresses, Catalog, ClusterSpec, Command, Join, Reply};
-use longhaul_cluster::controller;
 use longhaul_cluster::formation::{
-    Admitted, Begin, CallFailure, ClusterMembership, Description, Formation, FormationSetup,
-    FormationTransport, GrpcFormationTransport, Invitation, Peer,
+    Begin, ClusterMembership, Formation, FormationSetup, FormationTransport, Peer,
 };
 use longhaul_cluster::meta::{FirstNodes, Me, Meta, MetaSetup, ReplicaOps};
 use longhaul_config::Config;
 use longhaul_config::ListenAddress;
 use longhaul_partition::Randomness;
-use longhaul_peer::{
-    AddressBook, ClusterId, GrpcConfig, GrpcLinks, GrpcSetup, Identity, Links, MemoryLinks, Port,
-    PortSetup, Security, Tcp, TlsFiles,
-};
+use longhaul_peer::{AddressBook, ClusterId, Identity, Links};
 use longhaul_replication::{GroupLog, Network, NodeId};
 use longhaul_types::{PartitionCount, PartitionId};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::component_configs::group_config;
-use crate::data_dir::{DataDir, Membership, Sync};
+use crate::component_configs::Components;
+use crate::data_dir::{DataDir, Membership};
 use crate::hubs::Decisions;
 use crate::machine::Machine;
-
-/// How often the certificate files are checked for changes.
-const CERTIFICATES_CHECK: Duration = Duration::from_secs(60);
+use crate::peer_port::PeerPort;
 
 /// Interval of the log lines that say what the start waits for.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The addresses of this node for other nodes and for clients.
-pub struct Place {
-    /// The socket for other nodes, and its address; `None` for a single node.
-    pub peers: Option<(TcpListener, ListenAddress)>,
+/// The ports of this node.
+pub struct Endpoints {
+    /// The port for other nodes.
+    pub peers: Box<dyn PeerPort>,
     /// The address for SDKs.
     pub clients: ListenAddress,
 }
@@ -58,7 +50,6 @@ pub(crate) struct Member {
     first: Option<FirstNodes>,
     described: Join,
     formation: Formation,
-    port: Option<Port>,
     addresses: AddressBook,
 }
 
@@ -69,24 +60,13 @@ pub(crate) struct Member {
 pub(crate) async fn become_member(
     config: &Config,
     data: &mut DataDir,
-    place: Place,
+    endpoints: Endpoints,
     spec: ClusterSpec,
     machine: &Machine,
-) -> anyhow::Result<Member> {
-    let described = describe(config, data, &place);
-    let port = match place.peers {
-        Some((socket, _)) => Some(Port::open(PortSetup {
-            config: GrpcConfig::default(),
-            security: security(config),
-            dial: Arc::new(Tcp),
-            listen: Box::new(socket),
-        })?),
-        None => None,
-    };
-    let transport: Arc<dyn FormationTransport> = match &port {
-        Some(port) => Arc::new(GrpcFormationTransport(port.calls())),
-        None => Arc::new(NoTransport),
-    };
+) -> anyhow::Result<(Member, Box<dyn PeerPort>)> {
+    let described = describe(config, data, &endpoints);
+    let mut port = endpoints.peers;
+    let transport = port.calls();
     let membership = data.identity().membership;
     let formation = Formation::new(FormationSetup {
         me: described.clone(),
@@ -94,19 +74,12 @@ pub(crate) async fn become_member(
         known: membership
             .map(|Membership { cluster_id, node }| ClusterMembership { cluster_id, node }),
         begin: Begin::WithPeers,
-        founding: spec,
+        spec,
         record: data.formation_record(),
-        sync: data.sync() == Sync::Always,
-        way: transport.clone(),
+        transport: transport.clone(),
     })?;
     let logging = AbortOnDropHandle::new(tokio::spawn(log_status(formation.clone())));
-    let (settled, port) = match port {
-        Some(mut port) => {
-            let settled = port.serve(formation.routes(), formation.settle()).await?;
-            (settled, Some(port))
-        }
-        None => (formation.settle().await?, None),
-    };
+    let settled = port.settle(&formation).await?;
     drop(logging);
     let speaks = config.node.compatible_with.versions();
     if data.has_used_newer(speaks.newest)? {
@@ -121,50 +94,38 @@ pub(crate) async fn become_member(
     })?;
     let mut process = [0; 8];
     machine.randomness.fill(&mut process);
-    Ok(Member {
-        identity: Identity {
-            cluster: ClusterId(settled.cluster_id),
-            node: settled.node_id,
-            incarnation: data.identity().incarnation,
-            process: u64::from_be_bytes(process),
-            speaks,
-        },
-        among_others: port.is_some(),
+    let identity = Identity {
+        cluster: ClusterId(settled.cluster_id),
+        node: settled.node_id,
+        incarnation: data.identity().incarnation,
+        process: u64::from_be_bytes(process),
+        speaks,
+    };
+    let member = Member {
+        identity,
+        among_others: port.address().is_some(),
         calls: transport,
         first: settled.first,
         described,
         formation,
-        port,
         addresses: AddressBook::default(),
-    })
+    };
+    Ok((member, port))
 }
 
 impl Member {
-    /// Creates the links with other nodes.
+    /// Creates the links with other nodes, and the network of Raft groups over them.
     ///
     /// # Errors
     /// The port or the certificates cannot be used.
-    pub(crate) fn links(&mut self, config: &Config) -> anyhow::Result<Arc<dyn Links>> {
-        let Some(port) = self.port.take() else {
-            let links = MemoryLinks::new();
-            links.let_speak(self.identity.node, self.identity.speaks);
-            return Ok(links.of(self.identity.node));
-        };
-        let setup = GrpcSetup {
-            identity: self.identity,
-            config: GrpcConfig {
-                seed: self.identity.process,
-                ..GrpcConfig::default()
-            },
-            security: security(config),
-            addresses: Arc::new(self.addresses.clone()),
-            dial: Arc::new(Tcp),
-            listen: port.into_listen(),
-        };
-        Ok(Arc::new(GrpcLinks::start_beside(
-            setup,
-            self.formation.routes(),
-        )?))
+    pub(crate) fn connect(
+        &self,
+        port: Box<dyn PeerPort>,
+        components: &Components,
+    ) -> anyhow::Result<Connections> {
+        let links = port.into_links(self.identity, self.addresses.clone(), &self.formation)?;
+        let network = Network::remote(self.identity.node, links.clone(), components.remote.clone());
+        Ok(Connections { links, network })
     }
 
     /// Starts this node's replica of the meta group. Admits other nodes from then on.
@@ -173,7 +134,7 @@ impl Member {
     /// The replica cannot start.
     pub(crate) async fn join_meta(
         &self,
-        config: &Config,
+        components: &Components,
         data: &DataDir,
         parts: MetaParts,
         machine: &Machine,
@@ -186,15 +147,11 @@ impl Member {
             },
             first: self.first.clone(),
             state_file: data.catalog_file(),
-            sync: data.sync() == Sync::Always,
             log: parts.log,
-            network: parts.network,
-            links: parts.links,
-            group_config: group_config(config),
-            controller: controller::Config {
-                replace_after: config.cluster.replace_after,
-                ..controller::Config::default()
-            },
+            network: parts.connections.network,
+            links: parts.connections.links,
+            group_config: components.group.clone(),
+            controller: components.controller.clone(),
             hosting: parts.hosting,
             seed: self.identity.process,
             on_fault: Arc::new(move |_, fault| on_fault.raise(&format_args!("catalog: {fault}"))),
@@ -204,15 +161,15 @@ impl Member {
             "this node's copy of the catalog cannot be recovered; restore a backup, or empty the data directory and let \
              the node join as a new one",
         )?;
-        self.formation.admit_by(meta.clone());
+        self.formation.admit_by(&meta);
         let (is_removed, removed) = (meta.removed(), machine.removed.clone());
-        let record = data.on_removal();
+        let mark = data.removal_mark();
         tokio::spawn(async move {
             if !is_removed.await {
                 return;
             }
             tracing::warn!("this node was removed from its cluster; it stops");
-            if let Err(error) = record() {
+            if let Err(error) = mark.create_empty() {
                 tracing::warn!(%error, "cannot record the removal; the next start will notice it again");
             }
             removed.cancel();
@@ -226,8 +183,8 @@ impl Member {
     }
 }
 
-fn describe(config: &Config, data: &DataDir, place: &Place) -> Join {
-    let listens = place.peers.as_ref().map(|(_, address)| address.clone());
+fn describe(config: &Config, data: &DataDir, endpoints: &Endpoints) -> Join {
+    let listens = endpoints.peers.address();
     let listed = || config.listed().map(|peer| peer.address.clone());
     let advertised = config.cluster.advertise.0.clone();
     // Port 0 in the configuration means any free port. Other nodes need the one that was bound.
@@ -235,7 +192,7 @@ fn describe(config: &Config, data: &DataDir, place: &Place) -> Join {
         .or_else(listed)
         .filter(|it| it.port != 0)
         .or(listens);
-    let clients = place.clients.beside(peers.as_ref());
+    let clients = endpoints.clients.beside(peers.as_ref());
     Join {
         directory: data.identity().directory,
         name: config.node_name().into(),
@@ -260,34 +217,9 @@ pub(crate) fn peers(config: &Config) -> Vec<Peer> {
 async fn log_status(formation: Formation) {
     let status = formation.status();
     loop {
-        tokio::time::sleep(TIMEOUT).await;
+        tokio::time::sleep(LOG_INTERVAL).await;
         let status = status.borrow().to_string();
         tracing::info!(status, "not yet a member of a cluster");
-    }
-}
-
-/// The transport of a single node, which has no nodes to call.
-struct NoTransport;
-
-fn no_peers<T>() -> BoxFuture<'static, Result<T, CallFailure>>
-where
-    T: Send + 'static,
-{
-    let failure = CallFailure::Unreachable("this node has no port for other nodes".to_owned());
-    std::future::ready(Err(failure)).boxed()
-}
-
-impl FormationTransport for NoTransport {
-    fn describe(&self, _: &str) -> BoxFuture<'static, Result<Description, CallFailure>> {
-        no_peers()
-    }
-
-    fn invite(&self, _: &str, _: Invitation) -> BoxFuture<'static, Result<(), CallFailure>> {
-        no_peers()
-    }
-
-    fn join(&self, _: &str, _: Join) -> BoxFuture<'static, Result<Admitted, CallFailure>> {
-        no_peers()
     }
 }
 
@@ -310,33 +242,18 @@ pub(crate) fn cluster_spec(
     Ok(spec)
 }
 
-/// Returns the certificate files for TLS between nodes, if it is configured.
-pub fn tls_files(config: &Config) -> Option<TlsFiles> {
-    let tls = config.cluster.tls.0.as_ref()?;
-    Some(TlsFiles {
-        certificate: tls.certificate.clone(),
-        key: tls.key.clone(),
-        authorities: tls.authorities.clone(),
-        name: tls.name.clone(),
-        check_interval: CERTIFICATES_CHECK,
-    })
-}
-
-/// How the configuration protects connections between nodes.
-pub fn security(config: &Config) -> Security {
-    match tls_files(config) {
-        Some(files) => Security::Tls(files),
-        None if config.cluster.plaintext => Security::PlainText,
-        None => Security::PlainTextOnLoopback,
-    }
-}
-
 /// The parts of a node that its replica of the meta group uses.
 pub(crate) struct MetaParts {
     pub(crate) log: GroupLog,
-    pub(crate) network: Network,
-    pub(crate) links: Arc<dyn Links>,
+    pub(crate) connections: Connections,
     pub(crate) hosting: Arc<dyn ReplicaOps>,
+}
+
+/// The links with other nodes, and the network of Raft groups over them.
+#[derive(Clone)]
+pub(crate) struct Connections {
+    pub(crate) links: Arc<dyn Links>,
+    pub(crate) network: Network,
 }
 
 /// Waits until the catalog assigns nodes to every partition, which is the last step of forming a cluster.
@@ -348,7 +265,7 @@ pub(crate) async fn placed(
 ) -> anyhow::Result<Arc<Catalog>> {
     let is_placed = |catalog: &Arc<Catalog>| catalog.plans.iter().all(|it| !it.voters.is_empty());
     loop {
-        match tokio::time::timeout(TIMEOUT, catalog.wait_for(is_placed)).await {
+        match tokio::time::timeout(LOG_INTERVAL, catalog.wait_for(is_placed)).await {
             Ok(placed) => return Ok(placed.context("the catalog's replica has stopped")?.clone()),
             Err(_) => tracing::warn!("waiting for the partitions to be placed on nodes"),
         }
@@ -359,9 +276,13 @@ pub(crate) async fn placed(
 pub(crate) async fn first_catalog(meta: &Meta) -> anyhow::Result<watch::Receiver<Arc<Catalog>>> {
     let mut copy = meta.catalog();
     let first = loop {
-        let come = tokio::time::timeout(TIMEOUT, copy.wait_for(Option::is_some)).await;
-        match come {
-            Ok(come) => break come.context("the catalog's replica has stopped")?.clone(),
+        let arrived = tokio::time::timeout(LOG_INTERVAL, copy.wait_for(Option::is_some)).await;
+        match arrived {
+            Ok(arrived) => {
+                break arrived
+                    .context("the catalog's replica has stopped")?
+                    .clone();
+            }
             Err(_) => tracing::warn!("waiting for a majority of the cluster's first nodes"),
         }
     };

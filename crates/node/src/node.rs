@@ -9,33 +9,44 @@ use futures::future::join_all;
 use longhaul_cluster::catalog::{Catalog, ClusterSpec};
 use longhaul_cluster::meta::Meta;
 use longhaul_config::Config;
-use longhaul_frontend::{CompletionContext, MessageMemory, PayloadLimits, RemoteEncoder};
+use longhaul_frontend::{MessageMemory, PayloadLimits};
 use longhaul_partition::{Partition, Partitions};
 use longhaul_peer::Links;
 use longhaul_replication::{Group, Network, NodeId, RolledBack, is_rolled_back};
 use longhaul_routing::{ClusterSetup, Router, RouterSetup};
-use longhaul_storage::{RocksStore, Store};
 use longhaul_wal::Wal;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::background::Background;
-use crate::component_configs::{
-    bytes, content_limits, group_config, partition_config, remote_config,
-};
+use crate::component_configs::{Components, RETRY_TIMEOUT, bytes};
 use crate::data_dir::DataDir;
-use crate::files::{self, lacks_room};
+use crate::files::Files;
 use crate::gauges::{HubNames, MemoryGauges, NodeGauges, WorkGauges};
-use crate::hubs::{Creation, HubRegistry, payload_limits};
+use crate::hubs::{Creation, HubError, HubRegistry, payload_limits};
 use crate::machine::Machine;
-use crate::membership::{self, CatalogDecisions, Member, MetaParts, Place};
+use crate::membership::{self, CatalogDecisions, Connections, Endpoints, Member, MetaParts};
 use crate::readiness::Readiness;
 use crate::replicas::{LeaderOps, Replicas};
 use crate::restore::first_start;
 use crate::second_cluster::SecondCluster;
 use crate::upgrade;
+
+/// Pause before a configured task hub is created again.
+const HUB_RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The parameters of [`Node::start`].
+pub struct NodeSetup<'a> {
+    /// The configuration, with valid values.
+    pub config: &'a Config,
+    /// The disk, the clock, randomness and memory.
+    pub machine: &'a Machine,
+    /// The settings of the components.
+    pub components: Components,
+    /// Shows what the start waits for.
+    pub readiness: &'a Readiness,
+}
 
 /// A running node. It serves other nodes, but no clients.
 pub struct Node {
@@ -58,8 +69,7 @@ pub struct Node {
     pub machine: Machine,
     /// The listed nodes that serve another cluster.
     pub second_cluster: SecondCluster,
-    pub(crate) wal: Arc<Wal>,
-    pub(crate) store: Arc<RocksStore>,
+    pub(crate) files: Files,
     background: Background,
     /// Allows the features of this release when all nodes run it.
     _upgrading: AbortOnDropHandle<()>,
@@ -72,145 +82,103 @@ pub struct Node {
 impl Node {
     /// Makes this node a member of its cluster, opens or creates the log and the state in `data`, and starts the
     /// replicas.
+    ///
+    /// # Errors
+    /// The cluster refuses this node, or the content of the directory cannot be recovered.
     pub async fn start(
-        config: &Config,
+        setup: NodeSetup<'_>,
         data: &mut DataDir,
-        place: Place,
-        machine: &Machine,
-        readiness: &Readiness,
+        endpoints: Endpoints,
     ) -> anyhow::Result<Self> {
+        let NodeSetup {
+            config,
+            machine,
+            readiness,
+            ..
+        } = setup;
         first_start::settle(config, data, machine).await?;
         let spec = membership::cluster_spec(config, &*machine.randomness)?;
-        let member = membership::become_member(config, data, place, spec, machine).await?;
-        let identity = member.identity;
-        let (wal, store) = files::open(config, data, identity, machine, readiness).await?;
+        let (member, port) =
+            membership::become_member(config, data, endpoints, spec, machine).await?;
+        let files = Files::open(config, data, member.identity, machine, Some(readiness)).await?;
+        check_log(&files.wal)?;
+        data.note_log()?;
+        let connections = member.connect(port, &setup.components)?;
         // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.
-        let lacks_room = lacks_room(&wal, &store);
         tokio::select! {
-            runtime = Self::begin(config, data, member, (wal, store), machine) => runtime,
-            never = readiness.report_while_starting(lacks_room) => match never {},
+            node = Self::start_groups(&setup, data, member, files.clone(), connections) => node,
+            never = readiness.report_while_starting(|| files.lacks_room()) => match never {},
         }
     }
 
     /// Starts the meta group's replica and those of the partitions.
-    async fn begin(
-        config: &Config,
-        data: &mut DataDir,
-        mut member: Member,
-        (wal, store): (Arc<Wal>, Arc<RocksStore>),
-        machine: &Machine,
+    async fn start_groups(
+        setup: &NodeSetup<'_>,
+        data: &DataDir,
+        member: Member,
+        files: Files,
+        connections: Connections,
     ) -> anyhow::Result<Self> {
-        let identity = member.identity;
-        let recovery = wal.recovery();
-        tracing::debug!(?recovery, "write-ahead log opened");
-        // The disk was rolled back for all groups, even if only one of them has detected it: none of them may vote.
-        for group in wal.groups() {
-            ensure!(!is_rolled_back(&wal.group(group))?, RolledBack);
-        }
-        data.note_log()?;
-
-        let links = member.links(config)?;
-        let network = Network::remote(identity.node, links.clone(), remote_config(config));
-        let led = LeaderOps::default();
-        let meta = member
-            .join_meta(
-                config,
-                data,
-                MetaParts {
-                    log: wal.group(longhaul_cluster::meta::GROUP),
-                    network: network.clone(),
-                    links: links.clone(),
-                    hosting: Arc::new(led.clone()),
-                },
-                machine,
-            )
-            .await?;
+        let NodeSetup {
+            config,
+            machine,
+            components,
+            ..
+        } = setup;
+        let (id, led) = (member.identity.node, LeaderOps::default());
+        let parts = MetaParts {
+            log: files.wal.group(longhaul_cluster::meta::GROUP),
+            connections: connections.clone(),
+            hosting: Arc::new(led.clone()),
+        };
+        let meta = member.join_meta(components, data, parts, machine).await?;
         let mut catalog = membership::first_catalog(&meta).await?;
-        let spec = catalog.borrow().founding.clone();
+        let Connections { links, network } = connections;
 
-        let memory = &machine.memory;
-        tracing::debug!(?memory, "divided the memory among caches and buffers");
         if member.among_others {
             machine.clock.wait_for_others();
         }
-        let on_fault = machine.on_fault.clone();
-        let partitions = Partitions::new(longhaul_partition::Setup {
-            count: spec.partitions,
-            node: identity.node,
-            config: partition_config(config, memory),
-            group_config: group_config(config),
-            network,
-            clock: machine.clock.clone(),
-            randomness: machine.randomness.clone(),
-            token_key: spec.token_key,
-            on_fault: Arc::new({
-                let store = store.clone();
-                move |partition, cause| {
-                    let cause = format_args!("partition {partition}: {cause}");
-                    match store.must_reopen() {
-                        true => on_fault.restart(&cause),
-                        false => on_fault.raise(&cause),
-                    }
-                }
-            }),
-        });
+        let partitions = setup.partitions(id, &catalog.borrow().spec, network, &files);
         let payload_limits = payload_limits::follow(&catalog);
+        let protocol = (components.worker_protocol)(&partitions, &payload_limits);
         let router = Router::new(RouterSetup {
-            node: identity.node,
+            node: id,
             partitions: partitions.clone(),
             cluster: member.among_others.then(|| ClusterSetup {
                 links: links.clone(),
                 members: membership::members(&catalog),
                 replicas: membership::replicas(&catalog),
-                encoder: Arc::new(RemoteEncoder),
+                encoder: protocol.encoder,
             }),
-            completions: Arc::new(CompletionContext {
-                partitions: partitions.clone(),
-                clock: machine.clock.clone(),
-                limits: content_limits(config),
-                payload_limits: payload_limits.clone(),
-            }),
+            completions: protocol.completions,
             retry_timeout: RETRY_TIMEOUT,
             randomness: machine.randomness.clone(),
         });
-        let instance_memory = bytes(memory.instances);
-        let replicas = Replicas {
-            node: identity.node,
-            partitions: partitions.clone(),
-            store: store.clone(),
-            wal: wal.clone(),
-            outbox_transport: router.outbox_transport(),
-            resident_bytes_max: instance_memory / usize::from(spec.partitions.get()),
-            absent: Mutex::default(),
-            diverged: Mutex::default(),
-        };
         led.serve(partitions.clone());
         let upgrading = upgrade::finish_when_possible(
             catalog.clone(),
             data.format_raiser(),
             partitions.downgrade(),
+            machine.blocking,
         );
-        let newest = membership::placed(&mut catalog).await?;
-        replicas.reconcile(&newest).await?;
-        let following = tokio::spawn({
-            let catalog = catalog.clone();
-            async move { replicas.follow(catalog).await }
-        });
-        let following = AbortOnDropHandle::new(following);
+
+        let replicas = setup.replicas(id, &router, &files);
+        replicas
+            .reconcile(&*membership::placed(&mut catalog).await?)
+            .await?;
+        let following = AbortOnDropHandle::new(tokio::spawn(replicas.follow(catalog.clone())));
+        let hubs = hubs(config, CatalogDecisions::new(meta.clone(), catalog.clone())).await?;
         let mut node = Self {
-            id: identity.node,
-            hubs: Arc::new(
-                hubs(config, CatalogDecisions::new(meta.clone(), catalog.clone())).await?,
-            ),
+            id,
+            hubs: Arc::new(hubs),
             partitions,
             router,
             meta,
             catalog,
             payload_limits,
-            messages: MessageMemory::new(memory.messages),
-            machine: machine.clone(),
-            wal,
-            store,
+            messages: MessageMemory::new(machine.memory.messages),
+            machine: (*machine).clone(),
+            files,
             second_cluster: SecondCluster::default(),
             background: Background::default(),
             _upgrading: upgrading,
@@ -230,7 +198,7 @@ impl Node {
             self.machine.clock.clone(),
             self.hub_names(),
         );
-        NodeGauges::register(&self.partitions, &self.wal, data.path(), memory, work)
+        NodeGauges::register(&self.partitions, &self.files.wal, data.path(), memory, work)
     }
 
     /// Returns a function that lists the task hubs.
@@ -248,12 +216,13 @@ impl Node {
 
     /// Returns the settings that were fixed when the cluster was formed.
     pub fn spec(&self) -> ClusterSpec {
-        self.catalog.borrow().founding.clone()
+        self.catalog.borrow().spec.clone()
     }
 
     /// Returns a function that tells whether writes wait for free disk space.
     pub fn lacks_room(&self) -> impl Fn() -> bool + Send + use<> {
-        lacks_room(&self.wal, &self.store)
+        let files = self.files.clone();
+        move || files.lacks_room()
     }
 
     /// Returns the id of this node.
@@ -292,16 +261,68 @@ impl Node {
         self.meta.stop().await;
         drop((self.meta, self.hubs));
         drop(self.partitions);
-        self.store.end_compactions();
-        drop(self.store);
-        let Some(wal) = Arc::into_inner(self.wal) else {
-            return;
-        };
-        if let Ok(Err(fault)) = spawn_blocking(move || wal.close()).await {
+        if let Err(fault) = self.files.close().await {
             // The fault was reported when it happened.
             tracing::debug!(%fault, "the log had failed before it was closed");
         }
     }
+}
+
+impl NodeSetup<'_> {
+    /// Creates the set of partitions, without replicas.
+    fn partitions(
+        &self,
+        node: NodeId,
+        spec: &ClusterSpec,
+        network: Network,
+        files: &Files,
+    ) -> Partitions {
+        let machine = self.machine;
+        tracing::debug!(memory = ?machine.memory, "divided the memory among caches and buffers");
+        let (on_fault, store) = (machine.on_fault.clone(), files.store.clone());
+        Partitions::new(longhaul_partition::Setup {
+            count: spec.partitions,
+            node,
+            config: self.components.partition.clone(),
+            group_config: self.components.group.clone(),
+            network,
+            clock: machine.clock.clone(),
+            randomness: machine.randomness.clone(),
+            token_key: spec.token_key,
+            on_fault: Arc::new(move |partition, cause| {
+                let cause = format_args!("partition {partition}: {cause}");
+                if store.must_reopen() {
+                    on_fault.restart(&cause);
+                } else {
+                    on_fault.raise(&cause);
+                }
+            }),
+        })
+    }
+
+    fn replicas(&self, node: NodeId, router: &Router, files: &Files) -> Replicas {
+        let partitions = router.partitions().clone();
+        Replicas {
+            node,
+            files: files.clone(),
+            outbox_transport: (self.components.outbox_transport)(router),
+            resident_bytes_max: bytes(self.machine.memory.instances)
+                / usize::from(partitions.count().get()),
+            partitions,
+            absent: Mutex::default(),
+            diverged: Mutex::default(),
+        }
+    }
+}
+
+/// Refuses a log that was rolled back. That has happened to all groups, even if only one of them has detected it, so none
+/// of them may vote.
+fn check_log(wal: &Wal) -> anyhow::Result<()> {
+    tracing::debug!(recovery = ?wal.recovery(), "write-ahead log opened");
+    for group in wal.groups() {
+        ensure!(!is_rolled_back(&wal.group(group))?, RolledBack);
+    }
+    Ok(())
 }
 
 /// Transfers the leadership of a group to the first other voter that accepts it. Does nothing if this node is not the
@@ -318,9 +339,6 @@ async fn hand_over(group: &Group) {
     }
 }
 
-/// How long a call is retried while its partition has no leader.
-pub const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// Creates the registry of task hubs, and the hubs that are configured in `hubs.create`.
 async fn hubs(config: &Config, decisions: CatalogDecisions) -> anyhow::Result<HubRegistry> {
     let creation = match config.hubs.dynamic {
@@ -329,7 +347,11 @@ async fn hubs(config: &Config, decisions: CatalogDecisions) -> anyhow::Result<Hu
     };
     let hubs = HubRegistry::follow(Arc::new(decisions), creation, config.retention.clone());
     for name in &config.hubs.create {
-        hubs.create(name).await?;
+        while let Err(error) = hubs.create(name).await {
+            ensure!(matches!(error, HubError::Unavailable(_)), error);
+            tracing::warn!(%name, %error, "waiting for a majority of the nodes, to create a task hub");
+            tokio::time::sleep(HUB_RETRY_PAUSE).await;
+        }
     }
     Ok(hubs)
 }

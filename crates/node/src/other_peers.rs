@@ -9,7 +9,7 @@ use longhaul_config::Config;
 use longhaul_peer::{GrpcConfig, Port, PortSetup, Tcp};
 use tokio::net::TcpListener;
 
-use crate::membership;
+use crate::{membership, peer_port};
 
 /// Time between two calls to nodes that do not answer.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
@@ -45,7 +45,7 @@ impl OtherPeers {
         // The port is only needed for its calls. No node calls this address.
         let port = Port::open(PortSetup {
             config: GrpcConfig::default(),
-            security: membership::security(config),
+            security: peer_port::security(config),
             dial: Arc::new(Tcp),
             listen: Box::new(TcpListener::bind("127.0.0.1:0").await?),
         })?;
@@ -58,8 +58,8 @@ impl OtherPeers {
     }
 
     /// Calls each of them once.
-    pub(crate) async fn ask(&self) -> Vec<Answer> {
-        ask(&self.calls, &self.peers).await
+    pub(crate) fn ask(&self) -> impl Future<Output = Vec<Answer>> + Send {
+        ask(&self.calls, &self.peers)
     }
 }
 
@@ -69,7 +69,7 @@ pub(crate) async fn ask(calls: &dyn FormationTransport, peers: &[Peer]) -> Vec<A
         let described = calls.describe(&peer.address);
         let cluster = match tokio::time::timeout(DESCRIBE_TIMEOUT, described).await {
             Ok(Ok(found)) if found.node.name == peer.name => {
-                Ok(found.belongs.map(|it| it.cluster_id))
+                Ok(found.membership.map(|it| it.cluster_id))
             }
             Ok(Ok(found)) => Err(format!(
                 "{} has its address, {}",

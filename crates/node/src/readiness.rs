@@ -63,6 +63,16 @@ pub struct Readiness {
     grpc: HealthReporter,
 }
 
+/// A readiness that no health service shows.
+impl Default for Readiness {
+    fn default() -> Self {
+        Self {
+            not_ready: Arc::new(Mutex::new(Some(NotReady::Starting))),
+            grpc: HealthReporter::new(),
+        }
+    }
+}
+
 impl Readiness {
     /// Creates the state, and reports it to gRPC's health service through `grpc`.
     pub async fn new(grpc: HealthReporter) -> Self {

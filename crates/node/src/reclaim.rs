@@ -8,12 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_partition::{Clock, Partition, Partitions};
-use longhaul_storage::{RocksStore, Store};
 use longhaul_types::{PartitionId, Timestamp};
-use longhaul_wal::Wal;
 use metrics::gauge;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
+
+use crate::files::Files;
 
 /// How often the removed bytes of the partitions are compared with their files.
 const ROOM_INTERVAL: Duration = Duration::from_secs(10);
@@ -32,12 +31,11 @@ const ERASED_FACT: &[u8] = b"erased";
 
 const ERASED: &str = "longhaul_last_erasure_timestamp_seconds";
 
-/// The files of a node.
+/// Removes purged data from the files of a node.
 #[derive(Clone)]
-pub(crate) struct Files {
+pub(crate) struct Reclaimer {
     pub(crate) partitions: Partitions,
-    pub(crate) store: Arc<RocksStore>,
-    pub(crate) wal: Arc<Wal>,
+    pub(crate) files: Files,
 }
 
 /// The values of [`Partition::removed_bytes`] at the last compaction and at the last check.
@@ -56,7 +54,7 @@ impl Removed {
     }
 }
 
-impl Files {
+impl Reclaimer {
     /// Compacts partitions from which much was purged. Never returns.
     pub(crate) async fn make_room(self) {
         let mut known: BTreeMap<PartitionId, Removed> = BTreeMap::new();
@@ -69,7 +67,7 @@ impl Files {
                     // The replica has got new rows.
                     *removed = Removed::default();
                 }
-                if removed.is_worth_compacting(now, self.store.file_bytes(partition.id()))
+                if removed.is_worth_compacting(now, self.files.store.file_bytes(partition.id()))
                     && self.compact(&partition).await
                 {
                     removed.compacted = now;
@@ -84,7 +82,7 @@ impl Files {
         if within.is_zero() {
             return std::future::pending().await;
         }
-        let noted = self.store.node_fact(ERASED_FACT).ok().flatten();
+        let noted = self.files.store.node_fact(ERASED_FACT).ok().flatten();
         let mut last = match noted.and_then(|it| it[..].try_into().ok()) {
             Some(seconds) => Timestamp {
                 seconds: i64::from_be_bytes(seconds),
@@ -106,10 +104,12 @@ impl Files {
     }
 
     async fn note_erasure(&self, at: Timestamp) -> Timestamp {
-        let store = self.store.clone();
-        if let Ok(Err(fault)) =
-            spawn_blocking(move || store.put_node_fact(ERASED_FACT, &at.seconds.to_be_bytes()))
-                .await
+        let store = self.files.store.clone();
+        if let Ok(Err(fault)) = self
+            .files
+            .blocking
+            .run(move || store.put_node_fact(ERASED_FACT, &at.seconds.to_be_bytes()))
+            .await
         {
             tracing::warn!(%fault, "cannot record the time of an erasure; the next start repeats it");
         }
@@ -140,17 +140,20 @@ impl Files {
             is_complete &= tokio::time::timeout(catch_up, purged).await.is_ok();
             is_complete &= self.compact(&partition).await;
         }
-        self.wal.scrub();
-        while self.wal.is_scrubbing() {
+        self.files.wal.scrub();
+        while self.files.wal.is_scrubbing() {
             sleep(POLL / 10).await;
         }
         is_complete
     }
 
     async fn compact(&self, partition: &Partition) -> bool {
-        let (store, id) = (self.store.clone(), partition.id());
+        let (store, id) = (self.files.store.clone(), partition.id());
         partition.checkpoint().await.is_ok()
-            && spawn_blocking(move || store.compact(id))
+            && self
+                .files
+                .blocking
+                .run(move || store.compact(id))
                 .await
                 .unwrap_or(false)
     }

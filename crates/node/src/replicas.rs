@@ -13,13 +13,13 @@ use longhaul_cluster::meta::ReplicaOps;
 use longhaul_engine::tables::PartitionState;
 use longhaul_partition::{OutboxTransport, Partition, Partitions, ReplicaSetup, StartError};
 use longhaul_replication::{Group, GroupId, NodeId, StartError as GroupStartError};
-use longhaul_storage::{PartitionTables, RocksStore, Store};
+use longhaul_storage::PartitionTables;
 use longhaul_types::PartitionId;
-use longhaul_wal::Wal;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
+
+use crate::files::Files;
 
 /// Pause after a failed pass.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -31,8 +31,7 @@ const DIVERGED: &str = "longhaul_replicas_diverged";
 pub(crate) struct Replicas {
     pub(crate) node: NodeId,
     pub(crate) partitions: Partitions,
-    pub(crate) store: Arc<RocksStore>,
-    pub(crate) wal: Arc<Wal>,
+    pub(crate) files: Files,
     pub(crate) outbox_transport: Arc<dyn OutboxTransport>,
     /// Memory for the instances of one partition, in bytes.
     pub(crate) resident_bytes_max: usize,
@@ -44,7 +43,7 @@ pub(crate) struct Replicas {
 
 impl Replicas {
     /// Reconciles the replicas with the catalog, now and after every change. Returns when the catalog is closed.
-    pub(crate) async fn follow(&self, mut catalog: watch::Receiver<Arc<Catalog>>) {
+    pub(crate) async fn follow(self, mut catalog: watch::Receiver<Arc<Catalog>>) {
         loop {
             let newest = catalog.borrow_and_update().clone();
             let done = self.reconcile(&newest).await;
@@ -65,12 +64,12 @@ impl Replicas {
     /// and returns the last one.
     pub(crate) async fn reconcile(&self, catalog: &Catalog) -> anyhow::Result<()> {
         let (mut outcome, mut failed) = (Ok(()), 0);
-        for (partition, plan) in catalog.founding.partitions.all().zip(&catalog.plans) {
+        for (partition, plan) in catalog.spec.partitions.all().zip(&catalog.plans) {
             let here = self.partitions.hosted(partition).is_some();
             let done = match plan.holds(self.node) {
                 true if here || self.diverged.lock().contains(&partition) => Ok(()),
-                true => self.begin(catalog, partition, plan).await,
-                false => self.end(partition).await,
+                true => self.start(catalog, partition, plan).await,
+                false => self.remove(partition).await,
             };
             if done.is_err() {
                 outcome = done;
@@ -88,16 +87,16 @@ impl Replicas {
         gauge!(DIVERGED).set(self.diverged.lock().len() as f64);
     }
 
-    async fn begin(
+    async fn start(
         &self,
         catalog: &Catalog,
         partition: PartitionId,
         plan: &Plan,
     ) -> anyhow::Result<()> {
         self.absent.lock().remove(&partition);
-        let (store, count) = (self.store.clone(), catalog.founding.partitions);
+        let (store, count) = (self.files.store.clone(), catalog.spec.partitions);
         let resident_bytes_max = self.resident_bytes_max;
-        let tables = spawn_blocking(move || {
+        let tables = self.files.blocking.run(move || {
             let rows = store.partition(partition)?;
             PartitionTables::open(
                 rows,
@@ -106,11 +105,11 @@ impl Replicas {
             )
         });
         let tables = tables.await??;
-        let log = self.wal.group(group_of(partition));
+        let log = self.files.wal.group(group_of(partition));
         let replica = ReplicaSetup {
             tables,
             log,
-            store: Some(self.store.clone()),
+            store: Some(self.files.store.clone()),
             outbox_transport: self.outbox_transport.clone(),
         };
         match self.partitions.host(partition, replica).await {
@@ -123,7 +122,7 @@ impl Replicas {
                 );
                 return Ok(());
             }
-            runtime => runtime?,
+            hosted => hosted?,
         };
         // Only the first founder initialises the group, and always with the same voters.
         if plan.founders.first() == Some(&self.node) {
@@ -135,14 +134,14 @@ impl Replicas {
     }
 
     /// Stops a replica that the catalog assigns to another node, and removes its data. Does nothing if there is none.
-    async fn end(&self, partition: PartitionId) -> anyhow::Result<()> {
+    async fn remove(&self, partition: PartitionId) -> anyhow::Result<()> {
         if self.absent.lock().contains(&partition) {
             return Ok(());
         }
         let here = self.partitions.hosted(partition).is_some();
-        let log = self.wal.group(group_of(partition));
+        let log = self.files.wal.group(group_of(partition));
         self.partitions
-            .discard(partition, &log, self.store.clone())
+            .discard(partition, &log, self.files.store.clone())
             .await?;
         self.diverged.lock().remove(&partition);
         self.absent.lock().insert(partition);
@@ -180,11 +179,11 @@ impl LeaderOps {
     where
         F: Future<Output = Result<(), longhaul_replication::ChangeError>> + Send,
     {
-        let runtime = self.partitions().and_then(|it| it.hosted(partition));
+        let hosted = self.partitions().and_then(|it| it.hosted(partition));
         async move {
-            let runtime = runtime
+            let hosted = hosted
                 .ok_or_else(|| format!("this node has no replica of partition {partition}"))?;
-            act(runtime).await.map_err(|error| error.to_string())
+            act(hosted).await.map_err(|error| error.to_string())
         }
         .boxed()
     }
@@ -192,8 +191,8 @@ impl LeaderOps {
 
 impl ReplicaOps for LeaderOps {
     fn led(&self) -> Vec<(PartitionId, controller::Group)> {
-        let runtime = self.partitions().map(|it| it.all_hosted());
-        let led = runtime.into_iter().flatten().filter_map(|partition| {
+        let hosted = self.partitions().map(|it| it.all_hosted());
+        let led = hosted.into_iter().flatten().filter_map(|partition| {
             let leads = partition.leadership().borrow().is_leader;
             leads.then(|| (partition.id(), as_led(&partition)))
         });

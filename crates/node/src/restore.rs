@@ -29,19 +29,18 @@ use longhaul_backup::rows::RowReader;
 use longhaul_cluster::catalog::{Command, Reply};
 use longhaul_cluster::meta::{self, Meta};
 use longhaul_config::{Config, Release};
-use longhaul_replication::{Applied, Network, NodeId, RemoteConfig, initial_state};
+use longhaul_replication::{Applied, NodeId, initial_state};
 use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
 use longhaul_storage::rows::{RowBatch, Rows};
-use longhaul_storage::{RocksStore, Store, keys};
+use longhaul_storage::{Store, keys};
 use longhaul_types::{HubId, HubName, PartitionId};
-use longhaul_wal::{RealFiles, Wal};
-use tokio::task::spawn_blocking;
 
-use crate::component_configs::{storage_config, wal_config};
+use crate::component_configs::Components;
 use crate::data_dir::{DataDir, Restoring};
-use crate::files::check_owner;
+use crate::files::Files;
 use crate::machine::Machine;
-use crate::membership::{self, MetaParts, Place};
+use crate::membership::{self, Endpoints, MetaParts};
+use crate::peer_port::NoPeerPort;
 use crate::replicas::LeaderOps;
 
 /// Size of the batches in which rows are written.
@@ -119,50 +118,43 @@ fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
 async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Result<()> {
     let manifest = &backup.manifest;
     let mut data = DataDir::open(&config.node.data_dir, machine.fresh_directory())?;
-    let place = Place {
-        peers: None,
+    let endpoints = Endpoints {
+        peers: Box::new(NoPeerPort),
         clients: config.listen.grpc.clone(),
     };
     let mut spec = membership::cluster_spec(config, &*machine.randomness)?;
     first_start::name_backup(&mut spec.cluster_id, manifest.fingerprint());
-    let mut member = membership::become_member(config, &mut data, place, spec, machine).await?;
-    let identity = member.identity;
-
-    let wal = wal_config(config, &data, machine);
-    let owner = longhaul_wal::Identity {
-        cluster_id: identity.cluster.0,
-        node_id: identity.node.0,
-    };
-    let wal = spawn_blocking(move || Wal::open(wal, owner, Arc::new(RealFiles))).await??;
-    let store = RocksStore::open(&data.state_dir(), &storage_config(config, &machine.memory))?;
-    check_owner(&store, &identity, false)?;
+    let (member, port) =
+        membership::become_member(config, &mut data, endpoints, spec, machine).await?;
+    let files = Files::open(config, &data, member.identity, machine, None).await?;
     let (from, partitions) = (backup.dir.clone(), manifest.partitions.clone());
-    let imported = spawn_blocking(move || import_all(&store, &from, &partitions, identity.node));
+    let (store, node) = (files.store.clone(), member.identity.node);
+    let imported = files
+        .blocking
+        .run(move || import_all(&*store, &from, &partitions, node));
     imported.await??;
     data.note_log()?;
     if manifest.rows_format > EARLIER_ROWS_FORMAT {
         data.format_raiser().raise()?;
     }
 
-    let links = member.links(config)?;
+    let components = Components::of(config, machine);
     let parts = MetaParts {
-        log: wal.group(meta::GROUP),
-        network: Network::remote(identity.node, links.clone(), RemoteConfig::default()),
-        links,
+        log: files.wal.group(meta::GROUP),
+        connections: member.connect(port, &components)?,
         hosting: Arc::new(LeaderOps::default()),
     };
-    let meta = member.join_meta(config, &data, parts, machine).await?;
+    let meta = member.join_meta(&components, &data, parts, machine).await?;
     let catalog = membership::first_catalog(&meta).await?;
     let made = fill_catalog(&meta, backup).await;
     meta.stop().await;
     drop((catalog, meta, member));
     made?;
-    spawn_blocking(move || wal.close()).await??;
-    Ok(())
+    files.close().await
 }
 
 fn import_all(
-    store: &RocksStore,
+    store: &dyn Store,
     backup: &Path,
     partitions: &[manifest::Partition],
     node: NodeId,
@@ -220,7 +212,7 @@ async fn fill_catalog(meta: &Meta, backup: &Backup) -> anyhow::Result<()> {
 /// Creates the task hubs with their original ids. The catalog assigns ids in order, so hubs for the missing ids are
 /// created as well, and deleted again.
 async fn make_hubs(meta: &Meta, hubs: &manifest::Hubs) -> anyhow::Result<()> {
-    let doomed: BTreeSet<u32> = hubs.doomed.iter().copied().collect();
+    let being_deleted: BTreeSet<u32> = hubs.doomed.iter().copied().collect();
     for id in 1..=hubs.last_id {
         let listed = hubs.listed.iter().find(|hub| hub.id == id);
         let name = match listed {
@@ -234,7 +226,7 @@ async fn make_hubs(meta: &Meta, hubs: &manifest::Hubs) -> anyhow::Result<()> {
         );
         if listed.is_none() {
             decide(meta, Command::DeleteHub(name)).await?;
-            if !doomed.contains(&id) {
+            if !being_deleted.contains(&id) {
                 decide(meta, Command::ForgetHub(HubId(id))).await?;
             }
         }

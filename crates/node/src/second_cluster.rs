@@ -42,7 +42,7 @@ impl SecondCluster {
             let catalog = catalog.borrow().clone();
             peers.retain(|peer| !catalog.members.has_ever_had(&peer.name));
             let answers = other_peers::ask(&*calls, &peers).await;
-            let ours = catalog.founding.cluster_id;
+            let ours = catalog.spec.cluster_id;
             let found: Vec<_> = answers.iter().filter_map(|it| judge(ours, it)).collect();
             if found != self.findings() {
                 for Finding { what, advice, .. } in &found {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_engine::FeatureLevel;
 use longhaul_partition::WeakPartitions;
+use longhaul_replication::BlockingThread;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -31,6 +32,7 @@ pub(crate) fn finish_when_possible(
     mut catalog: watch::Receiver<Arc<Catalog>>,
     format: FormatRaiser,
     partitions: WeakPartitions,
+    blocking: BlockingThread,
 ) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
         if catalog
@@ -46,7 +48,7 @@ pub(crate) fn finish_when_possible(
         }
         loop {
             let format = format.clone();
-            match tokio::task::spawn_blocking(move || format.raise()).await {
+            match blocking.run(move || format.raise()).await {
                 Ok(Err(error)) => {
                     tracing::warn!(%error, "cannot record the new format of the data directory; retrying in 5 s")
                 }

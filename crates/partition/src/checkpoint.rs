@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::TableFault;
-use longhaul_replication::{CheckpointThread, Group, GroupLog, Stopped};
+use longhaul_replication::{Group, GroupLog, Stopped};
 use longhaul_storage::tables::{Checkpoint, Durability};
 use tokio::sync::watch;
 
@@ -150,11 +150,10 @@ pub(crate) async fn write(
         group.flush_log(index).await?;
     }
     let job = shared.clone();
-    Ok(match shared.config.checkpoint_thread {
-        CheckpointThread::Caller => frozen.write(&job),
-        // The join fails only when the runtime shuts down.
-        CheckpointThread::Blocking => tokio::task::spawn_blocking(move || frozen.write(&job))
-            .await
-            .unwrap_or(Ok(())),
-    })
+    let written = shared
+        .config
+        .checkpoint_thread
+        .run(move || frozen.write(&job));
+    // The join fails only when the runtime shuts down.
+    Ok(written.await.unwrap_or(Ok(())))
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use longhaul_engine::FeatureLevel;
-use longhaul_replication::CheckpointThread;
+use longhaul_replication::BlockingThread;
 use longhaul_types::limits;
 
 use crate::dispatch::WorkKind;
@@ -24,9 +24,9 @@ pub struct Config {
     /// How often changed records are written to storage; zero writes them after every entry.
     pub checkpoint_interval: Duration,
     /// Thread that writes checkpoints.
-    pub checkpoint_thread: CheckpointThread,
+    pub checkpoint_thread: BlockingThread,
     /// Thread that runs queries.
-    pub search_thread: CheckpointThread,
+    pub search_thread: BlockingThread,
     /// Bytes of log after which storage is flushed, so that the log can be purged.
     pub durable_checkpoint_bytes: u64,
     /// How long a turn may be leased before it is offered again, because its worker may have lost it; zero for no
@@ -82,8 +82,8 @@ impl Default for Config {
             queue_bytes_max: 64 << 20,
             unwritten_bytes_max: 16 << 20,
             checkpoint_interval: Duration::from_secs(1),
-            checkpoint_thread: CheckpointThread::Blocking,
-            search_thread: CheckpointThread::Blocking,
+            checkpoint_thread: BlockingThread::Pool,
+            search_thread: BlockingThread::Pool,
             durable_checkpoint_bytes: 8 << 20,
             turn_lease_max: Duration::from_secs(600),
             turn_patience: Duration::from_secs(10),

@@ -6,8 +6,7 @@ use std::sync::{Arc, Weak};
 use futures::future::join_all;
 use longhaul_engine::{FeatureLevel, InstanceKey, TableFault, Tables};
 use longhaul_replication::{
-    CheckpointThread, Group, GroupConfig, GroupFault, GroupLog, GroupSetup, Leadership, Network,
-    NodeId, destroy_log,
+    Group, GroupConfig, GroupFault, GroupLog, GroupSetup, Leadership, Network, NodeId, destroy_log,
 };
 use longhaul_storage::{PartitionTables, Store};
 use longhaul_types::{HubId, PartitionCount, PartitionId};
@@ -230,14 +229,9 @@ impl Partitions {
         self.retire(id).await;
         let destroyed = destroy_log(log).await;
         destroyed.map_err(|error| DiscardError::Log(id, error.to_string()))?;
-        let removing = move || store.remove(id);
-        let removed = match self.0.setup.config.checkpoint_thread {
-            CheckpointThread::Caller => removing(),
-            // The join fails only when the runtime shuts down.
-            CheckpointThread::Blocking => tokio::task::spawn_blocking(removing)
-                .await
-                .unwrap_or(Ok(())),
-        };
+        let thread = self.0.setup.config.checkpoint_thread;
+        // The join fails only when the runtime shuts down.
+        let removed = thread.run(move || store.remove(id)).await.unwrap_or(Ok(()));
         removed.map_err(|fault| DiscardError::Rows(id, fault))
     }
 

@@ -11,7 +11,6 @@ use longhaul_engine::history::read::{Stored, read};
 use longhaul_engine::query::{EndedFilter, EntityQuery, EntityView, InstanceFilter, TimePosition};
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Status, TableFault, Tables};
-use longhaul_replication::CheckpointThread;
 use longhaul_storage::QuerySnapshot;
 use longhaul_types::{HubId, InstanceId};
 
@@ -205,13 +204,15 @@ impl Partition {
         search: impl FnOnce(&QuerySnapshot) -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, ReadError> {
         self.barrier().await?;
-        let snapshot = self.shared.core.lock().tables.look()?;
-        let found = match self.shared.config.search_thread {
-            CheckpointThread::Caller => search(&snapshot),
-            CheckpointThread::Blocking => tokio::task::spawn_blocking(move || search(&snapshot))
-                .await
-                .map_err(|_| ReadError::Unavailable("the search was interrupted"))?,
-        };
+        let snapshot = self.shared.core.lock().tables.query_snapshot()?;
+        let found = self
+            .shared
+            .config
+            .search_thread
+            .run(move || search(&snapshot));
+        let found = found
+            .await
+            .map_err(|_| ReadError::Unavailable("the search was interrupted"))?;
         Ok(found?)
     }
 }

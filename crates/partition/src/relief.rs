@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use longhaul_replication::{CheckpointThread, GroupLog, MachineFault};
+use longhaul_replication::{GroupLog, MachineFault};
 use tokio::sync::oneshot;
 
 use crate::checkpoint::Frozen;
@@ -38,14 +38,11 @@ pub(crate) async fn run(shared: Arc<Shared>, log: GroupLog) -> Result<(), Machin
         let flushed = durable.await.map_err(MachineFault::new)?;
         flushed.map_err(MachineFault::new)?;
     }
-    match shared.config.checkpoint_thread {
-        CheckpointThread::Caller => frozen.write(&shared),
-        CheckpointThread::Blocking => {
-            let written = tokio::task::spawn_blocking(move || frozen.write(&shared)).await;
-            written.map_err(MachineFault::new)?
-        }
-    }
-    .map_err(MachineFault::new)
+    let thread = shared.config.checkpoint_thread;
+    let written = thread.run(move || frozen.write(&shared)).await;
+    written
+        .map_err(MachineFault::new)?
+        .map_err(MachineFault::new)
 }
 
 #[cfg(test)]

@@ -26,16 +26,32 @@ pub struct GroupConfig {
     /// needs no snapshot. Otherwise, and while this node is the only voter, it is kept from the last checkpoint.
     pub keeps_log: bool,
     /// The thread on which checkpoints are written.
-    pub checkpoint_thread: CheckpointThread,
+    pub checkpoint_thread: BlockingThread,
 }
 
-/// The thread that runs the blocking part of a checkpoint.
+/// The thread that runs work that may block, such as writing a checkpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CheckpointThread {
-    /// A thread that may block.
-    Blocking,
+pub enum BlockingThread {
+    /// One of the runtime's threads for such work.
+    Pool,
     /// The calling thread. This is slower, but the order of events is reproducible.
     Caller,
+}
+
+impl BlockingThread {
+    /// Runs `work`, and returns its result.
+    ///
+    /// # Errors
+    /// It has panicked on the pool, or the runtime shuts down.
+    pub async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, tokio::task::JoinError> {
+        match self {
+            Self::Pool => tokio::task::spawn_blocking(work).await,
+            Self::Caller => Ok(work()),
+        }
+    }
 }
 
 impl Default for GroupConfig {
@@ -48,7 +64,7 @@ impl Default for GroupConfig {
             snapshot_timeout: Duration::from_secs(60),
             entries_per_message_max: 64,
             keeps_log: true,
-            checkpoint_thread: CheckpointThread::Blocking,
+            checkpoint_thread: BlockingThread::Pool,
         }
     }
 }

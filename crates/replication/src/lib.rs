@@ -34,7 +34,7 @@ mod testing;
 mod types;
 
 pub use bootstrap::initial_state;
-pub use config::{CheckpointThread, GroupConfig};
+pub use config::{BlockingThread, GroupConfig};
 pub use fault::{GroupFault, OnFault, RolledBack};
 pub use group::{
     ChangeError, Group, GroupSetup, Membership, Progress, ProposeError, ReadError, StartError,

@@ -15,7 +15,7 @@ use tokio::{sync::watch, task::coop};
 
 use crate::{
     codec,
-    config::CheckpointThread,
+    config::BlockingThread,
     divergence::{self, DigestChain, Finished},
     fault::{Faults, GroupFault},
     log_store::LogStore,
@@ -43,7 +43,7 @@ pub(crate) struct StateMachine {
     chain: DigestChain,
     finished: watch::Sender<Finished>,
     log: LogStore,
-    checkpoint_thread: CheckpointThread,
+    checkpoint_thread: BlockingThread,
     faults: Faults,
 }
 
@@ -53,7 +53,7 @@ impl StateMachine {
     pub(crate) fn new(
         machine: Box<dyn Machine>,
         log: LogStore,
-        checkpoint_thread: CheckpointThread,
+        checkpoint_thread: BlockingThread,
         faults: Faults,
     ) -> Result<Self, codec::DecodeFault> {
         let Applied {
@@ -282,7 +282,7 @@ pub(crate) struct CheckpointWriter {
     meta: SnapshotMeta,
     progress: watch::Sender<MachineProgress>,
     log: LogStore,
-    thread: CheckpointThread,
+    thread: BlockingThread,
     faults: Faults,
 }
 
@@ -291,14 +291,8 @@ impl CheckpointWriter {
         let Some(checkpoint) = self.checkpoint.get_mut().take() else {
             return Ok(());
         };
-        let checkpoint = checkpoint?;
-        match self.thread {
-            CheckpointThread::Caller => checkpoint(),
-            CheckpointThread::Blocking => {
-                let written = tokio::task::spawn_blocking(checkpoint).await;
-                written.unwrap_or_else(|failed| Err(MachineFault::new(failed)))
-            }
-        }
+        let written = self.thread.run(checkpoint?).await;
+        written.unwrap_or_else(|failed| Err(MachineFault::new(failed)))
     }
 }
 

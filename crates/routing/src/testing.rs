@@ -16,7 +16,7 @@ use longhaul_partition::{
     Claimed, Clock, Config, Partition, Partitions, Randomness, ReplicaSetup, Setup,
 };
 use longhaul_peer::{Links, MemoryLinks};
-use longhaul_replication::{CheckpointThread, GroupConfig, GroupId, Network, RemoteConfig};
+use longhaul_replication::{BlockingThread, GroupConfig, GroupId, Network, RemoteConfig};
 use longhaul_storage::{MemStore, PartitionTables, Store};
 use longhaul_types::{
     ExecutionId, HubId, InstanceId, NodeId, PartitionCount, PartitionId, Timestamp,
@@ -164,12 +164,12 @@ impl Node {
             count: count(),
             node,
             config: Config {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 pending_events_max: PENDING_MAX,
                 ..Config::default()
             },
             group_config: GroupConfig {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 ..GroupConfig::default()
             },
             network: Network::remote(node, links.clone(), RemoteConfig::default()),

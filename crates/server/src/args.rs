@@ -24,7 +24,7 @@ use longhaul_config::{Anonymous, Config, Loaded, LogFormat, LogLevel, Peer};
 use longhaul_gateway::auth::Gate;
 use longhaul_gateway::certificate_watch::CertificateWatch;
 use longhaul_gateway::tls::ClientTls;
-use longhaul_node::membership;
+use longhaul_node::peer_port;
 use longhaul_partition::SystemClock;
 use longhaul_types::HubName;
 
@@ -324,7 +324,7 @@ impl ConfigArgs {
     /// The configuration is invalid, or a file cannot be used.
     pub fn check(&self) -> anyhow::Result<Vec<String>> {
         let loaded = self.load()?;
-        if let Some(files) = membership::tls_files(&loaded.config) {
+        if let Some(files) = peer_port::tls_files(&loaded.config) {
             let checked = files.check();
             checked.with_context(|| format!("cluster.tls ({})", loaded.origin("cluster.tls")))?;
         }

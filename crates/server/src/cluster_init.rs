@@ -183,7 +183,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use longhaul_node::membership::security;
+    use longhaul_node::peer_port::security;
 
     const NODES: [&str; 3] = ["n1=host1", "n2=host2:9000", "n3=[2001:db8::3]"];
 

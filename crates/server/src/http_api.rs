@@ -61,7 +61,7 @@ impl ServedApi {
             clock: node.machine.clock.clone(),
             settings: Settings {
                 searches_per_second: config.dashboard.searches_per_second,
-                body_bytes_max: usize::try_from(config.limits.message.0).unwrap_or(usize::MAX),
+                body_bytes_max: config.limits.message.as_usize(),
                 hosts: config.dashboard.hosts.0.clone(),
             },
             diagnose: diagnose(config, gateway),

@@ -14,11 +14,8 @@ use longhaul_config::Loaded;
 use longhaul_gateway::http::About;
 use longhaul_gateway::ports::{PlainGrpc, Ports};
 use longhaul_gateway::{BoundGateway, GOAWAY_TIMEOUT, Gateway, GrpcPort};
-use longhaul_node::DataPlace;
-use longhaul_node::Machine;
-use longhaul_node::Node;
 use longhaul_node::data_dir::{DataDir, hex};
-use longhaul_node::formed_settings;
+use longhaul_node::{Components, DataPlace, Machine, Node, NodeSetup, formed_settings};
 use longhaul_telemetry::metrics::MetricsPage;
 use longhaul_types::HubName;
 
@@ -95,9 +92,15 @@ impl Server {
         let (began, config, machine) = (Instant::now(), &setup.loaded.config, &setup.machine);
         let bound = BoundGateway::bind(config, setup.plain_grpc).await?;
         let mut data = setup.data.open(config, machine).await?;
-        let (mut gateway, place) = bound.open(config, &data, machine, setup.metrics).await?;
+        let (mut gateway, endpoints) = bound.open(config, &data, machine, setup.metrics).await?;
 
-        let node = Node::start(config, &mut data, place, machine, &gateway.readiness).await?;
+        let node = NodeSetup {
+            config,
+            machine,
+            components: Components::of(config, machine),
+            readiness: &gateway.readiness,
+        };
+        let node = Node::start(node, &mut data, endpoints).await?;
         let ignored = formed_settings::check(&setup.loaded, &node.spec())?;
         let service = gateway.attach(config, &node, &data)?;
 

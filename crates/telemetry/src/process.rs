@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use longhaul_process::Process;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::log_queue::{self, Log};
@@ -44,7 +45,7 @@ pub(super) fn render(page: &mut String) {
         "longhaul_audit_lines_dropped_total",
         log_queue::dropped(Log::Audit),
     );
-    if let Some(bytes) = resident_bytes() {
+    if let Some(bytes) = Process::own().rss_bytes() {
         family(page, "longhaul_process_resident_memory_bytes", bytes);
     }
     if let Ok(descriptors) = fs::read_dir("/proc/self/fd") {
@@ -55,13 +56,4 @@ pub(super) fn render(page: &mut String) {
             descriptors.count().saturating_sub(1),
         );
     }
-}
-
-fn resident_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kib: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kib * 1024)
 }

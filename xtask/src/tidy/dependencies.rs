@@ -82,6 +82,7 @@ pub(super) const TABLE: &[Rule] = &[
             "longhaul-proto",
             "longhaul-peer",
             "longhaul-replication",
+            "longhaul-wal",
         ],
         &["rocksdb", "openraft", "axum", "rand", "getrandom"],
     ),
@@ -225,6 +226,7 @@ pub(super) const TABLE: &[Rule] = &[
             "longhaul-client",
             "longhaul-proto",
             "longhaul-cli",
+            "longhaul-process",
         ],
         &["rocksdb", "openraft"],
     ),
@@ -232,6 +234,12 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-backup",
         "the files of a backup",
         &["longhaul-api"],
+        &["tokio", "tonic", "rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul-process",
+        "processes and sockets of this machine, from `/proc`",
+        &[],
         &["tokio", "tonic", "rocksdb", "openraft"],
     ),
     rule(
@@ -253,6 +261,7 @@ pub(super) const TABLE: &[Rule] = &[
             "longhaul-frontend",
             "longhaul-http-client",
             "longhaul-config",
+            "longhaul-process",
         ],
         &["axum", "rocksdb", "openraft"],
     ),
@@ -274,6 +283,7 @@ pub(super) const TABLE: &[Rule] = &[
             "longhaul-config",
             "longhaul-telemetry",
             "longhaul-backup",
+            "longhaul-process",
         ],
         &["axum", "rocksdb", "openraft"],
     ),
@@ -294,6 +304,7 @@ pub(super) const TABLE: &[Rule] = &[
             "longhaul-config",
             "longhaul-telemetry",
             "longhaul-node",
+            "longhaul-process",
         ],
         &["rocksdb", "openraft"],
     ),
@@ -379,6 +390,9 @@ pub(super) const TABLE: &[Rule] = &[
             "longhaul-partition",
             "longhaul-peer",
             "longhaul-routing",
+            "longhaul-cluster",
+            "longhaul-config",
+            "longhaul-node",
         ],
         &["tonic", "rocksdb", "openraft", "rand", "getrandom"],
     ),
@@ -403,7 +417,7 @@ pub(super) const TABLE: &[Rule] = &[
 ];
 
 /// The packages that may erase their error types, since only people read them.
-const ANYHOW: [&str; 9] = [
+const ANYHOW: [&str; 10] = [
     "longhaul-server",
     "longhaul-config",
     "longhaul-telemetry",
@@ -413,6 +427,7 @@ const ANYHOW: [&str; 9] = [
     "longhaul-bench",
     "xtask",
     "longhaul-chaos",
+    "longhaul-sim",
 ];
 
 /// Checks every package of the workspace, from the output of `cargo metadata`.

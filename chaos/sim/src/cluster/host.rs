@@ -4,25 +4,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_types::NodeId;
 use tokio::runtime::{Builder, RngSeed, Runtime};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::process::{Life, Process};
-use super::shared::Shared;
+use super::network::{HostId, Net};
+use super::peer_port::SimPeerPort;
+use super::plan::ClusterPlan;
+use super::process::{self, Process};
 use crate::node::Faults;
 use crate::rng::Rng;
+use crate::world::{ProcessId, World};
 
 /// A machine, switched on or off.
 pub(crate) struct Host {
-    pub(crate) node: NodeId,
-    machine: usize,
+    pub(crate) id: HostId,
+    /// Index of its present machine.
+    pub(crate) machine: usize,
     lives: u32,
+    /// Whether a node on it has ever completed its start.
+    pub(crate) has_been_up: bool,
     /// The running process.
     pub(crate) running: Option<Running>,
-    /// When the next process starts, if none runs.
+    /// When the next process starts, if none runs; `None` if it is switched off for good.
     pub(crate) starts: Option<Duration>,
 }
 
@@ -36,6 +41,10 @@ pub(crate) struct Running {
     pub(crate) excused: bool,
     /// Set while the process is paused.
     pub(crate) paused: Option<Pause>,
+    /// Number of its workers.
+    pub(crate) workers: u64,
+    /// Returns whether the node has noticed that it is no longer a member.
+    is_removed: Box<dyn Fn() -> bool>,
     boot: Arc<watch::Sender<Boot>>,
     stopping: Option<JoinHandle<()>>,
 }
@@ -63,36 +72,47 @@ pub(crate) enum State {
     Faulty(String),
     /// It has stopped gracefully.
     Stopped,
+    /// It is no longer a member of the cluster.
+    Removed,
 }
 
 impl Host {
     /// Creates a machine that is switched on at `starts`.
-    pub(crate) fn new(node: NodeId, machine: usize, starts: Duration) -> Self {
+    pub(crate) fn new(id: HostId, machine: usize, starts: Duration) -> Self {
         Self {
-            node,
+            id,
             machine,
             lives: 0,
+            has_been_up: false,
             running: None,
             starts: Some(starts),
         }
     }
 
     /// Starts the next process.
-    pub(crate) fn start(&mut self, shared: &Shared, now: Duration, rng: &mut Rng) {
+    pub(crate) fn start(
+        &mut self,
+        (world, plan, net): (&World, &ClusterPlan, &Net),
+        now: Duration,
+        rng: &mut Rng,
+    ) {
         let runtime = runtime(rng.roll());
         let boot = Arc::new(watch::Sender::new(Boot::Starting));
         let faults = Faults::default();
-        let life = Life {
-            node: self.node,
-            machine: self.machine,
-            number: self.lives,
+        let id = ProcessId {
+            node: self.id.0,
+            life: self.lives,
         };
-        let sync = shared.world().plan().sync_millis;
-        let (shared, told, failing) = (shared.clone(), boot.clone(), faults.clone());
+        let prepared = process::boot(world, plan, (id, self.machine), &faults);
+        let removed = prepared.machine.removed.clone();
+        let port = SimPeerPort {
+            net: net.clone(),
+            host: self.id,
+        };
+        let (world, state) = (world.clone(), boot.clone());
         runtime.spawn(async move {
-            let started = Process::start(&shared, life, sync, &failing).await;
-            told.send_replace(match started {
-                Ok(process) => Boot::Up(process),
+            state.send_replace(match prepared.start(port).await {
+                Ok(node) => Boot::Up(Process::new(&world, id, node)),
                 Err(reason) => Boot::Failed(reason),
             });
         });
@@ -105,6 +125,8 @@ impl Host {
             faults,
             excused: false,
             paused: None,
+            workers: 0,
+            is_removed: Box::new(move || removed.is_cancelled()),
             boot,
             stopping: None,
         });
@@ -126,9 +148,9 @@ impl Host {
         }
     }
 
-    /// Returns the index of the machine.
-    pub(crate) fn machine(&self) -> usize {
-        self.machine
+    /// Returns whether it is switched off for good.
+    pub(crate) fn is_retired(&self) -> bool {
+        self.running.is_none() && self.starts.is_none()
     }
 
     /// Returns the number of the latest process, counted from 0.
@@ -198,6 +220,9 @@ impl Running {
     pub(crate) fn state(&self) -> State {
         if let Some(reason) = self.faults.seen() {
             return State::Faulty(reason);
+        }
+        if (self.is_removed)() {
+            return State::Removed;
         }
         if self.stopping.as_ref().is_some_and(JoinHandle::is_finished) {
             return State::Stopped;

@@ -2,14 +2,20 @@
 
 use std::time::Duration;
 
+use longhaul_cluster::catalog::MemberState;
 use longhaul_types::{NodeId, PartitionId};
 
 use super::host::Pause;
+use super::network::HostId;
 use super::plan::{ClusterPlan, Trouble};
 use super::simulation::Simulation;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
+use crate::sabotage::cluster::copy_identity;
 use crate::trace_event::{Ending, InjectedFault, TraceEvent};
+
+/// Number of hosts beyond which no node is added, but for a lost one.
+const HOSTS_MAX: usize = 6;
 
 /// Injects the faults of a run.
 pub(super) struct Nemesis {
@@ -18,20 +24,25 @@ pub(super) struct Nemesis {
     rng: Rng,
     next: Duration,
     /// Cuts, each with the time at which it ends.
-    passing: Vec<(Duration, Vec<(NodeId, NodeId)>)>,
-    /// Whether a node has already lost everything.
-    wiped: bool,
+    passing: Vec<(Duration, Vec<(HostId, HostId)>)>,
+    /// Whether a disk is lost already.
+    has_lost_a_disk: bool,
 }
 
 impl Nemesis {
-    pub(super) fn new(plan: &ClusterPlan, rng: &mut Rng) -> Self {
+    pub(super) fn new(plan: &ClusterPlan, now: Duration, rng: &mut Rng) -> Self {
         Self {
             kinds: plan.troubles.clone(),
             between: plan.between,
             rng: Rng::new(rng.roll(), "troubles"),
-            next: Duration::from_millis(500),
+            next: now
+                + Duration::from_millis(if plan.troubled_from_the_start {
+                    50
+                } else {
+                    500
+                }),
             passing: vec![],
-            wiped: false,
+            has_lost_a_disk: false,
         }
     }
 
@@ -58,7 +69,7 @@ impl Nemesis {
         for (_, ways) in std::mem::take(&mut self.passing) {
             mend(simulation, &ways);
         }
-        simulation.shared.net().heal();
+        simulation.net.heal();
         for number in 0..simulation.hosts.len() {
             simulation.resume(number);
             let host = &mut simulation.hosts[number];
@@ -92,19 +103,21 @@ impl Nemesis {
                 simulation
                     .world
                     .note(TraceEvent::InjectedFault(InjectedFault::LinksBroken));
-                simulation.shared.net().break_some(percent);
+                simulation.net.break_some(percent);
             }
             Trouble::SlowNode => {
                 let node = self.node(simulation);
                 let millis = self.rng.pick(&[0, 5, 30, 120]);
                 let slow = InjectedFault::Slow(node.0, millis);
                 simulation.world.note(TraceEvent::InjectedFault(slow));
-                simulation.shared.net().slow_down(node, millis);
+                simulation.net.slow_down(node, millis);
             }
             Trouble::BrokenDisk => self.break_disk(simulation),
             Trouble::Clock => self.set_clock(simulation),
             Trouble::Transfer => self.transfer(simulation),
-            Trouble::Move => self.move_replica(simulation),
+            Trouble::Move => self.add_or_decommission(simulation),
+            Trouble::Drain => self.drain(simulation),
+            Trouble::Loss => self.lose(simulation),
             Trouble::Wipe => self.wipe(simulation),
         }
     }
@@ -133,15 +146,15 @@ impl Nemesis {
             && running.paused.is_none()
         {
             running.paused = Some(Pause { since, until });
-            simulation.shared.net().set_silent(host.node, true);
-            let paused = InjectedFault::Paused(host.node.0);
+            simulation.net.set_silent(host.id, true);
+            let paused = InjectedFault::Paused(host.id.0);
             simulation.world.note(TraceEvent::InjectedFault(paused));
         }
     }
 
     fn isolate(&mut self, simulation: &mut Simulation) {
         let node = self.node(simulation);
-        let others = simulation.hosts.iter().map(|host| host.node);
+        let others = simulation.hosts.iter().map(|host| host.id);
         let ways = others
             .filter(|other| *other != node)
             .flat_map(|other| [(node, other), (other, node)])
@@ -151,8 +164,8 @@ impl Nemesis {
 
     fn cut(&mut self, simulation: &mut Simulation) {
         let one = self.node(simulation);
-        let others = simulation.hosts.iter().map(|host| host.node);
-        let others: Vec<NodeId> = others.filter(|other| *other != one).collect();
+        let others = simulation.hosts.iter().map(|host| host.id);
+        let others: Vec<HostId> = others.filter(|other| *other != one).collect();
         let other = self.rng.pick(&others);
         let ways = match self.rng.percent(50) {
             true => vec![(one, other)],
@@ -161,9 +174,9 @@ impl Nemesis {
         self.cut_for_a_while(simulation, ways);
     }
 
-    fn cut_for_a_while(&mut self, simulation: &mut Simulation, ways: Vec<(NodeId, NodeId)>) {
+    fn cut_for_a_while(&mut self, simulation: &mut Simulation, ways: Vec<(HostId, HostId)>) {
         for (from, to) in &ways {
-            simulation.shared.net().cut(*from, *to);
+            simulation.net.cut(*from, *to);
         }
         let named = ways.iter().map(|(from, to)| (from.0, to.0)).collect();
         simulation
@@ -180,12 +193,12 @@ impl Nemesis {
             return;
         };
         running.excused = true;
-        let files = simulation.world.machine(host.machine()).disk.files;
+        let files = simulation.world.machine(host.machine).disk.files;
         match self.rng.percent(50) {
             true => files.halt_after(self.rng.below(200)),
             false => files.fail_sync(self.rng.between(1, 30)),
         }
-        let broken = InjectedFault::DiskBroken(host.node.0);
+        let broken = InjectedFault::DiskBroken(host.id.0);
         simulation.world.note(TraceEvent::InjectedFault(broken));
     }
 
@@ -193,14 +206,14 @@ impl Nemesis {
         let number = self.host(simulation);
         let host = &simulation.hosts[number];
         let by = i64::try_from(self.rng.below(8_000)).expect("small") - 5_000;
-        let machine = simulation.world.machine(host.machine());
+        let machine = simulation.world.machine(host.machine);
         machine.clock.set_by(i128::from(by) * 1_000_000);
-        let set = InjectedFault::ClockSet(host.node.0, by);
+        let set = InjectedFault::ClockSet(host.id.0, by);
         simulation.world.note(TraceEvent::InjectedFault(set));
     }
 
     fn transfer(&mut self, simulation: &mut Simulation) {
-        let partitions = simulation.shared.partitions();
+        let partitions = simulation.partitions();
         let id: PartitionId = self.rng.pick(&partitions);
         let Some((number, partition)) = simulation.leader_of(id) else {
             return;
@@ -213,66 +226,71 @@ impl Nemesis {
                 partition: id.0,
                 to: to.0,
             }));
-        simulation.hand_over(number, partition, to);
+        let running = simulation.hosts[number].running.as_ref().expect("it leads");
+        // The transfer may fail. Then the leader stays.
+        drop(running.spawn(async move { drop(partition.group().transfer_leader(to).await) }));
     }
 
-    fn move_replica(&mut self, simulation: &mut Simulation) {
-        let partitions = simulation.shared.partitions();
-        let id = self.rng.pick(&partitions);
-        let replicas = simulation.shared.replicas(id);
-        let nodes = simulation.hosts.iter().map(|host| host.node);
-        let new: Vec<NodeId> = nodes
-            .filter(|node| !replicas.nodes.contains(node))
-            .collect();
-        let moving = simulation.moves.iter().any(|it| it.partition == id);
-        if new.is_empty() || moving {
-            return;
+    fn add_or_decommission(&mut self, simulation: &mut Simulation) {
+        let staying = simulation.staying();
+        if staying.len() > simulation.plan.replicas && self.rng.percent(60) {
+            simulation.set_state(self.rng.pick(&staying), MemberState::Leaving);
+        } else if simulation.hosts.len() < HOSTS_MAX {
+            simulation.add_node();
         }
-        let old: Vec<NodeId> = replicas.nodes.into_iter().collect();
-        simulation.begin_move(id, self.rng.pick(&old), self.rng.pick(&new));
     }
 
-    /// Makes a node lose everything. A new node takes its place and its replicas.
-    fn wipe(&mut self, simulation: &mut Simulation) {
-        let number = self.host(simulation);
-        let node = simulation.hosts[number].node;
-        let replicas = simulation.shared.partitions_of(node);
-        let began = |id: &PartitionId| simulation.world.leader(*id).is_some();
-        // At most once in a run, because a partition that has lost all its replicas cannot recover.
-        if self.wiped || !simulation.moves.is_empty() || !replicas.iter().all(began) {
-            return;
+    /// Drains one node, so that others are left to lead.
+    fn drain(&mut self, simulation: &mut Simulation) {
+        if !simulation.operator.has_drained() {
+            let host = self.rng.pick(&simulation.staying());
+            simulation.set_state(host, MemberState::Draining);
         }
-        self.wiped = true;
+    }
+
+    /// Switches a node off and returns its index, if the cluster can do without its disk. That is so once in a run, and
+    /// after all groups have begun.
+    fn take_disk(&mut self, simulation: &mut Simulation) -> Option<usize> {
+        let host = self.rng.pick(&simulation.staying());
+        let number = simulation.hosts.iter().position(|it| it.id == host)?;
+        let has_begun = |id: &PartitionId| simulation.world.leader(*id).is_some();
+        let is_member = simulation.hosts[number].has_been_up;
+        if self.has_lost_a_disk || !is_member || !simulation.partitions().iter().all(has_begun) {
+            return None;
+        }
+        self.has_lost_a_disk = true;
         simulation.end(number, Ending::PowerLost);
-        let new = match simulation.world.sabotage() {
-            Sabotage::ReusedNodeId => node,
-            _ => NodeId(
-                simulation
-                    .hosts
-                    .iter()
-                    .map(|host| host.node.0)
-                    .max()
-                    .unwrap_or(0)
-                    + 1,
-            ),
+        simulation.operator.forget(host);
+        Some(number)
+    }
+
+    /// Switches a node off for good. Adds another one if too few are left.
+    fn lose(&mut self, simulation: &mut Simulation) {
+        let Some(number) = self.take_disk(simulation) else {
+            return;
         };
-        let starts = simulation.now + self.rng.millis(0, 2_000);
-        simulation.hosts[number] = simulation.new_host(new, starts);
+        let host = &mut simulation.hosts[number];
+        host.starts = None;
         simulation
             .world
-            .note(TraceEvent::InjectedFault(InjectedFault::Wiped {
-                node: node.0,
-                comes_back: new.0,
-            }));
-        if new == node {
-            return;
+            .note(TraceEvent::InjectedFault(InjectedFault::Lost(host.id.0)));
+        if simulation.staying().len() < simulation.plan.replicas {
+            simulation.add_node();
         }
-        simulation.shared.change_members(|members| {
-            members.remove(&node);
-            members.insert(new);
-        });
-        for id in replicas {
-            simulation.begin_move(id, node, new);
+    }
+
+    /// Makes a node lose everything. It comes back under its name, and has to replace its former self.
+    fn wipe(&mut self, simulation: &mut Simulation) {
+        let Some(number) = self.take_disk(simulation) else {
+            return;
+        };
+        let new = simulation.new_machine();
+        let (world, host) = (&simulation.world, &mut simulation.hosts[number]);
+        let old = std::mem::replace(&mut host.machine, new);
+        host.starts = Some(simulation.now + self.rng.millis(0, 2_000));
+        world.note(TraceEvent::InjectedFault(InjectedFault::Wiped(host.id.0)));
+        if world.sabotage() == Sabotage::ReusedNodeId {
+            copy_identity(&world.machine(old).disk, &world.machine(new).disk);
         }
     }
 
@@ -281,15 +299,15 @@ impl Nemesis {
         usize::try_from(self.rng.below(hosts)).expect("an index")
     }
 
-    fn node(&mut self, simulation: &Simulation) -> NodeId {
+    fn node(&mut self, simulation: &Simulation) -> HostId {
         let number = self.host(simulation);
-        simulation.hosts[number].node
+        simulation.hosts[number].id
     }
 }
 
-fn mend(simulation: &Simulation, ways: &[(NodeId, NodeId)]) {
+fn mend(simulation: &Simulation, ways: &[(HostId, HostId)]) {
     for (from, to) in ways {
-        simulation.shared.net().mend(*from, *to);
+        simulation.net.mend(*from, *to);
     }
     let named = ways.iter().map(|(from, to)| (from.0, to.0)).collect();
     simulation

@@ -9,19 +9,20 @@
 //! that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
+use longhaul_cluster::formation::{CallFailure, FormationHandler};
+use longhaul_config::{ListenAddress, Value};
 use longhaul_peer::{
-    Class, Incoming, Link, LinkReceiver, LinkSender, Links, MemoryLinks, OpenError,
+    Class, Identity, Incoming, Link, LinkReceiver, LinkSender, MemoryLinks, OpenError,
 };
 use longhaul_types::NodeId;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::rng::Rng;
@@ -29,8 +30,37 @@ use crate::rng::Rng;
 /// Maximum number of links that wait to be accepted by a node, for each class.
 const LINKS_WAITING: usize = 16;
 
+/// How long it takes until a link is refused, as with the backoff of real ones.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
 /// Maximum number of frames in transit in one direction of a link.
 const FRAMES_ON_THE_WAY: usize = 32;
+
+/// A place in the network, with a name and an address. Numbered from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HostId(pub(crate) u64);
+
+impl HostId {
+    pub(crate) fn name(self) -> String {
+        format!("host-{}", self.0)
+    }
+
+    pub(crate) fn address(self) -> ListenAddress {
+        ListenAddress::from_text(&format!("{}:8083", self.name())).expect("an address")
+    }
+
+    /// Returns the host with an address.
+    pub(crate) fn at(address: &str) -> Self {
+        let number = address
+            .strip_prefix("host-")
+            .and_then(|rest| rest.split_once(':'));
+        Self(
+            number
+                .and_then(|(number, _)| number.parse().ok())
+                .expect("the address of a host"),
+        )
+    }
+}
 
 /// The network. Clones share it.
 #[derive(Clone)]
@@ -49,26 +79,28 @@ struct Inner {
 struct State {
     rng: Rng,
     /// How often a link was opened.
-    attempts: BTreeMap<(NodeId, NodeId, Class), u64>,
-    acceptors: BTreeMap<(NodeId, Class), mpsc::Sender<Link>>,
-    cuts: BTreeSet<(NodeId, NodeId)>,
+    attempts: BTreeMap<(HostId, HostId, Class), u64>,
+    acceptors: BTreeMap<(HostId, Class), (Identity, mpsc::Sender<Link>)>,
+    /// The handler of each host's formation calls, and the runtime of its process.
+    handlers: BTreeMap<HostId, (Handle, Weak<FormationHandler>)>,
+    cuts: BTreeSet<(HostId, HostId)>,
     /// Nodes that neither send nor receive, because they are without power or paused.
-    silent: BTreeSet<NodeId>,
+    silent: BTreeSet<HostId>,
     /// Additional delay in milliseconds of all frames to and from a node.
-    slow: BTreeMap<NodeId, u64>,
+    slow: BTreeMap<HostId, u64>,
     links: Vec<Live>,
 }
 
 /// A live link, with the means to break it.
 struct Live {
-    ends: [NodeId; 2],
+    ends: [HostId; 2],
     wires: [MemoryLinks; 2],
     /// Since when the link is stalled.
     stalled: Option<Duration>,
     /// How long it may be stalled before it breaks.
     timeout: Duration,
     /// Can be upgraded while a pump of the link runs.
-    pumps: std::sync::Weak<()>,
+    pumps: Weak<()>,
 }
 
 impl Net {
@@ -81,6 +113,7 @@ impl Net {
                 rng,
                 attempts: BTreeMap::new(),
                 acceptors: BTreeMap::new(),
+                handlers: BTreeMap::new(),
                 cuts: BTreeSet::new(),
                 silent: BTreeSet::new(),
                 slow: BTreeMap::new(),
@@ -91,30 +124,22 @@ impl Net {
         }))
     }
 
-    /// Returns the links of one node.
-    pub(crate) fn of(&self, node: NodeId) -> Arc<dyn Links> {
-        Arc::new(NodeLinks {
-            net: self.clone(),
-            node,
-        })
-    }
-
     /// Blocks all frames from one node to another.
-    pub(crate) fn cut(&self, from: NodeId, to: NodeId) {
+    pub(crate) fn cut(&self, from: HostId, to: HostId) {
         self.change(|state| {
             state.cuts.insert((from, to));
         });
     }
 
     /// Lets frames pass from one node to another again.
-    pub(crate) fn mend(&self, from: NodeId, to: NodeId) {
+    pub(crate) fn mend(&self, from: HostId, to: HostId) {
         self.change(|state| {
             state.cuts.remove(&(from, to));
         });
     }
 
     /// Stops a node from sending and receiving, or ends that.
-    pub(crate) fn set_silent(&self, node: NodeId, silent: bool) {
+    pub(crate) fn set_silent(&self, node: HostId, silent: bool) {
         self.change(|state| {
             if silent {
                 state.silent.insert(node);
@@ -125,7 +150,7 @@ impl Net {
     }
 
     /// Delays all frames to and from a node by `millis` more.
-    pub(crate) fn slow_down(&self, node: NodeId, millis: u64) {
+    pub(crate) fn slow_down(&self, node: HostId, millis: u64) {
         self.change(|state| {
             state.slow.insert(node, millis);
         });
@@ -140,7 +165,7 @@ impl Net {
     }
 
     /// Breaks all links of a node.
-    pub(crate) fn break_links_of(&self, node: NodeId) {
+    pub(crate) fn break_links_of(&self, node: HostId) {
         self.break_links(|_, link| link.ends.contains(&node));
     }
 
@@ -178,7 +203,7 @@ impl Net {
 
     /// Returns the delay of a frame. Each direction has a random number generator of its own, because the links of a
     /// process that ends are dropped in no particular order.
-    fn latency(&self, rng: &mut Rng, from: NodeId, to: NodeId) -> Duration {
+    fn latency(&self, rng: &mut Rng, from: HostId, to: HostId) -> Duration {
         let state = self.0.state.lock();
         let usual = match rng.below(20) {
             0 => rng.below(4 * self.0.latency + 1),
@@ -190,14 +215,14 @@ impl Net {
 
     /// Returns the random number generator of the next link. It does not depend on other links that are opened at the
     /// same time.
-    fn dice_of_next(&self, from: NodeId, to: NodeId, class: Class) -> Rng {
+    fn rng_of_next(&self, from: HostId, to: HostId, class: Class) -> Rng {
         let mut state = self.0.state.lock();
         let attempt = state.attempts.entry((from, to, class)).or_default();
         *attempt += 1;
-        Rng::new(self.0.seed, &format!("{from} {to} {class} {attempt}"))
+        Rng::new(self.0.seed, &format!("{from:?} {to:?} {class} {attempt}"))
     }
 
-    async fn until_open(&self, from: NodeId, to: NodeId) {
+    async fn until_open(&self, from: HostId, to: HostId) {
         loop {
             let changed = self.0.changed.notified();
             tokio::pin!(changed);
@@ -209,42 +234,111 @@ impl Net {
         }
     }
 
-    async fn open(&self, from: NodeId, to: NodeId, class: Class) -> Result<Link, OpenError> {
-        let unreachable = |reason: &str| OpenError::Unreachable {
-            to,
-            reason: reason.to_owned(),
-        };
-        let mut rng = self.dice_of_next(from, to, class);
-        let timeout = rng.millis(300, 2_000);
-        sleep(self.latency(&mut rng, from, to) + self.latency(&mut rng, to, from)).await;
+    /// Lets a node accept links of a class on its host.
+    pub(super) fn accept(&self, host: HostId, node: Identity, class: Class) -> Incoming {
+        let (acceptor, incoming) = mpsc::channel(LINKS_WAITING);
+        let mut state = self.0.state.lock();
+        state.acceptors.insert((host, class), (node, acceptor));
+        incoming
+    }
+
+    /// Lets the current runtime handle the formation calls to a host.
+    pub(super) fn serve(&self, host: HostId, handler: &Arc<FormationHandler>) {
+        let served = (Handle::current(), Arc::downgrade(handler));
+        self.0.state.lock().handlers.insert(host, served);
+    }
+
+    /// Runs work in the network's runtime, which goes on while processes are paused.
+    pub(super) fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        self.0.runtime.spawn(work)
+    }
+
+    /// Waits for a round trip between two hosts. Returns false if there is none within `timeout`.
+    async fn connect(
+        &self,
+        (from, to): (HostId, HostId),
+        rng: &mut Rng,
+        timeout: Duration,
+    ) -> bool {
+        sleep(self.latency(rng, from, to) + self.latency(rng, to, from)).await;
         let ways = async {
             self.until_open(from, to).await;
             self.until_open(to, from).await;
         };
-        tokio::time::timeout(timeout, ways)
-            .await
-            .map_err(|_| unreachable("no answer"))?;
+        tokio::time::timeout(timeout, ways).await.is_ok()
+    }
+
+    /// Makes a formation call. The request or the response is lost if the hosts are cut off.
+    pub(super) async fn call<T: Send + 'static, F>(
+        self,
+        ends: (HostId, HostId),
+        handle: impl FnOnce(Arc<FormationHandler>) -> F,
+    ) -> Result<T, CallFailure>
+    where
+        F: Future<Output = Result<T, CallFailure>> + Send + 'static,
+    {
+        let lost = || CallFailure::Unreachable("no answer".to_owned());
+        let mut rng = self.rng_of_next(ends.0, ends.1, Class::Control);
+        let timeout = rng.millis(300, 2_000);
+        if !self.connect(ends, &mut rng, timeout).await {
+            return Err(lost());
+        }
+        let served = self.0.state.lock().handlers.get(&ends.1).cloned();
+        let (runtime, handler) = served.ok_or_else(lost)?;
+        let response = runtime
+            .spawn(handle(handler.upgrade().ok_or_else(lost)?))
+            .await;
+        if !self.connect(ends, &mut rng, timeout).await {
+            return Err(lost());
+        }
+        response.map_err(|_| lost())?
+    }
+
+    /// Opens a link from the node `caller` to the node `target`, if that is the one on its host.
+    pub(super) async fn open(
+        self,
+        (from, caller): (HostId, Identity),
+        (to, target): (HostId, NodeId),
+        class: Class,
+    ) -> Result<Link, OpenError> {
+        let unreachable = |reason: &str| OpenError::Unreachable {
+            to: target,
+            reason: reason.to_owned(),
+        };
+        let mut rng = self.rng_of_next(from, to, class);
+        let timeout = rng.millis(300, 2_000);
+        if !self.connect((from, to), &mut rng, timeout).await {
+            return Err(unreachable("no answer"));
+        }
         let acceptor = self.0.state.lock().acceptors.get(&(to, class)).cloned();
+        let acceptor = acceptor.filter(|(it, _)| (it.cluster, it.node) == (caller.cluster, target));
         let accepted = async {
-            let acceptor = acceptor?;
-            let room = acceptor.reserve_owned().await.ok()?;
-            let (near, far) = self.wire(from, to, &mut rng).await;
+            let room = acceptor?.1.reserve_owned().await.ok()?;
+            let (near, far) = self.wire((from, caller.node), (to, target), &mut rng).await;
             room.send(far);
             Some(near)
         };
         match tokio::time::timeout(timeout, accepted).await {
             Ok(Some(link)) => Ok(link),
             _ => {
-                sleep(Duration::from_millis(20)).await;
+                sleep(RETRY_PAUSE).await;
                 Err(unreachable("the target accepts no links"))
             }
         }
     }
 
     /// Creates a link. Returns both ends.
-    async fn wire(&self, from: NodeId, to: NodeId, rng: &mut Rng) -> (Link, Link) {
-        let (near_wire, near, near_inside) = end(to).await;
-        let (far_wire, far, far_inside) = end(from).await;
+    async fn wire(
+        &self,
+        (from, caller): (HostId, NodeId),
+        (to, target): (HostId, NodeId),
+        rng: &mut Rng,
+    ) -> (Link, Link) {
+        let (near_wire, near, near_inside) = end(target).await;
+        let (far_wire, far, far_inside) = end(caller).await;
         let pumps = Arc::new(());
         self.0.state.lock().links.push(Live {
             ends: [from, to],
@@ -272,7 +366,7 @@ impl Net {
 }
 
 impl State {
-    fn is_open(&self, from: NodeId, to: NodeId) -> bool {
+    fn is_open(&self, from: HostId, to: HostId) -> bool {
         let silent = self.silent.contains(&from) || self.silent.contains(&to);
         !silent && !self.cuts.contains(&(from, to))
     }
@@ -307,7 +401,7 @@ async fn end(peer: NodeId) -> (MemoryLinks, Link, Link) {
 struct Pump {
     net: Net,
     rng: Rng,
-    ends: (NodeId, NodeId),
+    ends: (HostId, HostId),
     receiver: LinkReceiver,
     sender: LinkSender,
     /// Frames in transit with their time of arrival; `None` is the end of the stream.
@@ -346,39 +440,10 @@ impl Pump {
     }
 }
 
-async fn arrival(net: &Net, from: NodeId, to: NodeId, due: Option<Instant>) {
+async fn arrival(net: &Net, from: HostId, to: HostId, due: Option<Instant>) {
     match due {
         Some(due) => sleep_until(due).await,
         None => std::future::pending().await,
     }
     net.until_open(from, to).await;
-}
-
-/// The links of one node.
-struct NodeLinks {
-    net: Net,
-    node: NodeId,
-}
-
-impl Links for NodeLinks {
-    fn open(&self, to: NodeId, class: Class) -> BoxFuture<'static, Result<Link, OpenError>> {
-        let (net, from) = (self.net.clone(), self.node);
-        let runtime = self.net.0.runtime.clone();
-        async move {
-            let opening = runtime.spawn(async move { net.open(from, to, class).await });
-            let gone = |_| OpenError::Unreachable {
-                to,
-                reason: "the network is gone".to_owned(),
-            };
-            opening.await.map_err(gone)?
-        }
-        .boxed()
-    }
-
-    fn accept(&self, class: Class) -> Incoming {
-        let (acceptor, incoming) = mpsc::channel(LINKS_WAITING);
-        let mut state = self.net.0.state.lock();
-        state.acceptors.insert((self.node, class), acceptor);
-        incoming
-    }
 }

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use longhaul_replication::{CheckpointThread, GroupConfig};
-
+use super::network::HostId;
 use crate::plan::Plan;
 use crate::rng::Rng;
 
 /// A kind of fault. Each seed uses only some of them, so that none hides another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub enum Trouble {
     /// A process is killed, its machine loses power, or it is stopped.
     Crash,
     /// All machines lose power at once.
@@ -30,13 +29,17 @@ pub(crate) enum Trouble {
     Clock,
     /// Leadership is transferred.
     Transfer,
-    /// A replica is moved to another node.
+    /// A node is added or decommissioned, so that replicas move.
     Move,
+    /// A node is drained.
+    Drain,
+    /// A node is lost for good.
+    Loss,
     /// A node loses everything, and comes back as a new node.
     Wipe,
 }
 
-const TROUBLES: [Trouble; 12] = [
+const TROUBLES: [Trouble; 14] = [
     Trouble::Crash,
     Trouble::Blackout,
     Trouble::Pause,
@@ -48,6 +51,8 @@ const TROUBLES: [Trouble; 12] = [
     Trouble::Clock,
     Trouble::Transfer,
     Trouble::Move,
+    Trouble::Drain,
+    Trouble::Loss,
     Trouble::Wipe,
 ];
 
@@ -64,8 +69,16 @@ pub(crate) struct ClusterPlan {
     pub(crate) tick: Duration,
     /// Usual maximum delay of a frame, in milliseconds.
     pub(crate) latency: u64,
-    /// Timing of the groups.
-    pub(crate) group_config: GroupConfig,
+    /// Number of zones over which the nodes are spread; 0 for nodes without zones.
+    pub(crate) zones: u64,
+    /// The setting `cluster.election_timeout`.
+    pub(crate) election_timeout: Duration,
+    /// The setting `cluster.replace_after`.
+    pub(crate) replace_after: Duration,
+    /// Whether groups keep their log up to the previous checkpoint.
+    pub(crate) keeps_log: bool,
+    /// Whether the faults begin while the cluster forms.
+    pub(crate) troubled_from_the_start: bool,
     /// How long faults are injected.
     pub(crate) troubled: Duration,
     /// Maximum time between two faults, in milliseconds.
@@ -77,11 +90,15 @@ pub(crate) struct ClusterPlan {
 }
 
 impl ClusterPlan {
+    /// Returns the number of a host's zone.
+    pub(crate) fn zone_of(&self, host: HostId) -> Option<u64> {
+        host.0.checked_rem(self.zones)
+    }
+
     /// Returns the plan of a seed, and the plan of the work.
     #[must_use]
     pub(crate) fn of(seed: u64) -> (Self, Plan) {
         let mut rng = Rng::new(seed, "cluster");
-        let heartbeat = rng.pick(&[60, 100]);
         let millis = Duration::from_millis;
         let chance = rng.pick(&[30, 60]);
         let some = TROUBLES.into_iter().filter(|_| rng.percent(chance));
@@ -95,16 +112,20 @@ impl ClusterPlan {
             replicas: 3,
             tick: millis(rng.pick(&[1, 2, 2, 3])),
             latency: rng.pick(&[0, 1, 4]),
-            group_config: GroupConfig {
-                heartbeat_interval: millis(heartbeat),
-                election_timeout_min: millis(4 * heartbeat),
-                election_timeout_max: millis(6 * heartbeat),
-                quorum_loss_probe_interval: millis(12 * heartbeat),
-                snapshot_timeout: Duration::from_secs(10),
-                keeps_log: rng.pick(&[false, false, true]),
-                checkpoint_thread: CheckpointThread::Caller,
-                ..GroupConfig::default()
-            },
+            zones: rng.pick(&[0, 0, 3]),
+            election_timeout: millis(rng.pick(&[100, 160])),
+            // The shortest is over during many faults, so that moves begin and are given up.
+            replace_after: Duration::from_secs(rng.pick(&[
+                1,
+                5,
+                if troubles.contains(&Trouble::Loss) {
+                    5
+                } else {
+                    600
+                },
+            ])),
+            keeps_log: rng.pick(&[false, false, true]),
+            troubled_from_the_start: rng.percent(15),
             troubled: rng.millis(2_000, 6_000),
             between: rng.pick(&[400, 1_000, 2_000]),
             troubles,

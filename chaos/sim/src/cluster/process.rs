@@ -1,133 +1,85 @@
-//! One process of a node of a cluster: its replicas, and its router to those of other nodes.
+//! One process of a node of a cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_partition::{Partitions, Setup};
-use longhaul_replication::{CheckpointThread, Network, RemoteConfig};
-use longhaul_routing::{ClusterSetup, Placement, Router, RouterSetup};
-use longhaul_types::{NodeId, PartitionCount};
-use longhaul_wal::Wal;
-use tokio::task::AbortHandle;
+use longhaul_cluster::catalog::Catalog;
+use longhaul_cluster::meta::Meta;
+use longhaul_config::{Config, Peer};
+use longhaul_partition::Partitions;
+use longhaul_routing::Router;
+use longhaul_types::NodeId;
+use parking_lot::Mutex;
+use tokio::sync::watch;
 
-use super::replicas::Replicas;
-use super::shared::Shared;
-use crate::node::{self, Faults, Log};
-use crate::rng::Rng;
-use crate::sabotage::cluster;
+use super::network::HostId;
+use super::plan::ClusterPlan;
+use crate::node::{self, Boot, Faults, Node};
+use crate::sabotage::{Sabotage, controller};
 use crate::workers::WorkerTransport;
-use crate::world::ProcessId;
+use crate::world::{ProcessId, World};
 
-/// How long calls are retried while their partition has no leader.
-const HOLD: Duration = Duration::from_secs(2);
+/// How long nodes have to be up before the controller moves a leadership between them.
+const STEADY_AFTER: Duration = Duration::from_secs(1);
 
-/// A running process.
+/// A running process. Clones refer to the same one.
 #[derive(Clone)]
 pub(crate) struct Process {
+    /// The id that the cluster has given its node.
+    pub(crate) id: NodeId,
     pub(crate) router: Router,
-    pub(crate) desk: WorkerTransport,
-    following: AbortHandle,
-    /// Closed with the process, not before.
-    _wal: Arc<Wal>,
+    pub(crate) transport: WorkerTransport,
+    pub(crate) meta: Meta,
+    catalog: watch::Receiver<Arc<Catalog>>,
+    /// Taken when it stops.
+    node: Arc<Mutex<Option<Node>>>,
 }
 
-/// Identifies a process.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Life {
-    pub(crate) node: NodeId,
-    /// Index of its machine.
-    pub(crate) machine: usize,
-    /// Number of the process, counted for each node.
-    pub(crate) number: u32,
+/// Prepares a process on the machine with this index.
+pub(super) fn boot(
+    world: &World,
+    plan: &ClusterPlan,
+    (id, machine): (ProcessId, usize),
+    faults: &Faults,
+) -> Boot {
+    let config = config(world, plan, HostId(id.node));
+    let mut boot = Boot::new(world, (id, machine), config, faults);
+    let components = &mut boot.components;
+    components.group.keeps_log = plan.keeps_log;
+    components.group.snapshot_timeout = Duration::from_secs(10);
+    components.controller.steady_after = STEADY_AFTER;
+    components.controller = controller::with_bug(world.sabotage(), components.controller.clone());
+    boot
+}
+
+fn config(world: &World, plan: &ClusterPlan, host: HostId) -> Config {
+    let mut config = node::config(world.plan());
+    let cluster = &mut config.cluster;
+    cluster.name.0 = Some(host.name());
+    cluster.zone.0 = plan.zone_of(host).map(|zone| format!("zone-{zone}"));
+    cluster.replicas = u32::try_from(plan.replicas).expect("few");
+    cluster.election_timeout = plan.election_timeout;
+    cluster.replace_after = plan.replace_after;
+    if world.sabotage() != Sabotage::ClustersOfOne {
+        let first = (1..=plan.nodes).map(HostId).map(|host| Peer {
+            name: host.name(),
+            address: host.address(),
+        });
+        cluster.peers = first.collect();
+    }
+    config
 }
 
 impl Process {
-    /// Starts a process. Must be called within its runtime.
-    ///
-    /// # Errors
-    /// Why it cannot start.
-    pub(crate) async fn start(
-        shared: &Shared,
-        life: Life,
-        sync_millis: u64,
-        faults: &Faults,
-    ) -> Result<Self, String> {
-        let (world, plan) = (shared.world(), shared.plan());
-        let sabotage = world.sabotage();
-        let Life { node, number, .. } = life;
-        let machine = world.machine(life.machine);
-        let count = PartitionCount::new(world.plan().partitions).expect("a power of two");
-        let rng = Rng::new(plan.seed, &format!("node {node} {number}"));
-        let log = Log::open(world, &machine, node.0, faults)?;
-        let (wal, _) = log.run(rng.clone(), sync_millis);
-        let wal = Arc::new(wal);
-        let links = shared.net().of(node);
-        let on_fault = faults.clone();
-        let randomness = node::randomness(sabotage, rng);
-        let partitions = Partitions::new(Setup {
-            count,
-            node,
-            config: node::config(world.plan()),
-            group_config: plan.group_config.clone(),
-            network: Network::remote(
-                node,
-                links.clone(),
-                RemoteConfig {
-                    // The same ratio as in a server: every fifth tick sends heartbeats of all groups.
-                    beat: plan.group_config.heartbeat_interval / 5,
-                    snapshot_thread: CheckpointThread::Caller,
-                    ..RemoteConfig::default()
-                },
-            ),
-            clock: node::clock(sabotage, &machine),
-            randomness: randomness.clone(),
-            token_key: [7; 32],
-            on_fault: Arc::new(move |id, reason| {
-                on_fault.raise(format!("partition {id}: {reason}"));
-            }),
-        });
-        let id = ProcessId {
-            node: node.0,
-            life: number,
-        };
-        let desk = WorkerTransport {
-            world: world.clone(),
-            process: Some(id),
-            partitions: partitions.clone(),
-        };
-        let replicas = shared.clone();
-        let router = Router::new(RouterSetup {
-            node,
-            partitions,
-            cluster: Some(ClusterSetup {
-                links,
-                members: shared.members(),
-                replicas: Arc::new(move |id| Placement {
-                    nodes: replicas.replicas(id).nodes.into_iter().collect(),
-                    lost: false,
-                }),
-                encoder: Arc::new(desk.clone()),
-            }),
-            completions: Arc::new(desk.clone()),
-            retry_timeout: HOLD,
-            randomness,
-        });
-        let replicas = Replicas {
-            process: id,
-            node,
-            shared: shared.clone(),
-            partitions: router.partitions().clone(),
-            outbox_transport: cluster::outbox_transport(sabotage, router.outbox_transport()),
-            store: machine.disk.store.clone(),
-            wal: wal.clone(),
-        };
-        replicas.bring_about().await?;
-        Ok(Self {
-            router,
-            desk,
-            following: tokio::spawn(replicas.follow()).abort_handle(),
-            _wal: wal,
-        })
+    pub(super) fn new(world: &World, id: ProcessId, node: Node) -> Self {
+        Self {
+            id: node.node.id(),
+            router: node.router().clone(),
+            transport: WorkerTransport::new(world, id, node.partitions()),
+            meta: node.node.meta.clone(),
+            catalog: node.node.catalog.clone(),
+            node: Arc::new(Mutex::new(Some(node))),
+        }
     }
 
     /// Returns the partitions with their replicas on this node.
@@ -135,9 +87,16 @@ impl Process {
         self.router.partitions()
     }
 
+    /// Returns its copy of the catalog.
+    pub(crate) fn catalog(&self) -> Arc<Catalog> {
+        self.catalog.borrow().clone()
+    }
+
     /// Stops the process gracefully.
     pub(crate) async fn stop(&self) {
-        self.following.abort();
-        self.partitions().stop().await;
+        let node = self.node.lock().take();
+        if let Some(node) = node {
+            node.stop().await;
+        }
     }
 }

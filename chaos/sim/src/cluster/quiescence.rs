@@ -6,6 +6,7 @@ use std::time::Duration;
 use longhaul_partition::Partition;
 use longhaul_types::PartitionId;
 
+use super::placement;
 use super::simulation::Simulation;
 use crate::clients;
 use crate::idleness;
@@ -16,6 +17,9 @@ use crate::world::World;
 
 /// Simulated time after the last fault in which everything must have ended.
 const TIMEOUT: Duration = Duration::from_secs(240);
+
+/// Simulated time after the last fault in which the controller must have done its work.
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Simulated time in which everything must be readable, and in which replicas must become equal, once all is at rest.
 const LAST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,16 +33,7 @@ const LOOK: Duration = Duration::from_millis(100);
 impl Simulation {
     /// Waits until everything is at rest. Returns the digests of the partitions' states.
     pub(super) fn come_to_rest(&mut self) -> Vec<u128> {
-        let ended = self.until(TIMEOUT, Self::is_at_rest);
-        if !ended && self.world.violation().is_none() {
-            let open = self.stories.open(&self.world);
-            let (rest, moves) = (self.rest(), &self.moves);
-            let places = self.places();
-            let text = format!(
-                "{rest:?}, {places}, moves: {moves:?}, stories that have not ended: {open:?}"
-            );
-            self.world.broken("everything comes to rest", text);
-        }
+        self.settle(TIMEOUT);
         self.read_everything();
         // Worker streams that end meanwhile are replaced by others, which look for work.
         self.until(LAST_TIMEOUT, Self::is_at_rest);
@@ -52,7 +47,7 @@ impl Simulation {
         for number in 0..self.hosts.len() {
             self.end(number, Ending::PowerLost);
         }
-        self.until(LAST_TIMEOUT, Self::is_at_rest);
+        self.settle(LAST_TIMEOUT);
         self.read_everything();
         let after = self.compare_replicas();
         if self.world.violation().is_none() {
@@ -64,8 +59,24 @@ impl Simulation {
         after
     }
 
+    /// Waits until the controller has done its work, and then for `timeout` at most until everything else is at rest.
+    fn settle(&mut self, timeout: Duration) {
+        if !self.until(PLACEMENT_TIMEOUT, |it| it.check_placement().is_ok())
+            && let Err(text) = self.check_placement()
+        {
+            self.world.broken(placement::PROMISE, text);
+        }
+        if !self.until(timeout, Self::is_at_rest) && self.world.violation().is_none() {
+            let (open, rest, places) = (self.stories.open(&self.world), self.rest(), self.places());
+            let placement = self.check_placement();
+            let text =
+                format!("{rest:?}, {places}, {placement:?}, stories that have not ended: {open:?}");
+            self.world.broken("everything comes to rest", text);
+        }
+    }
+
     /// Runs the simulation until a condition holds, for `timeout` at most. Returns whether it holds.
-    fn until(&mut self, timeout: Duration, is: impl Fn(&Self) -> bool) -> bool {
+    pub(super) fn until(&mut self, timeout: Duration, is: impl Fn(&Self) -> bool) -> bool {
         let ends = self.now + timeout;
         let mut idle = Idle::default();
         let mut look = self.now;
@@ -94,16 +105,10 @@ impl Simulation {
 
     fn is_at_rest(&self) -> bool {
         let stories = self.world.plan().stories.len();
-        let told = (0..stories).all(|story| self.stories.progress(story).done);
-        let up = self.processes().count() == self.hosts.len();
+        let are_done = (0..stories).all(|story| self.stories.progress(story).done);
         let rest = self.rest();
-        told && up
-            && self.moves.is_empty()
-            && self
-                .shared
-                .partitions()
-                .iter()
-                .all(|id| self.leader_of(*id).is_some())
+        are_done
+            && self.check_placement().is_ok()
             && matches!(
                 rest,
                 TraceEvent::Rest {
@@ -143,7 +148,7 @@ impl Simulation {
 
     /// Returns whether all planned replicas exist and have applied the same number of entries.
     fn replicas_are_level(&self) -> bool {
-        self.shared.partitions().iter().all(|id| {
+        self.partitions().iter().all(|id| {
             let replicas = self.replicas_of(*id);
             let level = replicas.windows(2).all(|pair| pair[0].1 == pair[1].1);
             level && replicas.len() == self.plan.replicas
@@ -153,15 +158,13 @@ impl Simulation {
     /// Describes where the replicas of every partition are, for an error text.
     fn places(&self) -> String {
         let place = |id: PartitionId| {
-            let leader = self
-                .leader_of(id)
-                .map(|(number, _)| self.hosts[number].node);
+            let leader = self.leader_of(id).map(|(number, _)| self.hosts[number].id);
             let replicas = self.replicas_of(id).into_iter();
             let replicas: BTreeMap<u64, u64> =
                 replicas.map(|(node, applied, _)| (node, applied)).collect();
             format!("partition {id}: led by {leader:?}, applied by node {replicas:?}")
         };
-        let places: Vec<String> = self.shared.partitions().into_iter().map(place).collect();
+        let places: Vec<String> = self.partitions().into_iter().map(place).collect();
         places.join(", ")
     }
 
@@ -171,7 +174,7 @@ impl Simulation {
             .filter_map(|(number, process)| {
                 let partition = process.partitions().hosted(id)?;
                 let applied = partition.group().progress().applied.unwrap_or(0);
-                Some((self.hosts[number].node.0, applied, partition))
+                Some((self.hosts[number].id.0, applied, partition))
             })
             .collect()
     }
@@ -180,7 +183,7 @@ impl Simulation {
     fn compare_replicas(&mut self) -> Vec<u128> {
         self.until(LAST_TIMEOUT, Self::replicas_are_level);
         let mut digests = vec![];
-        for id in self.shared.partitions() {
+        for id in self.partitions() {
             if self.world.violation().is_some() {
                 break;
             }

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-use longhaul_types::NodeId;
+use longhaul_types::{PartitionCount, PartitionId};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use tracing::subscriber::DefaultGuard;
+use tracing_subscriber::EnvFilter;
 
 use super::host::{self, Host, State};
-use super::moves::Move;
 use super::nemesis::Nemesis;
-use super::network::Net;
+use super::network::{HostId, Net};
+use super::operator::Operator;
 use super::panics;
 use super::plan::{ClusterPlan, Trouble};
 use super::process::Process;
-use super::shared::Shared;
 use crate::Outcome;
 use crate::clients::Client;
 use crate::clock::{SimClock, TrueTime};
@@ -28,6 +29,9 @@ use crate::world::{Machine, ProcessId, World};
 /// How often the simulation checks hosts, links and clients.
 const ROUND: Duration = Duration::from_millis(20);
 
+/// Time in which a cluster must form.
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// How long a node may be paused before its clients leave it.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(400);
 
@@ -38,6 +42,7 @@ pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
     if echo {
         eprintln!("{plan:#?}\n{work:#?}");
     }
+    let _logs = echo.then(print_logs);
     let time = TrueTime::default();
     let clock = SimClock::following(time.clone(), 0);
     let world = World::without_machines(work, sabotage, echo, clock);
@@ -58,23 +63,34 @@ pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
     }
 }
 
-/// Returns whether the run of a seed moves replicas, so that nodes send snapshots.
+/// Prints the log lines of the nodes that `RUST_LOG` selects between those of the trace, until the guard is dropped.
+fn print_logs() -> DefaultGuard {
+    let subscriber = tracing_subscriber::fmt()
+        .with_env_filter(EnvFilter::from_default_env())
+        .with_writer(std::io::stderr)
+        .with_ansi(false)
+        .without_time();
+    tracing::subscriber::set_default(subscriber.finish())
+}
+
+/// Returns whether the run of a seed may inject one of these faults.
 #[must_use]
-pub fn moves_replicas(seed: u64) -> bool {
+pub fn has_trouble(seed: u64, troubles: &[Trouble]) -> bool {
     let (plan, _) = ClusterPlan::of(seed);
-    let moves = |trouble: &Trouble| matches!(trouble, Trouble::Move | Trouble::Wipe);
-    plan.troubles.iter().any(moves)
+    plan.troubles.iter().any(|it| troubles.contains(it))
 }
 
 pub(super) struct Simulation {
     pub(super) world: World,
-    pub(super) shared: Shared,
+    pub(super) net: Net,
     pub(super) plan: ClusterPlan,
     pub(super) rng: Rng,
     pub(super) stories: Stories,
     pub(super) hosts: Vec<Host>,
     pub(super) now: Duration,
-    pub(super) moves: Vec<Move>,
+    pub(super) operator: Operator,
+    /// When the scripts of the clients begin; `None` until then.
+    origin: Option<Duration>,
     clients: Vec<Option<Attached>>,
     time: TrueTime,
     network: Runtime,
@@ -85,8 +101,8 @@ pub(super) struct Simulation {
 /// A client and the node it is connected to.
 struct Attached {
     host: usize,
-    /// The node and its life.
-    process: (NodeId, u32),
+    /// The number of the host's process.
+    life: u32,
     job: JoinHandle<()>,
     /// When it moves to another node.
     leaves: Duration,
@@ -97,19 +113,19 @@ impl Simulation {
         let mut rng = Rng::new(plan.seed, "cluster simulation");
         let network = host::runtime(rng.roll());
         let network_began = network.block_on(async { Instant::now() });
-        let net_dice = Rng::new(rng.roll(), "network");
-        let net = Net::new(network.handle().clone(), net_dice, plan.latency);
-        let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
-        let shared = Shared::new(world.clone(), plan.clone(), net, &nodes);
+        let net_rng = Rng::new(rng.roll(), "network");
+        let net = Net::new(network.handle().clone(), net_rng, plan.latency);
+        let nodes = plan.nodes;
         let stories = world.plan().stories.len();
         let mut simulation = Self {
             world,
-            shared,
+            net,
             rng,
             stories: Stories::default(),
             hosts: vec![],
             now: Duration::ZERO,
-            moves: vec![],
+            operator: Operator::default(),
+            origin: None,
             clients: (0..stories).map(|_| None).collect(),
             time,
             network,
@@ -117,35 +133,55 @@ impl Simulation {
             round: Duration::ZERO,
             plan,
         };
-        for node in nodes {
+        for _ in 0..nodes {
             let starts = simulation.rng.millis(0, 300);
-            simulation.add_host(node, starts);
+            simulation.add_host(starts);
         }
         simulation
     }
 
-    fn add_host(&mut self, node: NodeId, starts: Duration) {
-        let host = self.new_host(node, starts);
-        self.hosts.push(host);
+    /// Adds a host, which is switched on at `starts`.
+    pub(super) fn add_host(&mut self, starts: Duration) -> HostId {
+        let (id, machine) = (HostId(self.hosts.len() as u64 + 1), self.new_machine());
+        self.hosts.push(Host::new(id, machine, starts));
+        id
     }
 
-    /// Creates a machine for a node, switched on at `starts`.
-    pub(super) fn new_host(&mut self, node: NodeId, starts: Duration) -> Host {
+    /// Creates a machine with an empty disk. Returns its index.
+    pub(super) fn new_machine(&mut self) -> usize {
         let drift = self.rng.pick(&[0, 0, 200, -200, 20_000]);
         let clock = SimClock::following(self.time.clone(), drift);
-        let machine = self.world.add_machine(Machine::new(clock));
-        Host::new(node, machine, starts)
+        self.world.add_machine(Machine::new(clock))
     }
 
     /// Runs the simulation. Returns the digests of the partitions' states at the end.
     fn run(&mut self) -> Vec<u128> {
-        let mut troubles = Nemesis::new(&self.plan, &mut self.rng);
-        while self.now < self.plan.troubled && self.world.violation().is_none() {
+        if !self.plan.troubled_from_the_start && !self.until(FORMATION_TIMEOUT, Self::is_up) {
+            let text = "not all nodes have started, although there were no faults".to_owned();
+            self.world.broken("the cluster forms", text);
+        }
+        self.origin = Some(self.now);
+        let ends = self.now + self.plan.troubled;
+        let mut troubles = Nemesis::new(&self.plan, self.now, &mut self.rng);
+        while self.now < ends && self.world.violation().is_none() {
             self.step();
             troubles.happen(self);
         }
         troubles.end(self);
         self.come_to_rest()
+    }
+
+    /// Returns whether all hosts run a node, except for those that are switched off for good.
+    pub(super) fn is_up(&self) -> bool {
+        self.hosts
+            .iter()
+            .all(|host| host.is_retired() || host.process().is_some())
+    }
+
+    /// Returns all partitions.
+    pub(super) fn partitions(&self) -> Vec<PartitionId> {
+        let count = PartitionCount::new(self.world.plan().partitions);
+        count.expect("a power of two").all().collect()
     }
 
     /// Advances the simulation by one step.
@@ -160,7 +196,8 @@ impl Simulation {
             .split_at(usize::try_from(first).expect("an index"));
         for host in ahead.iter().chain(behind) {
             if let Some(running) = &host.running {
-                running.run_until(self.now);
+                let span = tracing::error_span!("host", id = host.id.0, ms = self.now.as_millis());
+                span.in_scope(|| running.run_until(self.now));
             }
         }
         if self.now >= self.round {
@@ -173,14 +210,21 @@ impl Simulation {
         if let Some(panicked) = panics::seen() {
             self.world.broken("nothing panics", panicked);
         }
-        self.shared.net().break_stalled(self.now);
+        self.net.break_stalled(self.now);
         for number in 0..self.hosts.len() {
             self.look_after(number);
         }
         for story in 0..self.clients.len() {
             self.attach(story);
         }
-        self.go_on_with_moves();
+        self.operate();
+        let mut running = self.hosts.iter().filter_map(|host| host.running.as_ref());
+        if running.all(|it| it.workers == 0) && self.world.healed() {
+            let first = self.processes().next();
+            first
+                .into_iter()
+                .for_each(|(number, _)| self.employ(number));
+        }
     }
 
     fn look_after(&mut self, number: usize) {
@@ -197,8 +241,14 @@ impl Simulation {
         }
         let excused = running.excused;
         match running.state() {
-            State::Well => {}
+            State::Well => host.has_been_up = host.has_been_up || host.process().is_some(),
             State::Stopped => self.end(number, Ending::Stopped),
+            State::Removed => {
+                self.world
+                    .note(TraceEvent::InjectedFault(InjectedFault::Left(host.id.0)));
+                self.end(number, Ending::Killed);
+                self.hosts[number].starts = None;
+            }
             State::Faulty(reason) => {
                 self.world.note(TraceEvent::Fault { reason, excused });
                 self.end(number, Ending::PowerLost);
@@ -212,11 +262,15 @@ impl Simulation {
 
     fn start(&mut self, number: usize) {
         let host = &mut self.hosts[number];
-        let node = host.node;
+        let node = host.id;
         // A new process does not know the links of the previous one.
-        self.shared.net().break_links_of(node);
-        self.shared.net().set_silent(node, false);
-        host.start(&self.shared, self.now, &mut self.rng);
+        self.net.break_links_of(node);
+        self.net.set_silent(node, false);
+        host.start(
+            (&self.world, &self.plan, &self.net),
+            self.now,
+            &mut self.rng,
+        );
         let process = ProcessId {
             node: node.0,
             life: host.life(),
@@ -234,7 +288,8 @@ impl Simulation {
 
     /// Starts a worker that lives as long as the process.
     fn employ(&mut self, number: usize) {
-        let running = self.hosts[number].running.as_ref().expect("just started");
+        let running = self.hosts[number].running.as_mut().expect("it runs");
+        running.workers += 1;
         let (world, rng) = (self.world.clone(), Rng::new(self.rng.roll(), "worker"));
         let booting = running.booting();
         drop(running.spawn(async move {
@@ -242,7 +297,7 @@ impl Simulation {
                 let worker = Worker {
                     world,
                     router: process.router.clone(),
-                    desk: process.desk.clone(),
+                    transport: process.transport.clone(),
                     rng,
                 };
                 drop(process);
@@ -259,15 +314,15 @@ impl Simulation {
         }
         match ending {
             // Other nodes are not notified: their links stall instead of breaking.
-            Ending::PowerLost => self.shared.net().set_silent(host.node, true),
-            Ending::Stopped | Ending::Killed => self.shared.net().break_links_of(host.node),
+            Ending::PowerLost => self.net.set_silent(host.id, true),
+            Ending::Stopped | Ending::Killed => self.net.break_links_of(host.id),
         }
         host.end();
-        let machine = self.world.machine(host.machine());
+        let machine = self.world.machine(host.machine);
         machine.disk.left(ending, self.rng.roll());
         let down = self.rng.millis(0, 2_500);
         self.hosts[number].starts = Some(self.now + down);
-        let node = self.hosts[number].node.0;
+        let node = self.hosts[number].id.0;
         self.world
             .note(TraceEvent::InjectedFault(InjectedFault::Ends(node, ending)));
     }
@@ -278,10 +333,8 @@ impl Simulation {
             && running.paused.is_some()
         {
             self.world
-                .note(TraceEvent::InjectedFault(InjectedFault::Resumed(
-                    host.node.0,
-                )));
-            self.shared.net().set_silent(host.node, false);
+                .note(TraceEvent::InjectedFault(InjectedFault::Resumed(host.id.0)));
+            self.net.set_silent(host.id, false);
             running.resume(self.now);
         }
     }
@@ -290,7 +343,7 @@ impl Simulation {
     fn attach(&mut self, story: usize) {
         if let Some(attached) = &self.clients[story] {
             let host = &self.hosts[attached.host];
-            let there = (host.node, host.life()) == attached.process && host.running.is_some();
+            let there = host.life() == attached.life && host.running.is_some();
             let stands_still = host.stands_still_since(self.now) > CLIENT_TIMEOUT;
             let restless = attached.leaves <= self.now && !self.world.healed();
             if there && !stands_still && !restless {
@@ -309,16 +362,18 @@ impl Simulation {
             return;
         }
         let up: Vec<(usize, Process)> = self.processes().collect();
-        if up.is_empty() {
+        let Some(origin) = self.origin.filter(|_| !up.is_empty()) else {
             return;
-        }
+        };
         let chosen = usize::try_from(self.rng.below(up.len() as u64)).expect("an index");
         let (host, process) = &up[chosen];
+        let mut script = self.world.plan().stories[story].clone();
+        script.begins += origin;
         let client = Client {
             world: self.world.clone(),
             router: process.router.clone(),
             rng: Rng::new(self.rng.roll(), "client"),
-            story: self.world.plan().stories[story].clone(),
+            story: script,
             number: story,
             stories: self.stories.clone(),
         };
@@ -326,16 +381,10 @@ impl Simulation {
         let running = self.hosts[*host].running.as_ref().expect("it is up");
         self.clients[story] = Some(Attached {
             host: *host,
-            process: (self.hosts[*host].node, self.hosts[*host].life()),
+            life: self.hosts[*host].life(),
             job: running.spawn(client.live()),
             leaves,
         });
-    }
-
-    /// Returns the process of a node and the index of its host, if the process is up.
-    pub(super) fn process_of(&self, node: NodeId) -> Option<(usize, Process)> {
-        let mut up = self.processes();
-        up.find(|(number, _)| self.hosts[*number].node == node)
     }
 
     /// Returns the processes that are up, each with the index of its host.

@@ -1,6 +1,7 @@
 //! Bugs in the surroundings of a cluster's node: its store, and its transport to other partitions.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,11 +14,12 @@ use longhaul_partition::{OutboxTransport, ProposeError};
 use longhaul_storage::PartitionTables;
 use longhaul_storage::keys::Kind;
 use longhaul_storage::rows::{CompleteRows, Rows, StagedRows, Store};
-use longhaul_types::{NodeId, PartitionCount, PartitionId};
+use longhaul_types::{PartitionCount, PartitionId};
 use parking_lot::Mutex;
 
-use super::Sabotage;
-use crate::node::sabotaged;
+use super::{Sabotage, sabotaged};
+use crate::disk::Disk;
+use crate::node::DATA;
 use crate::trace_event::TraceEvent;
 use crate::world::World;
 
@@ -116,11 +118,24 @@ pub(crate) fn view_of_a_follower(world: &World, key: &InstanceKey) -> Option<Ins
     tables.read(key).view().ok()?
 }
 
+/// Gives an empty disk the identity of another one, as if its node had not written a log yet.
+pub(crate) fn copy_identity(from: &Disk, to: &Disk) {
+    let [identity, record] =
+        ["identity.json", "founding.json"].map(|name| Path::new(DATA).join(name));
+    let text = String::from_utf8(from.files.content(&identity)).expect("JSON");
+    to.files.replace(
+        &identity,
+        text.replace("\"has_log\": true", "\"has_log\": false")
+            .into(),
+    );
+    to.files.replace(&record, from.files.content(&record));
+}
+
 /// A store that may install only some rows of a snapshot.
 pub(crate) struct SabotagedStore {
     pub(crate) world: World,
-    /// The node that it belongs to.
-    pub(crate) node: NodeId,
+    /// The host that it belongs to.
+    pub(crate) node: u64,
     pub(crate) inner: Arc<dyn Store>,
 }
 
@@ -158,7 +173,7 @@ impl Store for SabotagedStore {
 
 struct Staged {
     world: World,
-    replica: (NodeId, PartitionId),
+    replica: (u64, PartitionId),
     inner: Box<dyn StagedRows>,
     taken: u64,
 }
@@ -195,7 +210,7 @@ impl StagedRows for Staged {
 
 struct Complete {
     world: World,
-    replica: (NodeId, PartitionId),
+    replica: (u64, PartitionId),
     inner: Box<dyn CompleteRows>,
 }
 
@@ -204,7 +219,7 @@ impl CompleteRows for Complete {
         let rows = self.inner.install()?;
         let (node, partition) = self.replica;
         self.world.note(TraceEvent::Installed {
-            node: node.0,
+            node,
             partition: partition.0,
         });
         Ok(sabotaged(self.world.sabotage(), rows))

@@ -373,13 +373,21 @@ async fn judge_batch(
 /// One process's side of the transport.
 #[derive(Clone)]
 pub(crate) struct WorkerTransport {
-    pub(crate) world: World,
+    world: World,
     /// The process, if there are several nodes.
-    pub(crate) process: Option<ProcessId>,
-    pub(crate) partitions: Partitions,
+    process: Option<ProcessId>,
+    partitions: Partitions,
 }
 
 impl WorkerTransport {
+    pub(crate) fn new(world: &World, process: ProcessId, partitions: &Partitions) -> Self {
+        Self {
+            world: world.clone(),
+            process: (!world.plan().alone).then_some(process),
+            partitions: partitions.clone(),
+        }
+    }
+
     /// Takes an item that was just claimed on this node or on another.
     pub(crate) fn take(&self, claimed: &Claimed) -> Result<Handed, String> {
         match claimed {

@@ -123,7 +123,7 @@ impl Coordinator {
     }
 
     fn begin(&self, views: &PinnedViews, before: &Catalog, after: &Catalog) -> wire::BackupBegin {
-        let spec = &after.founding;
+        let spec = &after.spec;
         wire::BackupBegin {
             cluster_id: hex(&spec.cluster_id),
             partition_count: spec.partitions.get().into(),
@@ -177,7 +177,7 @@ impl Coordinator {
         };
         self.hold(&members, HOLD).await;
         let leaders = (self.leaders)();
-        let partitions = catalog.founding.partitions.all().zip(&catalog.plans);
+        let partitions = catalog.spec.partitions.all().zip(&catalog.plans);
         let pins = partitions.map(|(partition, plan)| {
             let known = leaders.get(&partition).copied().flatten();
             let candidates = known.into_iter().chain(plan.voters.iter().copied());

@@ -9,7 +9,7 @@ use longhaul_proto::admin::v1 as wire;
 /// Returns every hub whose instances may be in copies that were taken between `before` and `after`.
 ///
 /// Hubs that were created meanwhile are in `after`. The copies may still have instances of hubs that were deleted
-/// meanwhile. These hubs are returned as doomed, so that a restored cluster deletes the instances again.
+/// meanwhile. These hubs are returned as being deleted, so that a restored cluster deletes the instances again.
 pub(super) fn between(before: &Hubs, after: &Hubs) -> wire::Hubs {
     let listed: Vec<wire::Hub> = after
         .list()
@@ -20,17 +20,19 @@ pub(super) fn between(before: &Hubs, after: &Hubs) -> wire::Hubs {
         .collect();
     let ids = |hubs: &Hubs| -> BTreeSet<u32> {
         let listed = hubs.list().map(|hub| hub.id.0);
-        listed.chain(hubs.doomed().map(|hub| hub.0)).collect()
+        listed
+            .chain(hubs.being_deleted().map(|hub| hub.0))
+            .collect()
     };
-    let mut doomed = ids(before);
-    doomed.extend(ids(after));
+    let mut being_deleted = ids(before);
+    being_deleted.extend(ids(after));
     for hub in &listed {
-        doomed.remove(&hub.id);
+        being_deleted.remove(&hub.id);
     }
     wire::Hubs {
         last_id: after.last_id().0,
         listed,
-        doomed: doomed.into_iter().collect(),
+        doomed: being_deleted.into_iter().collect(),
     }
 }
 

@@ -1,13 +1,13 @@
 //! The time of the cluster's last backup, as far as this node knows it. It is stored in a small file, so that it
 //! survives restarts.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use metrics::{Gauge, gauge};
 
-use longhaul_cluster::durable_file;
+use longhaul_cluster::durable_file::{DurableFile, Sync};
 
 const FILE: &str = "last-backup";
 const LAST: &str = "longhaul_last_backup_timestamp_seconds";
@@ -15,16 +15,16 @@ const LAST: &str = "longhaul_last_backup_timestamp_seconds";
 /// The time of the last backup, in milliseconds since 1970; zero for none.
 pub(crate) struct LastBackup {
     at_ms: AtomicU64,
-    file: PathBuf,
+    file: DurableFile,
     shown: Gauge,
 }
 
 impl LastBackup {
     /// Reads the time that was stored in the data directory `data`.
     pub(crate) fn read(data: &Path) -> Self {
-        let file = data.join(FILE);
+        let file = DurableFile::real(data.join(FILE), Sync::Never);
         // If the file cannot be read, the time is learned from other nodes, or with the next backup.
-        let content = durable_file::read(&file).ok().flatten();
+        let content = file.read().ok().flatten();
         let text = content.and_then(|content| String::from_utf8(content).ok());
         let at_ms: u64 = text.and_then(|text| text.parse().ok()).unwrap_or(0);
         let last = Self {
@@ -47,7 +47,7 @@ impl LastBackup {
         }
         self.show(at_ms);
         let content = at_ms.to_string();
-        let kept = durable_file::replace(&self.file, content.as_bytes(), durable_file::Sync::Never);
+        let kept = self.file.replace(content.as_bytes());
         if let Err(error) = kept {
             tracing::warn!(%error, "cannot store the time of the last backup; it is lost when this node restarts");
         }

@@ -73,7 +73,7 @@ impl Cluster for Meta {
 }
 
 fn serve(made_up: MadeUp, has_majority: bool) -> (Arc<Meta>, Service) {
-    let count = made_up.catalog.founding.partitions;
+    let count = made_up.catalog.spec.partitions;
     let meta = Arc::new(Meta {
         made_up: Mutex::new(made_up),
         has_majority,

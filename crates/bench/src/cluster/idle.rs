@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use longhaul_process::Process;
 use serde::Serialize;
 use tokio::time::sleep;
 
@@ -11,10 +12,7 @@ use super::{
     nodes::Nodes,
     rounds::{Ratio, Round},
 };
-use crate::{
-    output::{Rows, rounded},
-    process::Process,
-};
+use crate::output::{Rows, rounded};
 
 /// CPU usage without clients.
 #[derive(Debug, Clone, Serialize)]

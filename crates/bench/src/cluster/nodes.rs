@@ -3,12 +3,10 @@
 use anyhow::Context;
 use futures::future::try_join_all;
 use longhaul_cli::operate::Connection;
+use longhaul_process::Process;
 
 use super::leaders::{self, Lead};
-use crate::{
-    process::Process,
-    target::{ScratchArgs, ScratchServer, Stop, free_ports},
-};
+use crate::target::{ScratchArgs, ScratchServer, Stop, free_ports};
 
 /// The number of partitions of the cluster and of the single node, the default of `longhaul server`.
 const PARTITIONS: u32 = 8;

@@ -6,6 +6,7 @@ use longhaul_client::{
     Client, Worker,
     worker::{History, Slots},
 };
+use longhaul_process::Process;
 use serde::Serialize;
 
 use super::ClusterArgs;
@@ -16,7 +17,6 @@ use crate::{
     },
     orchestrators::{self, Plan},
     output::{or_dash, ratio},
-    process::Process,
     target::ScratchServer,
 };
 

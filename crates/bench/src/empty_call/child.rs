@@ -3,12 +3,11 @@
 use std::process::Stdio;
 
 use anyhow::Context;
+use longhaul_process::Process;
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     process::{Child, Command},
 };
-
-use crate::process::Process;
 
 /// A running `longhaul bench empty-server`. It ends when this process ends in any way, because that closes its standard
 /// input.

@@ -4,13 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use hdrhistogram::Histogram;
 use longhaul_client::worker::Totals;
+use longhaul_process::Process;
 use serde::Serialize;
 
 use super::{counts::Counts, runners::Readings};
-use crate::{
-    output::{ratio, rounded},
-    process::Process,
-};
+use crate::output::{ratio, rounded};
 
 /// A reading of the resource usage of server and client, and of the worker's counters.
 #[derive(Debug, Clone, Copy)]

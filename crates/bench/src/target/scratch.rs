@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context, bail};
 use clap::Args;
 use longhaul_client::{Client, Endpoint};
+use longhaul_process::Process;
 use rustix::{
     fs::{FsWord, statfs},
     process::{Pid, Signal, kill_process},
@@ -20,8 +21,6 @@ use tokio::{
     process::{Child, Command},
     time::{sleep, timeout},
 };
-
-use crate::process::Process;
 
 /// The interval between checks whether the server responds, and thus the precision of the startup time.
 const READY_POLL: Duration = Duration::from_millis(2);

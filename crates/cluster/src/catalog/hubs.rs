@@ -1,8 +1,8 @@
 //! Task hubs by name. The id of a hub is part of every key on disk and is never reused.
 //!
 //! ```text
-//!   no such hub ──create──► listed ──delete──► doomed: its content is being removed ──forget──► removed
-//!                             └──recreate──► doomed, and a new id is listed under the name
+//!   no such hub ──create──► listed ──delete──► deleted: its content is being removed ──forget──► removed
+//!                             └──recreate──► deleted, and a new id is listed under the name
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,7 +94,7 @@ impl Eq for Hub {}
 pub struct Hubs {
     pub(crate) last_id: u32,
     pub(crate) by_folded_name: BTreeMap<String, Hub>,
-    pub(crate) doomed: BTreeSet<HubId>,
+    pub(crate) being_deleted: BTreeSet<HubId>,
 }
 
 impl Hubs {
@@ -127,12 +127,12 @@ impl Hubs {
 
     pub(super) fn delete(&mut self, name: &HubName) {
         if let Some(hub) = self.by_folded_name.remove(&name.folded()) {
-            self.doomed.insert(hub.id);
+            self.being_deleted.insert(hub.id);
         }
     }
 
     pub(super) fn forget(&mut self, hub: HubId) {
-        self.doomed.remove(&hub);
+        self.being_deleted.remove(&hub);
     }
 
     /// Returns the hub called `name`, ignoring case.
@@ -153,12 +153,12 @@ impl Hubs {
     }
 
     /// Returns the deleted hubs whose content is still being removed.
-    pub fn doomed(&self) -> impl Iterator<Item = HubId> {
-        self.doomed.iter().copied()
+    pub fn being_deleted(&self) -> impl Iterator<Item = HubId> {
+        self.being_deleted.iter().copied()
     }
 
     fn len(&self) -> usize {
-        self.by_folded_name.len() + self.doomed.len()
+        self.by_folded_name.len() + self.being_deleted.len()
     }
 
     fn add(&mut self, name: HubName, settings: HubSettings) -> Result<HubId, Refusal> {

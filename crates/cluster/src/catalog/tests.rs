@@ -187,8 +187,8 @@ fn ids_of_hubs_are_never_reused() {
         Reply::Hub(HubId(3))
     );
     assert_eq!(apply(Command::ForgetHub(HubId(1))), Reply::Done);
-    let doomed: Vec<_> = catalog.hubs.doomed().collect();
-    assert_eq!(doomed, [HubId(2)]);
+    let being_deleted: Vec<_> = catalog.hubs.being_deleted().collect();
+    assert_eq!(being_deleted, [HubId(2)]);
     let names: Vec<_> = catalog.hubs.list().map(|hub| hub.name.as_str()).collect();
     assert_eq!(names, ["orders"]);
 }
@@ -209,8 +209,8 @@ fn hubs_are_limited_and_doomed_ones_count() {
     full(hubs.recreate(hub("h1")));
     hubs.delete(&hub("h1"));
     full(hubs.create(hub("more")));
-    let doomed: Vec<_> = hubs.doomed().collect();
-    hubs.forget(doomed[0]);
+    let being_deleted: Vec<_> = hubs.being_deleted().collect();
+    hubs.forget(being_deleted[0]);
     hubs.create(hub("more")).expect("room again");
 }
 

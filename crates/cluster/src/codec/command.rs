@@ -68,7 +68,7 @@ pub(super) fn request_id(message: &proto::RequestId) -> RequestId {
 
 fn command_message(command: &Command) -> proto::Command {
     let kind = match command {
-        Command::Found { founding, nodes } => Kind::Found(found_message(founding, nodes)),
+        Command::Found { spec, nodes } => Kind::Found(found_message(spec, nodes)),
         Command::Join(join) => Kind::Join(join_message(join)),
         Command::Replace { join, node } => Kind::Replace(proto::Replace {
             join: Some(join_message(join)),
@@ -112,8 +112,8 @@ fn command_message(command: &Command) -> proto::Command {
 fn command(message: proto::Command) -> Result<Command, DecodeFault> {
     Ok(match needed("the kind of a command", message.kind)? {
         Kind::Found(message) => {
-            let (founding, nodes) = found(message)?;
-            Command::Found { founding, nodes }
+            let (spec, nodes) = found(message)?;
+            Command::Found { spec, nodes }
         }
         Kind::Join(message) => Command::Join(join(message)?),
         Kind::Replace(message) => Command::Replace {
@@ -156,29 +156,29 @@ fn command(message: proto::Command) -> Result<Command, DecodeFault> {
     })
 }
 
-pub(crate) fn found_message(founding: &ClusterSpec, nodes: &[Join]) -> proto::Found {
+pub(crate) fn found_message(spec: &ClusterSpec, nodes: &[Join]) -> proto::Found {
     proto::Found {
-        founding: Some(founding_message(founding)),
+        founding: Some(spec_message(spec)),
         nodes: nodes.iter().map(join_message).collect(),
     }
 }
 
 pub(crate) fn found(message: proto::Found) -> Result<(ClusterSpec, Vec<Join>), DecodeFault> {
-    let founding = founding(&needed("the settings of a cluster", message.founding)?)?;
+    let spec = spec(&needed("the settings of a cluster", message.founding)?)?;
     let nodes: Result<_, _> = message.nodes.into_iter().map(join).collect();
-    Ok((founding, nodes?))
+    Ok((spec, nodes?))
 }
 
-pub(super) fn founding_message(founding: &ClusterSpec) -> proto::Founding {
+pub(super) fn spec_message(spec: &ClusterSpec) -> proto::Founding {
     proto::Founding {
-        cluster_id: founding.cluster_id.to_vec().into(),
-        partitions: founding.partitions.get().into(),
-        replicas: founding.replicas.into(),
-        token_key: founding.token_key.to_vec().into(),
+        cluster_id: spec.cluster_id.to_vec().into(),
+        partitions: spec.partitions.get().into(),
+        replicas: spec.replicas.into(),
+        token_key: spec.token_key.to_vec().into(),
     }
 }
 
-pub(super) fn founding(message: &proto::Founding) -> Result<ClusterSpec, DecodeFault> {
+pub(super) fn spec(message: &proto::Founding) -> Result<ClusterSpec, DecodeFault> {
     let replicas = u8::try_from(message.replicas);
     Ok(ClusterSpec {
         cluster_id: array("the id of a cluster", &message.cluster_id)?,

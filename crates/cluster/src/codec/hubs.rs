@@ -16,7 +16,7 @@ pub(super) fn hubs_message(hubs: &Hubs) -> proto::Hubs {
     proto::Hubs {
         last_id: hubs.last_id,
         listed: listed.collect(),
-        doomed: hubs.doomed().map(|hub| hub.0).collect(),
+        doomed: hubs.being_deleted().map(|hub| hub.0).collect(),
     }
 }
 
@@ -35,7 +35,7 @@ pub(super) fn hubs(message: proto::Hubs) -> Result<Hubs, DecodeFault> {
     Ok(Hubs {
         last_id: message.last_id,
         by_folded_name: listed.collect::<Result<_, _>>()?,
-        doomed: message.doomed.into_iter().map(HubId).collect(),
+        being_deleted: message.doomed.into_iter().map(HubId).collect(),
     })
 }
 

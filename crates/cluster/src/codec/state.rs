@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     DecodeFault,
-    command::{founding, founding_message, join, join_message, request_id, request_message},
+    command::{join, join_message, request_id, request_message, spec, spec_message},
     decode,
     hubs::{hubs, hubs_message},
     ids,
@@ -124,7 +124,7 @@ fn catalog_message(catalog: &Catalog) -> proto::Catalog {
         replaced_by: member.replaced_by.map(|node| node.0),
     });
     proto::Catalog {
-        founding: Some(founding_message(&catalog.founding)),
+        founding: Some(spec_message(&catalog.spec)),
         members: members.collect(),
         hubs: Some(hubs_message(&catalog.hubs)),
         plans: catalog.plans.iter().map(plan_message).collect(),
@@ -142,8 +142,8 @@ fn catalog_message(catalog: &Catalog) -> proto::Catalog {
 }
 
 fn catalog(message: proto::Catalog) -> Result<Catalog, DecodeFault> {
-    let founding = founding(&needed("the settings of a cluster", message.founding)?)?;
-    if message.plans.len() != usize::from(founding.partitions.get()) {
+    let spec = spec(&needed("the settings of a cluster", message.founding)?)?;
+    if message.plans.len() != usize::from(spec.partitions.get()) {
         let reason = format!("there are {} of them", message.plans.len());
         return Err(DecodeFault::new("the plans of partitions", reason));
     }
@@ -153,7 +153,7 @@ fn catalog(message: proto::Catalog) -> Result<Catalog, DecodeFault> {
         Ok((key.id.clone(), key))
     });
     Ok(Catalog {
-        founding,
+        spec,
         members: Members {
             all: members.collect::<Result<_, _>>()?,
         },

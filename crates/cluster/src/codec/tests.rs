@@ -37,7 +37,7 @@ const REQUEST: RequestId = RequestId {
     number: 300,
 };
 
-fn founding() -> ClusterSpec {
+fn spec() -> ClusterSpec {
     ClusterSpec {
         cluster_id: [1; 16],
         partitions: PartitionCount::new(2).expect("a power of two"),
@@ -83,7 +83,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         (
             "found",
             Command::Found {
-                founding: founding(),
+                spec: spec(),
                 nodes: vec![join()],
             },
         ),
@@ -208,7 +208,7 @@ fn state() -> State {
     };
     let catalog = Catalog {
         protocol: 0,
-        founding: founding(),
+        spec: spec(),
         members: Members {
             all: BTreeMap::from([
                 (NodeId(1), member(MemberState::Leaving, Some(NodeId(2)))),
@@ -218,7 +218,7 @@ fn state() -> State {
         hubs: Hubs {
             last_id: 7,
             by_folded_name: BTreeMap::from([(name.folded(), hub)]),
-            doomed: [1, 5].map(HubId).into(),
+            being_deleted: [1, 5].map(HubId).into(),
         },
         plans: vec![
             plan(moving(Phase::CatchingUp)),
@@ -357,7 +357,7 @@ fn any_join() -> impl Strategy<Value = Join> {
     })
 }
 
-fn any_founding() -> impl Strategy<Value = ClusterSpec> {
+fn any_spec() -> impl Strategy<Value = ClusterSpec> {
     let parts = (any::<[u8; 16]>(), 0_u32..4, any::<u8>(), any::<[u8; 32]>());
     parts.prop_map(|(cluster_id, power, replicas, token_key)| ClusterSpec {
         cluster_id,
@@ -407,9 +407,9 @@ fn any_partition() -> impl Strategy<Value = PartitionId> {
 }
 
 fn any_command() -> impl Strategy<Value = Command> {
-    let founding = (any_founding(), collection::vec(any_join(), 0..3));
+    let spec = (any_spec(), collection::vec(any_join(), 0..3));
     prop_oneof![
-        founding.prop_map(|(founding, nodes)| Command::Found { founding, nodes }),
+        spec.prop_map(|(spec, nodes)| Command::Found { spec, nodes }),
         any_join().prop_map(Command::Join),
         (any_join(), any_node()).prop_map(|(join, node)| Command::Replace { join, node }),
         (any_node(), any_member_state())
@@ -450,14 +450,14 @@ proptest! {
 
     #[test]
     fn replies_and_states_round_trip(
-        founding in any_founding(),
+        spec in any_spec(),
         commands in collection::vec((any_request(), any_command()), 0..40),
         term in any::<u64>(),
         index in any::<u64>(),
         membership in option::of(collection::vec(any::<u8>(), 0..9)),
     ) {
         let mut state = State::default();
-        let found = Command::Found { founding, nodes: Vec::new() };
+        let found = Command::Found { spec, nodes: Vec::new() };
         for (request, command) in [(REQUEST, found)].into_iter().chain(commands) {
             let given = state.apply(request, command);
             prop_assert_eq!(reply(reply_message(&given)), Ok(given));

@@ -157,7 +157,7 @@ impl World {
 
     /// Starts the groups of the partitions that have been placed for the first time.
     fn begin_groups(&mut self) {
-        let partitions = self.catalog.founding.partitions.all();
+        let partitions = self.catalog.spec.partitions.all();
         for (partition, plan) in partitions.zip(&self.catalog.plans) {
             if let Some(first) = plan.voters.first() {
                 self.groups.entry(partition).or_insert_with(|| Group {
@@ -348,6 +348,20 @@ fn a_restart_moves_nothing_and_a_long_absence_moves_replicas_if_there_is_room() 
             moved |= world.catalog.plans.iter().any(|plan| plan.moving.is_some());
         }
         assert_eq!(moved, moves, "{nodes} nodes, {looks} looks");
+    }
+}
+
+#[test]
+fn a_lost_node_is_replaced_also_where_another_replica_has_to_move() {
+    for (lost, leaving) in (0..5).flat_map(|lost| (0..5).map(move |leaving| (lost, leaving))) {
+        let mut world = settled(5);
+        world.happen(Event::Crash(lost));
+        world.happen(Event::Decommission(leaving));
+        (0..200).for_each(|_| world.look());
+        for plan in &world.catalog.plans {
+            let is_whole = plan.voters.iter().filter(|it| world.up[it]).count() == REPLICAS;
+            assert!(is_whole && same(&plan.voters, &plan.wanted), "{lost}, {leaving}: {plan:?}");
+        }
     }
 }
 

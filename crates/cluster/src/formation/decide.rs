@@ -86,7 +86,7 @@ fn members<'a>(seen: &[Seen<'a>]) -> Result<Vec<&'a Peer>, FormationError> {
             .as_ref()
             .ok()
             .filter(|it| it.node.name == peer.name)?;
-        Some((*peer, found.belongs?.cluster_id))
+        Some((*peer, found.membership?.cluster_id))
     });
     let belong: Vec<_> = belong.collect();
     if let Some((first, cluster)) = belong.first()

@@ -1,43 +1,27 @@
 //! Handles the calls of other nodes while the cluster is formed, and later when nodes want to join.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use longhaul_peer::ClusterId;
 use longhaul_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{
-    Admitted, ClusterMembership, Description, FormationError, Invitation,
-    decide::id_of,
-    record::{Record, RecordFile},
+    Admitted, ClusterMembership, Description, FormationError, Invitation, decide::id_of,
+    record::Record,
 };
 use crate::catalog::{Command, Join, Reply};
-use crate::meta::{Meta, Unavailable};
+use crate::durable_file::DurableFile;
+use crate::meta::{Meta, WeakMeta};
 
-/// Makes nodes members of the cluster.
-pub trait Admission: Send + Sync + 'static {
-    /// Makes a node a member, or updates the description of a member.
-    fn admit(&self, join: Join) -> BoxFuture<'_, Result<Reply, Unavailable>>;
-
-    /// Returns the addresses of the members that are known here; `None` until the cluster has been founded.
-    fn addresses_seen(&self) -> Option<BTreeMap<NodeId, Box<str>>>;
-}
-
-impl Admission for Meta {
-    fn admit(&self, join: Join) -> BoxFuture<'_, Result<Reply, Unavailable>> {
-        self.propose(Command::Join(join)).boxed()
-    }
-
-    fn addresses_seen(&self) -> Option<BTreeMap<NodeId, Box<str>>> {
-        let catalog = self.catalog().borrow().clone()?;
-        let members = catalog.members.present();
-        let members = members.map(|(node, it)| (node, it.described.addresses.peers.clone()));
-        Some(members.collect())
-    }
+/// Returns the addresses of the members that are known here; `None` until the cluster has been founded.
+fn addresses_of(meta: &Meta) -> Option<BTreeMap<NodeId, Box<str>>> {
+    let catalog = meta.catalog().borrow().clone()?;
+    let members = catalog.members.present();
+    let members = members.map(|(node, it)| (node, it.described.addresses.peers.clone()));
+    Some(members.collect())
 }
 
 /// The reason why a node is not admitted.
@@ -52,36 +36,37 @@ pub enum Denied {
 }
 
 /// Handles the formation calls of other nodes.
-pub(super) struct FormationHandler {
+pub struct FormationHandler {
     me: Join,
     names: Vec<Box<str>>,
-    file: RecordFile,
-    belongs: watch::Sender<Option<Record>>,
+    file: DurableFile,
+    record: watch::Sender<Option<Record>>,
     /// Held while the membership of this node is decided.
     deciding: Mutex<()>,
     addresses_seen: watch::Sender<BTreeMap<NodeId, Box<str>>>,
     /// The addresses at which nodes have responded since this node started.
     found: watch::Sender<BTreeMap<NodeId, Box<str>>>,
-    admission: OnceLock<Arc<dyn Admission>>,
+    /// Weak, because the meta group has the links, and these have this handler.
+    meta: OnceLock<WeakMeta>,
 }
 
 impl FormationHandler {
     pub(super) fn new(
         me: Join,
         names: Vec<Box<str>>,
-        file: RecordFile,
-        belongs: Option<Record>,
+        file: DurableFile,
+        record: Option<Record>,
     ) -> Self {
-        let nodes = belongs.as_ref().map(|record| record.nodes.clone());
+        let nodes = record.as_ref().map(|record| record.nodes.clone());
         Self {
             me,
             names,
             file,
             addresses_seen: watch::Sender::new(nodes.unwrap_or_default()),
             found: watch::Sender::default(),
-            belongs: watch::Sender::new(belongs),
+            record: watch::Sender::new(record),
             deciding: Mutex::default(),
-            admission: OnceLock::new(),
+            meta: OnceLock::new(),
         }
     }
 
@@ -89,8 +74,8 @@ impl FormationHandler {
         &self.me
     }
 
-    pub(super) fn belongs(&self) -> watch::Receiver<Option<Record>> {
-        self.belongs.subscribe()
+    pub(super) fn record(&self) -> watch::Receiver<Option<Record>> {
+        self.record.subscribe()
     }
 
     pub(super) fn addresses_seen(&self) -> watch::Receiver<BTreeMap<NodeId, Box<str>>> {
@@ -110,42 +95,46 @@ impl FormationHandler {
         }
     }
 
-    pub(super) fn admit_by(&self, admission: Arc<dyn Admission>) {
+    pub(super) fn admit_by(&self, meta: &Meta) {
         // Only the first call counts. Later ones bring the same node's [`Meta`].
-        drop(self.admission.set(admission));
+        drop(self.meta.set(meta.downgrade()));
     }
 
     /// Returns whether the cluster exists, with or without some of its first nodes.
     pub(super) fn is_founded(&self) -> bool {
-        let admission = self.admission.get();
-        admission.is_some_and(|admission| admission.addresses_seen().is_some())
+        let meta = self.meta.get().and_then(WeakMeta::upgrade);
+        meta.is_some_and(|meta| meta.catalog().borrow().is_some())
     }
 
     /// Makes this node a member as the record says, unless it is a member already. Returns its identity.
     pub(super) fn adopt(&self, record: Record) -> Result<ClusterMembership, FormationError> {
         let _deciding = self.deciding.lock();
-        if let Some(before) = &*self.belongs.borrow() {
-            return Ok(before.belonging);
+        if let Some(before) = &*self.record.borrow() {
+            return Ok(before.membership);
         }
-        self.file.write(&record)?;
-        let belonging = record.belonging;
+        self.file.replace(&record.encode())?;
+        let membership = record.membership;
         self.addresses_seen
             .send_modify(|nodes| nodes.extend(record.nodes.clone()));
-        self.belongs.send_replace(Some(record));
-        Ok(belonging)
+        self.record.send_replace(Some(record));
+        Ok(membership)
     }
 
-    pub(super) fn describe(&self) -> Description {
-        let belongs = self.belongs.borrow();
+    /// Returns this node's description.
+    pub fn describe(&self) -> Description {
+        let record = self.record.borrow();
         Description {
             node: self.me.clone(),
             peers: self.names.clone(),
-            belongs: belongs.as_ref().map(|record| record.belonging),
+            membership: record.as_ref().map(|record| record.membership),
         }
     }
 
     /// Accepts an invitation.
-    pub(super) fn be_invited(&self, invitation: Invitation) -> Result<(), Denied> {
+    ///
+    /// # Errors
+    /// [`Denied`].
+    pub fn accept_invitation(&self, invitation: Invitation) -> Result<(), Denied> {
         let Invitation { first, node } = invitation;
         let meant = id_of(self.me.directory, &first.nodes);
         if meant != Some(node) {
@@ -153,13 +142,13 @@ impl FormationHandler {
                 format!("the invitation is for node {node}, which has another data directory");
             return Err(Denied::Refused(reason));
         }
-        let belonging = ClusterMembership {
-            cluster_id: first.founding.cluster_id,
+        let membership = ClusterMembership {
+            cluster_id: first.spec.cluster_id,
             node,
         };
-        let became = self.adopt(Record::first(belonging, first));
+        let became = self.adopt(Record::first(membership, first));
         match became.map_err(|error| Denied::Later(error.to_string()))? {
-            became if became == belonging => Ok(()),
+            became if became == membership => Ok(()),
             became => Err(Denied::Refused(format!(
                 "this node is already node {} of cluster {}",
                 became.node,
@@ -169,34 +158,37 @@ impl FormationHandler {
     }
 
     /// Makes another node a member.
-    pub(super) async fn admit(&self, join: Join) -> Result<Admitted, Denied> {
-        let record = self.belongs.borrow().clone();
+    ///
+    /// # Errors
+    /// [`Denied`].
+    pub async fn admit(&self, join: Join) -> Result<Admitted, Denied> {
+        let record = self.record.borrow().clone();
         let Some(record) = record else {
             let reason = "this node belongs to no cluster yet";
             return Err(Denied::Later(reason.to_owned()));
         };
-        let cluster_id = record.belonging.cluster_id;
+        let cluster_id = record.membership.cluster_id;
         if let Some(first) = record.first
             && let Some(node) = id_of(join.directory, &first.nodes)
         {
             // The ids of the first nodes are fixed before the meta group has a leader.
-            let belonging = ClusterMembership { cluster_id, node };
-            let record = Record::first(belonging, first);
+            let membership = ClusterMembership { cluster_id, node };
+            let record = Record::first(membership, first);
             return Ok(Admitted {
-                belonging,
+                membership,
                 first: record.first,
                 nodes: record.nodes,
             });
         }
-        let admission = self.admission.get();
+        let meta = self.meta.get().and_then(WeakMeta::upgrade);
         let later = |reason: &str| Denied::Later(reason.to_owned());
-        let admission = admission.ok_or_else(|| later("this node is starting"))?;
-        let reply = admission.admit(join).await;
+        let meta = meta.ok_or_else(|| later("this node is starting or stopping"))?;
+        let reply = meta.propose(Command::Join(join)).await;
         match reply.map_err(|error| Denied::Later(error.to_string()))? {
             Reply::Joined(node) => Ok(Admitted {
-                belonging: ClusterMembership { cluster_id, node },
+                membership: ClusterMembership { cluster_id, node },
                 first: None,
-                nodes: admission.addresses_seen().unwrap_or_default(),
+                nodes: addresses_of(&meta).unwrap_or_default(),
             }),
             Reply::Refused(refusal) => Err(Denied::Refused(refusal.to_string())),
             Reply::Done | Reply::Hub(_) => Err(later("unexpected reply to a request to join")),

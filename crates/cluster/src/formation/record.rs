@@ -1,7 +1,6 @@
 //! The formation record: the membership that a node writes to disk while its cluster is formed.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use longhaul_proto::cluster::v1 as proto;
 use longhaul_types::NodeId;
@@ -10,15 +9,14 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Admitted, ClusterMembership, FormationError};
 use crate::codec::{self, DecodeFault};
-use crate::durable_file::Sync;
-use crate::durable_file::{self, FileError};
+use crate::durable_file::DurableFile;
 use crate::meta::FirstNodes;
 
 const FORMAT: u32 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Record {
-    pub(super) belonging: ClusterMembership,
+    pub(super) membership: ClusterMembership,
     /// The settings and the first nodes of the cluster; only on these nodes.
     pub(super) first: Option<FirstNodes>,
     /// The addresses of the members at that time.
@@ -27,19 +25,19 @@ pub(super) struct Record {
 
 impl Record {
     /// Creates the record of a node of which only the identity is known.
-    pub(super) fn of(belonging: ClusterMembership) -> Self {
+    pub(super) fn of(membership: ClusterMembership) -> Self {
         Self {
-            belonging,
+            membership,
             first: None,
             nodes: BTreeMap::new(),
         }
     }
 
     /// Creates the record of one of the first nodes.
-    pub(super) fn first(belonging: ClusterMembership, first: FirstNodes) -> Self {
+    pub(super) fn first(membership: ClusterMembership, first: FirstNodes) -> Self {
         let addresses = first.nodes.iter().map(|it| it.addresses.peers.clone());
         Self {
-            belonging,
+            membership,
             nodes: first.ids().zip(addresses).collect(),
             first: Some(first),
         }
@@ -48,16 +46,21 @@ impl Record {
     /// Creates the record of a node that has joined.
     pub(super) fn admitted(admitted: Admitted) -> Self {
         Self {
-            belonging: admitted.belonging,
+            membership: admitted.membership,
             first: admitted.first,
             nodes: admitted.nodes,
         }
     }
 
-    fn encode(&self) -> Vec<u8> {
+    pub(super) fn read(file: &DurableFile) -> Result<Option<Self>, FormationError> {
+        let content = file.read()?;
+        Ok(content.map(|it| Self::decode(&it)).transpose()?)
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut message = proto::Record {
             format: FORMAT,
-            membership: Some(belonging_message(self.belonging)),
+            membership: Some(membership_message(self.membership)),
             cluster: self.first.as_ref().map(first_message),
             nodes: whereabouts_message(&self.nodes),
             checksum: 0,
@@ -81,41 +84,21 @@ impl Record {
             return Err(DecodeFault::new(WHAT, "its checksum is wrong"));
         }
         Ok(Self {
-            belonging: belonging(&codec::needed(WHAT, message.membership)?)?,
+            membership: membership(&codec::needed(WHAT, message.membership)?)?,
             first: message.cluster.map(first).transpose()?,
             nodes: addresses_seen(message.nodes),
         })
     }
 }
 
-/// The file of the formation record.
-#[derive(Clone, Debug)]
-pub(super) struct RecordFile {
-    pub(super) path: PathBuf,
-    pub(super) sync: bool,
-}
-
-impl RecordFile {
-    pub(super) fn read(&self) -> Result<Option<Record>, FormationError> {
-        let content = durable_file::read(&self.path)?;
-        Ok(content
-            .map(|content| Record::decode(&content))
-            .transpose()?)
-    }
-
-    pub(super) fn write(&self, record: &Record) -> Result<(), FileError> {
-        durable_file::replace(&self.path, &record.encode(), Sync::when(self.sync))
-    }
-}
-
-pub(super) fn belonging_message(belonging: ClusterMembership) -> proto::Membership {
+pub(super) fn membership_message(membership: ClusterMembership) -> proto::Membership {
     proto::Membership {
-        cluster_id: belonging.cluster_id.to_vec().into(),
-        node: belonging.node.0,
+        cluster_id: membership.cluster_id.to_vec().into(),
+        node: membership.node.0,
     }
 }
 
-pub(super) fn belonging(message: &proto::Membership) -> Result<ClusterMembership, DecodeFault> {
+pub(super) fn membership(message: &proto::Membership) -> Result<ClusterMembership, DecodeFault> {
     Ok(ClusterMembership {
         cluster_id: codec::array("the id of a cluster", &message.cluster_id)?,
         node: NodeId(message.node),
@@ -123,12 +106,12 @@ pub(super) fn belonging(message: &proto::Membership) -> Result<ClusterMembership
 }
 
 pub(super) fn first_message(first: &FirstNodes) -> proto::Found {
-    codec::found_message(&first.founding, &first.nodes)
+    codec::found_message(&first.spec, &first.nodes)
 }
 
 pub(super) fn first(message: proto::Found) -> Result<FirstNodes, DecodeFault> {
-    let (founding, nodes) = codec::found(message)?;
-    Ok(FirstNodes { founding, nodes })
+    let (spec, nodes) = codec::found(message)?;
+    Ok(FirstNodes { spec, nodes })
 }
 
 pub(super) fn whereabouts_message(nodes: &BTreeMap<NodeId, Box<str>>) -> Vec<proto::Whereabouts> {
@@ -148,19 +131,19 @@ pub(super) fn addresses_seen(messages: Vec<proto::Whereabouts>) -> BTreeMap<Node
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formation::tests::{founding, join};
+    use crate::formation::tests::{join, spec};
 
     #[test]
     fn a_record_is_read_as_it_was_written_or_not_at_all() {
-        let belonging = ClusterMembership {
+        let membership = ClusterMembership {
             cluster_id: [3; 16],
             node: NodeId(2),
         };
         let first = FirstNodes {
-            founding: founding(3),
+            spec: spec(3),
             nodes: vec![join("a", 1), join("b", 2)],
         };
-        let record = Record::first(belonging, first);
+        let record = Record::first(membership, first);
         let bytes = record.encode();
         assert_eq!(Record::decode(&bytes), Ok(record));
         for at in 0..bytes.len() {

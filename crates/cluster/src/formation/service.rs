@@ -12,12 +12,12 @@ use tonic::{Request, Response, Status, service::Routes};
 use super::{
     Denied, Invitation,
     handler::FormationHandler,
-    record::{belonging_message, first, first_message, whereabouts_message},
+    record::{first, first_message, membership_message, whereabouts_message},
 };
 use crate::codec::{self, DecodeFault};
 
-pub(super) fn routes(desk: Arc<FormationHandler>) -> Routes {
-    Routes::new(FormationServer::new(Service(desk)))
+pub(super) fn routes(handler: Arc<FormationHandler>) -> Routes {
+    Routes::new(FormationServer::new(Service(handler)))
 }
 
 struct Service(Arc<FormationHandler>);
@@ -32,7 +32,7 @@ impl Formation for Service {
         Ok(Response::new(proto::Description {
             node: Some(codec::join_message(&description.node)),
             peers: description.peers.iter().map(ToString::to_string).collect(),
-            membership: description.belongs.map(belonging_message),
+            membership: description.membership.map(membership_message),
         }))
     }
 
@@ -46,7 +46,7 @@ impl Formation for Service {
             first: first(cluster).map_err(malformed)?,
             node: NodeId(message.node),
         };
-        self.0.be_invited(invitation).map_err(status)?;
+        self.0.accept_invitation(invitation).map_err(status)?;
         Ok(Response::new(proto::Accepted {}))
     }
 
@@ -58,7 +58,7 @@ impl Formation for Service {
         let join = node.and_then(codec::join).map_err(malformed)?;
         let admitted = self.0.admit(join).await.map_err(status)?;
         Ok(Response::new(proto::Admitted {
-            membership: Some(belonging_message(admitted.belonging)),
+            membership: Some(membership_message(admitted.membership)),
             cluster: admitted.first.as_ref().map(first_message),
             nodes: whereabouts_message(&admitted.nodes),
         }))

@@ -7,7 +7,7 @@ use longhaul_types::PartitionCount;
 
 use crate::catalog::{Addresses, ClusterSpec, Join};
 
-pub(crate) fn founding(cluster: u8) -> ClusterSpec {
+pub(crate) fn spec(cluster: u8) -> ClusterSpec {
     ClusterSpec {
         cluster_id: [cluster; 16],
         partitions: PartitionCount::new(2).expect("a power of two"),

@@ -6,8 +6,8 @@ use longhaul_proto::cluster::v1::{self as proto, formation_client::FormationClie
 use tonic::{Code, Status, transport::Channel};
 
 use super::{
-    Admitted, Call, Description, Invitation,
-    record::{addresses_seen, belonging, first, first_message},
+    Admitted, Call, Denied, Description, Invitation,
+    record::{addresses_seen, first, first_message, membership},
 };
 use crate::catalog::Join;
 use crate::codec::{self, DecodeFault};
@@ -87,6 +87,15 @@ impl From<DecodeFault> for CallFailure {
     }
 }
 
+impl From<Denied> for CallFailure {
+    fn from(denied: Denied) -> Self {
+        match denied {
+            Denied::Later(reason) => Self::Unreachable(reason),
+            Denied::Refused(reason) => Self::Refused(reason),
+        }
+    }
+}
+
 fn failure(status: Status) -> CallFailure {
     let reason = status.message().to_owned();
     match status.code() {
@@ -100,14 +109,14 @@ fn description(message: proto::Description) -> Result<Description, DecodeFault> 
     Ok(Description {
         node: codec::join(codec::needed("a node's description", message.node)?)?,
         peers: message.peers.into_iter().map(Into::into).collect(),
-        belongs: message.membership.as_ref().map(belonging).transpose()?,
+        membership: message.membership.as_ref().map(membership).transpose()?,
     })
 }
 
 fn admitted(message: proto::Admitted) -> Result<Admitted, DecodeFault> {
-    let membership = codec::needed("a node's identity", message.membership)?;
+    let identity = codec::needed("a node's identity", message.membership)?;
     Ok(Admitted {
-        belonging: belonging(&membership)?,
+        membership: membership(&identity)?,
         first: message.cluster.map(first).transpose()?,
         nodes: addresses_seen(message.nodes),
     })

@@ -53,7 +53,7 @@ pub(super) struct Silent;
 impl ConnectionEvents for Silent {
     fn opened(&self, _node: NodeId) {}
 
-    fn told(&self, _node: NodeId, _notice: Bytes) {}
+    fn on_notice(&self, _node: NodeId, _notice: Bytes) {}
 
     fn lost(&self, _node: NodeId) {}
 }
@@ -155,7 +155,7 @@ impl Inner {
                 "not all nodes are known to run a release that has keys; upgrade or start the others first, and remove node.compatible_with",
             ));
         }
-        let entry = codec::encode_entry(request, &self.judged(command));
+        let entry = codec::encode_entry(request, &self.as_replacement(command));
         match self.group.propose(term, entry).await {
             Ok(position) => match self.copy.take_reply(position) {
                 Some(reply) => Ok((reply, position.index)),
@@ -186,7 +186,7 @@ impl Inner {
     }
 
     /// Turns the request to join under the name of a silent node into a replacement of that node.
-    fn judged(&self, command: Command) -> Command {
+    fn as_replacement(&self, command: Command) -> Command {
         match command {
             Command::Join(join) => match self.silent_namesake(&join) {
                 Some(node) => Command::Replace { join, node },

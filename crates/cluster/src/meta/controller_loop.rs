@@ -18,7 +18,7 @@ use super::{
 };
 use crate::catalog::{Catalog, Command, Reply};
 use crate::codec;
-use crate::controller::{Contact, Group, Observed, Step, steps};
+use crate::controller::{Contact, Group, Observed, Step};
 
 /// Time between two passes if nothing changes.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -27,7 +27,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// Timeout for a node to report the groups that it leads.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Largest number of changes of the group's own members in one pass.
 const CHANGES_MAX: usize = 16;
@@ -43,7 +43,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
         let begun = Instant::now();
         let now = catalog.borrow_and_update().clone();
         if let Some(now) = now {
-            inner.look(&now).await;
+            inner.run_pass(&now).await;
         }
         if !leadership.borrow().is_leader {
             inner.groups.lock().clear();
@@ -59,10 +59,10 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    async fn look(&self, catalog: &Catalog) {
-        self.see_to_members(catalog).await;
+    async fn run_pass(&self, catalog: &Catalog) {
+        self.correct_members(catalog).await;
         let observed = self.observe(catalog).await;
-        let steps = steps(catalog, &observed, &self.controller);
+        let steps = (self.controller.steps)(catalog, &observed, &self.controller);
         let (decisions, changes): (Vec<_>, Vec<_>) = steps
             .into_iter()
             .partition(|step| matches!(step, Step::Decide(_)));
@@ -79,7 +79,7 @@ impl Inner {
     }
 
     /// Changes the members of the meta group towards the wanted ones.
-    async fn see_to_members(&self, catalog: &Catalog) {
+    async fn correct_members(&self, catalog: &Catalog) {
         for _ in 0..CHANGES_MAX {
             let view = View {
                 me: self.me.node,
@@ -143,7 +143,7 @@ impl Inner {
     }
 
     async fn led_by(&self, node: NodeId) -> Result<Vec<(PartitionId, Group)>, String> {
-        let asked = self.ask_node(node, Kind::Led(proto::Nothing {}), LOOK_TIMEOUT);
+        let asked = self.ask_node(node, Kind::Led(proto::Nothing {}), REPORT_TIMEOUT);
         match asked.await? {
             answer::Kind::Groups(groups) => {
                 codec::groups(groups).map_err(|fault| fault.to_string())

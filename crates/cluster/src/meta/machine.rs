@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -18,7 +17,7 @@ use tokio::sync::watch;
 use super::State;
 use crate::catalog::{Catalog, Reply};
 use crate::codec::{decode_entry, decode_file, decode_state, encode_file, encode_state};
-use crate::durable_file::{self, Sync};
+use crate::durable_file::DurableFile;
 
 /// Number of replies that wait for their proposers; more than proposals can be in progress.
 const REPLIES_MAX: usize = 1_024;
@@ -93,34 +92,25 @@ type Durable = Arc<Mutex<Option<(Applied, Bytes)>>>;
 pub(super) struct CatalogMachine {
     state: State,
     copy: Copy,
-    file: StateFile,
+    file: DurableFile,
     durable: Durable,
 }
 
-/// The file of the state.
-#[derive(Clone)]
-pub(super) struct StateFile {
-    pub(super) path: PathBuf,
-    pub(super) sync: bool,
-}
-
-impl StateFile {
-    /// Writes the state. Waits while the disk is full, because all entries are still in the log.
-    fn write(&self, state: &Bytes) -> Result<(), MachineFault> {
-        let content = encode_file(state);
-        loop {
-            match durable_file::replace(&self.path, &content, Sync::when(self.sync)) {
-                Err(error) if error.is_full() => thread::sleep(ROOM_PAUSE),
-                done => return done.map_err(MachineFault::new),
-            }
+/// Writes the state. Waits while the disk is full, because all entries are still in the log.
+fn write(file: &DurableFile, state: &Bytes) -> Result<(), MachineFault> {
+    let content = encode_file(state);
+    loop {
+        match file.replace(&content) {
+            Err(error) if error.is_full() => thread::sleep(ROOM_PAUSE),
+            done => return done.map_err(MachineFault::new),
         }
     }
 }
 
 impl CatalogMachine {
     /// Reads the state from the file, if there is one.
-    pub(super) fn open(file: StateFile) -> Result<Self, MachineFault> {
-        let content = durable_file::read(&file.path).map_err(MachineFault::new)?;
+    pub(super) fn open(file: DurableFile) -> Result<Self, MachineFault> {
+        let content = file.read().map_err(MachineFault::new)?;
         let encoded = content.map(|content| decode_file(&content)).transpose();
         let encoded = encoded.map_err(MachineFault::new)?;
         let state = encoded.as_deref().map(decode_state).transpose();
@@ -182,7 +172,7 @@ impl Machine for CatalogMachine {
         let (state, file, durable) = (self.state.clone(), self.file.clone(), self.durable.clone());
         Ok(Box::new(move || {
             let encoded = encode_state(&state);
-            file.write(&encoded)?;
+            write(&file, &encoded)?;
             *durable.lock() = Some((state.applied, encoded));
             Ok(())
         }))
@@ -206,7 +196,7 @@ impl Machine for CatalogMachine {
             .map_err(|_| MachineFault::new("the staged state is not one of the meta group"))?;
         let state = State { applied, ..*staged };
         let encoded = encode_state(&state);
-        self.file.write(&encoded)?;
+        write(&self.file, &encoded)?;
         *self.durable.lock() = Some((state.applied.clone(), encoded));
         self.state = state;
         self.copy.show(&self.state);

@@ -129,8 +129,8 @@ async fn introduce(inner: &Inner) -> bool {
                 }
                 Command::Join(me.described.clone())
             }
-            (None, Some(FirstNodes { founding, nodes })) => Command::Found {
-                founding: founding.clone(),
+            (None, Some(FirstNodes { spec, nodes })) => Command::Found {
+                spec: spec.clone(),
                 nodes: nodes.clone(),
             },
             // The meta group's leader sends the catalog to a node that has joined.

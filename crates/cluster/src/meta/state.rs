@@ -50,8 +50,8 @@ impl State {
     fn change(&mut self, command: Command) -> Reply {
         match (&mut self.catalog, command) {
             (Some(catalog), command) => Arc::make_mut(catalog).apply(command),
-            (none, Command::Found { founding, nodes }) => {
-                *none = Some(Arc::new(Catalog::found(founding, nodes)));
+            (none, Command::Found { spec, nodes }) => {
+                *none = Some(Arc::new(Catalog::found(spec, nodes)));
                 Reply::Done
             }
             (None, _) => Reply::Refused(Refusal::Unfounded),
@@ -74,14 +74,14 @@ mod tests {
     }
 
     fn found(cluster: u8) -> Command {
-        let founding = ClusterSpec {
+        let spec = ClusterSpec {
             cluster_id: [cluster; 16],
             partitions: PartitionCount::new(2).expect("a power of two"),
             replicas: 1,
             token_key: [2; 32],
         };
         Command::Found {
-            founding,
+            spec,
             nodes: Vec::new(),
         }
     }

@@ -7,7 +7,7 @@ use tokio::time;
 
 use super::*;
 use crate::catalog::{MemberState, Refusal};
-use crate::formation::tests::{founding, join};
+use crate::formation::tests::{join, spec};
 use crate::testing::{Disk, Nodes, eventually};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -15,7 +15,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 fn first(nodes: usize) -> FirstNodes {
     let names = NAMES[..nodes].iter().zip(1..);
     FirstNodes {
-        founding: founding(1),
+        spec: spec(1),
         nodes: names
             .map(|(name, directory)| join(name, directory))
             .collect(),
@@ -70,8 +70,8 @@ fn members(catalog: &Catalog) -> Vec<(u64, MemberState)> {
 async fn a_cluster_of_one_is_founded_by_its_first_entry_and_survives_restarts() {
     let mut cluster = started(1).await;
     let me = NodeId(1);
-    let founded = cluster.until(1, "the catalog", |catalog| Some(catalog.founding.clone()));
-    assert_eq!(founded.await, founding(1));
+    let founded = cluster.until(1, "the catalog", |catalog| Some(catalog.spec.clone()));
+    assert_eq!(founded.await, spec(1));
     assert_eq!(create_hub(cluster.at(1), "orders").await, HubId(1));
     // A killed node continues from its log, a stopped one from its log and its file.
     for (killed, expected) in [(true, 2), (false, 3), (true, 4)] {

@@ -49,7 +49,7 @@ impl View<'_> {
             // Only a voter may change the group. This node leads until another one is elected.
             return self.successor(&self.membership.voters);
         }
-        let missing = self.present().find(|node| !self.belongs(*node));
+        let missing = self.present().find(|node| !self.membership(*node));
         if let Some(node) = missing {
             return Some(Change::AddLearner(node));
         }
@@ -71,7 +71,7 @@ impl View<'_> {
     }
 
     /// Returns the wanted voters: first the current ones, then learners that are up and have caught up, in order of
-    /// ids, then voters that have been silent for too long. Leaving nodes are not considered.
+    /// ids, then voters that have been silent for too long. A leaving voter stays while its successor catches up.
     fn wanted_voters(&self) -> BTreeSet<NodeId> {
         let (stay, lost): (Vec<_>, Vec<_>) = self
             .membership
@@ -88,7 +88,10 @@ impl View<'_> {
         let mut ordered = stay;
         ordered.extend(fit.map(|(node, _)| *node));
         ordered.extend(lost);
-        let wanted: BTreeSet<_> = ordered.into_iter().take(voters_of(usable)).collect();
+        let leaving = self.present().filter(|node| !self.may_hold(*node));
+        ordered.extend(leaving.filter(|node| self.membership.voters.contains(node)));
+        let count = voters_of(usable).min(usable);
+        let wanted: BTreeSet<_> = ordered.into_iter().take(count).collect();
         match wanted.is_empty() {
             true => self.membership.voters.clone(),
             false => wanted,
@@ -119,7 +122,7 @@ impl View<'_> {
         self.catalog.members.present().map(|(node, _)| node)
     }
 
-    fn belongs(&self, node: NodeId) -> bool {
+    fn membership(&self, node: NodeId) -> bool {
         self.membership.voters.contains(&node) || self.membership.learners.contains_key(&node)
     }
 
@@ -141,7 +144,7 @@ impl View<'_> {
 mod tests {
     use super::*;
     use crate::catalog::Command;
-    use crate::formation::tests::{founding, join};
+    use crate::formation::tests::{join, spec};
 
     const LONG: Duration = Duration::from_secs(600);
 
@@ -160,7 +163,7 @@ mod tests {
             let voters: BTreeSet<_> = voters.iter().copied().map(NodeId).collect();
             let learners = nodes.iter().filter(|node| !voters.contains(node));
             Self {
-                catalog: Catalog::found(founding(1), joins.collect()),
+                catalog: Catalog::found(spec(1), joins.collect()),
                 membership: Membership {
                     changing: false,
                     learners: learners.map(|node| (*node, Some(0))).collect(),
@@ -241,6 +244,9 @@ mod tests {
     fn a_leaving_node_does_not_vote_and_a_gone_node_is_removed() {
         let leaving = World::new(4, &[1, 2, 3]).set(3, MemberState::Leaving);
         leaving.check(voters(&[1, 2, 4]));
+        leaving.learner(4, None).check(None);
+        let smaller = World::new(3, &[1, 2, 3]).set(3, MemberState::Leaving);
+        smaller.check(voters(&[1, 2]));
         let alone = World::new(1, &[1]).set(1, MemberState::Leaving);
         alone.check(None);
         let gone = World::new(4, &[1, 2, 3])

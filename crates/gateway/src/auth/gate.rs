@@ -107,7 +107,7 @@ impl Gate {
         catalog: watch::Receiver<Arc<Catalog>>,
         dir: &Path,
     ) -> AbortOnDropHandle<()> {
-        let key = catalog.borrow().founding.token_key;
+        let key = catalog.borrow().spec.token_key;
         self.0.tokens.get_or_init(|| Tokens::new(&key));
         self.0.catalog.get_or_init(|| catalog.clone());
         self.refresh();

@@ -23,12 +23,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use longhaul_config::Grpc;
+use longhaul_process::tcp_table;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
-
-use crate::tcp_table;
 
 /// How often an unresponsive connection is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -145,7 +144,7 @@ impl Acknowledging {
     /// Returns whether the machine at the other end of a socket acknowledges segments. Returns false if the kernel has
     /// no information.
     fn includes(&self, socket: RawFd) -> bool {
-        let Some(inode) = inode(socket) else {
+        let Some(inode) = tcp_table::inode(socket) else {
             return false;
         };
         let mut table = self.0.lock();
@@ -160,12 +159,6 @@ impl Acknowledging {
         }
         table.inodes.contains(&inode)
     }
-}
-
-fn inode(socket: RawFd) -> Option<u64> {
-    let name = std::fs::read_link(format!("/proc/self/fd/{socket}")).ok()?;
-    let name = name.to_str()?.strip_prefix("socket:[")?;
-    name.strip_suffix(']')?.parse().ok()
 }
 
 impl AsyncRead for Heard {

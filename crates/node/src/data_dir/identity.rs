@@ -1,12 +1,12 @@
 //! The identity of a data directory, in `identity.json`: the node and the cluster that it belongs to.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use longhaul_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-use longhaul_cluster::durable_file::{self, FileError, Sync};
+use longhaul_cluster::durable_file::{DurableFile, FileError};
 
 /// Version of the layout of a data directory. It is incremented by changes that older releases cannot read.
 pub const FORMAT: u32 = 3;
@@ -102,10 +102,10 @@ impl Identity {
         }
     }
 
-    /// Reads the identity of `dir`; returns `None` if it has none yet.
-    pub(super) fn read(dir: &Path) -> Result<Option<Self>, IdentityError> {
-        let path = dir.join(FILE_NAME);
-        let Some(content) = durable_file::read(&path)? else {
+    /// Reads the identity; returns `None` if the directory has none yet.
+    pub(super) fn read(file: &DurableFile) -> Result<Option<Self>, IdentityError> {
+        let path = file.path.clone();
+        let Some(content) = file.read()? else {
             return Ok(None);
         };
         let damaged = |reason: String| IdentityError::Damaged {
@@ -143,8 +143,8 @@ impl Identity {
         }))
     }
 
-    /// Writes this as the identity of `dir`.
-    pub(super) fn write(&self, dir: &Path, sync: Sync) -> Result<(), FileError> {
+    /// Writes this as the identity of the directory.
+    pub(super) fn write(&self, file: &DurableFile) -> Result<(), FileError> {
         let record = Record {
             format: self.format,
             directory: hex(&self.directory),
@@ -157,7 +157,7 @@ impl Identity {
         let mut content =
             serde_json::to_vec_pretty(&record).expect("plain fields have a JSON form");
         content.push(b'\n');
-        durable_file::replace(&dir.join(FILE_NAME), &content, sync)
+        file.replace(&content)
     }
 }
 

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::process_name;
 use longhaul_cluster::durable_file::{FileError, failed};
+use longhaul_process::Process;
 
 pub(super) const FILE_NAME: &str = "LOCK";
 
@@ -73,7 +73,7 @@ fn holder(file: &mut File) -> String {
     // If the holder has not written its id yet, it stays unknown.
     let read = file.read_to_string(&mut text);
     let pid: Option<u32> = read.ok().and_then(|_| text.trim().parse().ok());
-    match (pid, pid.and_then(process_name::of)) {
+    match (pid, pid.and_then(|pid| Process { pid }.name())) {
         (Some(pid), Some(name)) => format!("{name} (process {pid})"),
         (Some(pid), None) => format!("process {pid}"),
         (None, _) => "another process".to_owned(),

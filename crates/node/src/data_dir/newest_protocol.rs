@@ -1,7 +1,7 @@
 //! Remembers the newest protocol version that the node has used, because an earlier release may be unable to read what was
 //! written with it.
 
-use longhaul_cluster::durable_file::{FileError, read, replace};
+use longhaul_cluster::durable_file::FileError;
 
 use super::DataDir;
 
@@ -14,10 +14,12 @@ impl DataDir {
     /// # Errors
     /// The file cannot be read or written.
     pub(crate) fn has_used_newer(&self, version: u32) -> Result<bool, FileError> {
-        let path = self.path().join(FILE);
-        let noted = read(&path)?.and_then(|content| String::from_utf8(content).ok()?.parse().ok());
+        let file = self.dir.file(FILE);
+        let noted = file
+            .read()?
+            .and_then(|content| String::from_utf8(content).ok()?.parse().ok());
         if noted.is_none_or(|noted: u32| noted < version) {
-            replace(&path, version.to_string().as_bytes(), self.sync())?;
+            file.replace(version.to_string().as_bytes())?;
         }
         Ok(noted.is_some_and(|noted| noted > version))
     }

@@ -5,23 +5,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use longhaul_cluster::durable_file::{FileError, Sync, failed, sync_directory_of};
+use longhaul_cluster::durable_file::{DurableFile, FileError, Sync, failed};
 
 /// Marks the directory of a removed node.
-const MARK: &str = "removed";
+pub(super) const MARK: &str = "removed";
 /// The beginning of the names of directories with old data.
 const OLD: &str = "gone-";
 /// How long old data is kept.
 const KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 /// The lock of this process, and a directory that volumes have.
 const NOT_OURS: [&str; 2] = ["LOCK", "lost+found"];
-
-/// Marks a directory as that of a removed node.
-pub(super) fn mark(dir: &Path, sync: Sync) -> Result<(), FileError> {
-    let path = dir.join(MARK);
-    fs::write(&path, "").map_err(failed("write", &path))?;
-    sync_directory_of(&path, sync)
-}
 
 /// Returns whether the directory belongs to a removed node.
 pub(super) fn is_marked(dir: &Path) -> bool {
@@ -48,10 +41,10 @@ pub(super) fn set_aside(dir: &Path, now: SystemTime, sync: Sync) -> Result<(), F
     for (name, path) in ours {
         fs::rename(&path, old.join(name)).map_err(failed("move", &path))?;
     }
-    sync_directory_of(&old.join(MARK), sync)?;
+    DurableFile::real(old.join(MARK), sync).sync_directory()?;
     let mark = dir.join(MARK);
     fs::rename(&mark, old.join(MARK)).map_err(failed("move", &mark))?;
-    sync_directory_of(&mark, sync)
+    DurableFile::real(mark, sync).sync_directory()
 }
 
 /// Deletes old data after a day.

@@ -26,10 +26,10 @@ const PLENTY_BYTES: u64 = 4 * PIECES * PIECE_BYTES;
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
 
 /// The reserve of one data directory. Clones share the time of the last deletion, so that together they keep to
-/// [`PAUSE`].
-#[derive(Debug, Clone)]
+/// [`PAUSE`]. The default has no files.
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Reserve {
-    dir: PathBuf,
+    dir: Option<PathBuf>,
     given: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -37,20 +37,21 @@ impl Reserve {
     /// Returns the reserve of the data directory `data`. Its files need not exist.
     pub(crate) fn of(data: &Path) -> Self {
         Self {
-            dir: data.join(DIRECTORY),
+            dir: Some(data.join(DIRECTORY)),
             given: Arc::default(),
         }
     }
 
     /// Deletes one file of the reserve, unless one was deleted less than [`PAUSE`] ago or none is left. Blocks.
     pub(crate) fn give(&self) {
+        let Some(dir) = &self.dir else { return };
         let mut given = self.given.lock();
         if given.is_some_and(|given| given.elapsed() < PAUSE) {
             return;
         }
         if self.pieces().any(|piece| fs::remove_file(piece).is_ok()) {
             // Without this, the space may count as used for another half a minute.
-            drop(File::open(&self.dir).map(syncfs));
+            drop(File::open(dir).map(syncfs));
             *given = Some(Instant::now());
         }
     }
@@ -60,12 +61,13 @@ impl Reserve {
     /// # Errors
     /// A file cannot be created; what was written of it is deleted.
     pub(crate) fn fill(&self) -> io::Result<()> {
+        let Some(dir) = &self.dir else { return Ok(()) };
         let missing: Vec<PathBuf> = self.pieces().filter(|piece| !piece.exists()).collect();
         if missing.is_empty() {
             return Ok(());
         }
-        fs::create_dir_all(&self.dir)?;
-        let disk = statvfs(&self.dir)?;
+        fs::create_dir_all(dir)?;
+        let disk = statvfs(dir)?;
         if disk.f_bavail * disk.f_frsize < PLENTY_BYTES {
             return Ok(());
         }
@@ -75,7 +77,7 @@ impl Reserve {
     }
 
     fn pieces(&self) -> impl Iterator<Item = PathBuf> {
-        (1..=PIECES).map(|number| self.dir.join(number.to_string()))
+        (1..=PIECES).filter_map(|number| Some(self.dir.as_ref()?.join(number.to_string())))
     }
 }
 

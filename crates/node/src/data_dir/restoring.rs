@@ -11,17 +11,17 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
-use longhaul_cluster::durable_file::{FileError, Sync, failed, sync_directory_of};
+use longhaul_cluster::durable_file::{DurableFile, FileError, Sync, failed};
 
 use super::identity::FILE_NAME as IDENTITY;
 use super::lock::{DirLock, FILE_NAME as LOCK};
 use super::{DATA, OpenError, create};
 
 /// The directory that is filled.
-const DRAFT: &str = ".restoring";
+pub(super) const DRAFT: &str = ".restoring";
 
 /// Marks data that was restored, and has not been served yet.
-const MARK: &str = "restored";
+pub(super) const MARK: &str = "restored";
 
 /// A locked data directory that is being restored.
 pub(crate) struct Restoring {
@@ -74,7 +74,7 @@ impl Restoring {
             let (from, to) = (draft.join(name), target.join(name));
             remove(&to)?;
             fs::rename(&from, &to).map_err(failed("move", &from))?;
-            sync_directory_of(&to, Sync::Always)
+            DurableFile::real(to, Sync::Always).sync_directory()
         };
         let entries = fs::read_dir(&draft).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         for entry in entries.map_err(failed("read", &draft))? {
@@ -94,21 +94,11 @@ pub(crate) fn has_data(dir: &Path) -> bool {
     has(IDENTITY) || (!has(DRAFT) && DATA.into_iter().any(has))
 }
 
-/// Returns whether a restore was begun in a directory that has no identity.
-pub(super) fn was_interrupted(dir: &Path) -> bool {
-    dir.join(DRAFT).exists()
-}
-
-/// Returns whether the data was restored, and has not been served yet.
-pub(super) fn is_marked(dir: &Path) -> bool {
-    dir.join(MARK).exists()
-}
-
 /// Removes the mark durably.
 pub(super) fn unmark(dir: &Path, sync: Sync) -> Result<(), FileError> {
     let mark = dir.join(MARK);
     remove(&mark)?;
-    sync_directory_of(&mark, sync)
+    DurableFile::real(mark, sync).sync_directory()
 }
 
 /// Removes the data of a node, but not its identity.

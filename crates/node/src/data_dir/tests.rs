@@ -166,8 +166,8 @@ fn the_data_of_a_removed_node_is_not_used_again() {
     let day = std::time::Duration::from_secs(24 * 60 * 60);
     let mut data = open(&dir).expect("new");
     data.become_member(MEMBERSHIP).expect("new");
-    fs::write(data.catalog_file(), "old").expect("written");
-    data.on_removal()().expect("written");
+    fs::write(data.catalog_file().path, "old").expect("written");
+    data.removal_mark().create_empty().expect("written");
     drop(data);
     check_refused(&dir, &["was removed from its cluster", "node.rejoin"]);
 

@@ -53,7 +53,7 @@ pub(crate) async fn run<R, E>(
             continue;
         }
         changes.mark_unchanged();
-        for hub in hubs.doomed() {
+        for hub in hubs.being_deleted() {
             attempts.entry(hub).or_insert_with(Attempt::first);
         }
         let now = Instant::now();
@@ -181,7 +181,7 @@ mod tests {
         Arc::new(follow(decided, Creation::Explicit))
     }
 
-    async fn doomed(hubs: &HubRegistry, hub: &str) -> HubId {
+    async fn being_deleted(hubs: &HubRegistry, hub: &str) -> HubId {
         let id = hubs.create(&name(hub)).await.expect("created");
         hubs.delete(&name(hub)).await.expect("deleted");
         id
@@ -190,20 +190,20 @@ mod tests {
     /// Waits in simulated time until the content of all deleted hubs has been removed.
     async fn settled(hubs: &HubRegistry) {
         for _ in 0..10_000 {
-            if hubs.doomed().is_empty() {
+            if hubs.being_deleted().is_empty() {
                 return;
             }
             // tidy: the clock is paused
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        panic!("not removed: {:?}", hubs.doomed());
+        panic!("not removed: {:?}", hubs.being_deleted());
     }
 
     #[tokio::test(start_paused = true)]
     async fn deleted_hubs_are_removed_twice_and_then_forgotten() {
         let decided = Decided::new();
         let hubs = hubs(&decided);
-        let before = doomed(&hubs, "before").await;
+        let before = being_deleted(&hubs, "before").await;
         let content = Content::default();
         let job = content.start(&hubs);
         settled(&hubs).await;
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(calls, [before, before]);
         assert!(pause >= SECOND_REMOVAL, "{pause:?}");
 
-        let after = doomed(&hubs, "after").await;
+        let after = being_deleted(&hubs, "after").await;
         settled(&hubs).await;
         assert_eq!(content.calls().0, [before, before, after, after]);
         job.abort();
@@ -221,12 +221,12 @@ mod tests {
     async fn failed_removal_is_retried_with_growing_pauses() {
         let decided = Decided::new();
         let hubs = hubs(&decided);
-        let hub = doomed(&hubs, "a").await;
+        let hub = being_deleted(&hubs, "a").await;
         let content = Content::failing(20);
         let job = content.start(&hubs);
         // The job is aborted in the middle, as if the node were stopped.
         while content.calls().0.len() < 15 {
-            assert_eq!(hubs.doomed(), [hub]);
+            assert_eq!(hubs.being_deleted(), [hub]);
             // tidy: the clock is paused
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -238,19 +238,19 @@ mod tests {
         drop(hubs);
 
         let hubs = self::hubs(&decided);
-        assert_eq!(hubs.doomed(), [hub]);
+        assert_eq!(hubs.being_deleted(), [hub]);
         let job = content.start(&hubs);
         settled(&hubs).await;
         assert_eq!(content.calls().0.len(), 22);
         job.abort();
-        assert!(self::hubs(&decided).doomed().is_empty());
+        assert!(self::hubs(&decided).being_deleted().is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_one_node_removes() {
         let decided = Decided::new();
         let hubs = hubs(&decided);
-        let hub = doomed(&hubs, "a").await;
+        let hub = being_deleted(&hubs, "a").await;
         let responsible = Arc::new(std::sync::atomic::AtomicBool::new(false));
         let (ours, content) = (responsible.clone(), Content::default());
         let called = content.clone();
@@ -273,8 +273,8 @@ mod tests {
     async fn one_failing_removal_does_not_stop_the_others() {
         let decided = Decided::new();
         let hubs = hubs(&decided);
-        let stuck = doomed(&hubs, "stuck").await;
-        let other = doomed(&hubs, "other").await;
+        let stuck = being_deleted(&hubs, "stuck").await;
+        let other = being_deleted(&hubs, "other").await;
         let remove = move |hub| {
             std::future::ready(match hub == stuck {
                 true => Err("too much waits"),
@@ -282,11 +282,11 @@ mod tests {
             })
         };
         let job = tokio::spawn(run(hubs.clone(), || true, remove));
-        while hubs.doomed().contains(&other) {
+        while hubs.being_deleted().contains(&other) {
             // tidy: the clock is paused
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        assert_eq!(hubs.doomed(), [stuck]);
+        assert_eq!(hubs.being_deleted(), [stuck]);
         job.abort();
     }
 }

@@ -70,7 +70,7 @@ async fn changes_fail_while_the_cluster_is_unavailable() {
         );
     }
     assert_eq!(hubs.resolve(&name("a")), Some(id));
-    assert!(hubs.doomed().is_empty());
+    assert!(hubs.being_deleted().is_empty());
 }
 
 #[tokio::test]
@@ -85,7 +85,7 @@ async fn deleted_hubs_are_doomed_until_they_are_removed_and_their_ids_never_come
     gone.await;
     assert_eq!(hubs.resolve(&lower), None);
     assert!(hubs.gone(&lower).now_or_never().is_none());
-    assert_eq!(hubs.doomed(), [first]);
+    assert_eq!(hubs.being_deleted(), [first]);
     hubs.delete(&lower)
         .await
         .expect("nothing to delete is no error");
@@ -96,7 +96,7 @@ async fn deleted_hubs_are_doomed_until_they_are_removed_and_their_ids_never_come
         hubs.removed(hub).await.expect("noted");
     }
     let another_node = follow(&decided, Creation::Explicit);
-    assert!(another_node.doomed().is_empty());
+    assert!(another_node.being_deleted().is_empty());
     assert_eq!(another_node.resolve(&lower), Some(second));
 }
 
@@ -105,14 +105,14 @@ async fn recreating_gives_the_name_to_an_empty_hub() {
     let decided = Decided::new();
     let hubs = follow(&decided, Creation::Explicit);
     let first = hubs.recreate(&name("a")).await.expect("created");
-    assert!(hubs.doomed().is_empty());
+    assert!(hubs.being_deleted().is_empty());
     let lower = name("a");
     let mut gone = Box::pin(hubs.gone(&lower));
     assert!(gone.as_mut().now_or_never().is_none());
     let second = hubs.recreate(&name("A")).await.expect("created anew");
     gone.await;
     assert!(hubs.gone(&lower).now_or_never().is_none());
-    assert_eq!(hubs.doomed(), [first]);
+    assert_eq!(hubs.being_deleted(), [first]);
     assert_eq!(hubs.list(), [(second, name("A"))]);
 }
 
@@ -167,8 +167,8 @@ async fn doomed_hubs_count_until_they_are_removed() {
     }
     let error = hubs.create(&name("b")).await.expect_err("too many");
     assert!(error.to_string().contains("still being removed"), "{error}");
-    let doomed = hubs.doomed();
-    hubs.removed(doomed[0]).await.expect("noted");
+    let being_deleted = hubs.being_deleted();
+    hubs.removed(being_deleted[0]).await.expect("noted");
     hubs.create(&name("b")).await.expect("there is room");
 }
 

@@ -8,9 +8,7 @@ use std::time::Duration;
 use longhaul_engine::Reply;
 use longhaul_engine::tables::PartitionState;
 use longhaul_peer::MemoryLinks;
-use longhaul_replication::{
-    CheckpointThread, GroupConfig, GroupLog, Network, NodeId, RemoteConfig,
-};
+use longhaul_replication::{BlockingThread, GroupConfig, GroupLog, Network, NodeId, RemoteConfig};
 use longhaul_storage::{MemStore, Outgoing, PartitionTables, Store};
 use longhaul_types::{PartitionCount, PartitionId};
 use longhaul_wal::testing::SimFiles;
@@ -57,7 +55,7 @@ impl Cluster {
             network: MemoryLinks::new(),
             members: Vec::new(),
             config: Config {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 ..config
             },
         };
@@ -83,7 +81,7 @@ impl Cluster {
             node: id,
             config: self.config.clone(),
             group_config: GroupConfig {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 keeps_log: false,
                 ..GroupConfig::default()
             },
@@ -91,7 +89,7 @@ impl Cluster {
                 id,
                 self.network.of(id),
                 RemoteConfig {
-                    snapshot_thread: CheckpointThread::Caller,
+                    snapshot_thread: BlockingThread::Caller,
                     ..RemoteConfig::default()
                 },
             ),

@@ -9,7 +9,7 @@ use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_peer::MemoryLinks;
-use longhaul_replication::{CheckpointThread, GroupConfig, GroupId, Network, NodeId, RemoteConfig};
+use longhaul_replication::{BlockingThread, GroupConfig, GroupId, Network, NodeId, RemoteConfig};
 use longhaul_storage::{MemStore, PartitionTables, Store};
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
 use longhaul_wal::testing::SimFiles;
@@ -100,11 +100,11 @@ impl Node {
             count,
             node: NodeId(1),
             config: Config {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 ..config
             },
             group_config: GroupConfig {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 keeps_log: false,
                 ..GroupConfig::default()
             },

@@ -48,7 +48,7 @@ impl WeakWorkerStreams {
 
 #[derive(Default)]
 struct Registry {
-    by_hub: RwLock<HashMap<HubId, Takers>>,
+    by_hub: RwLock<HashMap<HubId, HubStreams>>,
     partitions: RwLock<Arc<[Partition]>>,
     last_id: AtomicU64,
     draining: AtomicBool,
@@ -61,7 +61,7 @@ struct Registry {
 
 /// The streams that take work of one hub.
 #[derive(Default)]
-struct Takers {
+struct HubStreams {
     streams: Vec<Arc<StreamState>>,
     /// Subscriptions for streams of other nodes.
     watches: Vec<Arc<SubscriptionState>>,
@@ -69,7 +69,7 @@ struct Takers {
     awaited: Vec<Arc<AwaitedWork>>,
 }
 
-impl Takers {
+impl HubStreams {
     /// Wakes the streams of the other kind when a stream with the capabilities `left` takes no more work. They may now
     /// get instances that were left to that stream because they cannot replay them.
     fn wake_streams_of_other_kind(&self, left: Capabilities) {
@@ -181,7 +181,7 @@ impl WorkerStreams {
         });
     }
 
-    fn remove(&self, hub: HubId, remove: impl FnOnce(&mut Takers)) {
+    fn remove(&self, hub: HubId, remove: impl FnOnce(&mut HubStreams)) {
         let mut by_hub = self.0.by_hub.write();
         if let Some(takers) = by_hub.get_mut(&hub) {
             remove(takers);

@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 pub use self::port::{CallError, Calls, Port, PortSetup};
-use self::serve::{Caller, Doors};
+use self::serve::{Caller, PortServices};
 
 use crate::{
     addresses::Addresses,
@@ -186,14 +186,14 @@ impl GrpcLinks {
             closing: CancellationToken::new(),
         });
         let mut jobs = JoinSet::new();
-        let doors = Doors {
+        let services = PortServices {
             config: shared.config,
             guard: shared.guard.clone(),
             links: Some(shared.clone()),
             also,
         };
         let mut listen = setup.listen;
-        jobs.spawn(async move { serve::serve(doors, &mut *listen).await });
+        jobs.spawn(async move { serve::serve(services, &mut *listen).await });
         if let Guard::Tls(tls) = &shared.guard {
             jobs.spawn(tls.clone().keep_fresh());
         }

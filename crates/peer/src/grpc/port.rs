@@ -10,7 +10,7 @@ use tonic::{service::Routes, transport::Channel};
 
 use super::{
     Dial, GrpcConfig, Guard, Listen, Refusal, Security, StartError, dial,
-    serve::{self, Doors},
+    serve::{self, PortServices},
 };
 
 /// The parameters of [`Port::open`].
@@ -33,9 +33,9 @@ pub struct Port {
 
 /// Makes calls to nodes whose ids are not known. Clones share their state.
 #[derive(Clone)]
-pub struct Calls(Arc<Way>);
+pub struct Calls(Arc<Dialer>);
 
-struct Way {
+struct Dialer {
     config: GrpcConfig,
     guard: Guard,
     dial: Arc<dyn Dial>,
@@ -74,14 +74,14 @@ impl Port {
         if let Guard::Tls(tls) = &guard {
             jobs.spawn(tls.clone().keep_fresh());
         }
-        let way = Way {
+        let dialer = Dialer {
             config: setup.config,
             guard,
             dial: setup.dial,
             _jobs: jobs,
         };
         Ok(Self {
-            calls: Calls(Arc::new(way)),
+            calls: Calls(Arc::new(dialer)),
             listen: setup.listen,
         })
     }
@@ -103,14 +103,14 @@ impl Port {
     /// Serves calls, but no links, until `until` resolves, and returns its result. Calls in progress at that time are
     /// lost.
     pub async fn serve<T>(&mut self, routes: Routes, until: impl Future<Output = T>) -> T {
-        let doors = Doors {
+        let services = PortServices {
             config: self.calls.0.config,
             guard: self.calls.0.guard.clone(),
             links: None,
             also: Some(routes),
         };
         tokio::select! {
-            () = serve::serve(doors, &mut *self.listen) => unreachable!("it never returns"),
+            () = serve::serve(services, &mut *self.listen) => unreachable!("it never returns"),
             happened = until => happened,
         }
     }

@@ -42,7 +42,7 @@ pub(super) struct Caller {
 
 /// The services behind the port.
 #[derive(Clone)]
-pub(super) struct Doors {
+pub(super) struct PortServices {
     pub(super) config: GrpcConfig,
     pub(super) guard: Guard,
     /// The links. Absent while the node has no id.
@@ -51,7 +51,7 @@ pub(super) struct Doors {
     pub(super) also: Option<Routes>,
 }
 
-impl Doors {
+impl PortServices {
     async fn answer(
         self,
         caller: Caller,
@@ -92,15 +92,15 @@ fn path_is_of(service: &str, path: &str) -> bool {
 }
 
 /// Accepts and serves connections. Never returns; if the future is dropped, all connections are closed.
-pub(super) async fn serve(doors: Doors, listen: &mut dyn Listen) {
+pub(super) async fn serve(services: PortServices, listen: &mut dyn Listen) {
     let (mut connections, warnings) = (JoinSet::new(), RecentWarnings::default());
     loop {
-        let full = connections.len() >= doors.config.connections_max;
+        let full = connections.len() >= services.config.connections_max;
         tokio::select! {
             Some(_) = connections.join_next() => {}
             socket = listen.accept(), if !full => match socket {
                 Ok(socket) => {
-                    connections.spawn(connection(doors.clone(), socket, warnings.clone()));
+                    connections.spawn(connection(services.clone(), socket, warnings.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -115,9 +115,9 @@ pub(super) async fn serve(doors: Doors, listen: &mut dyn Listen) {
 }
 
 /// Serves one connection until it ends.
-async fn connection(doors: Doors, socket: Socket, warnings: RecentWarnings) {
+async fn connection(services: PortServices, socket: Socket, warnings: RecentWarnings) {
     let peer = socket.peer;
-    if let Err(refusal) = doors.guard.admit(peer) {
+    if let Err(refusal) = services.guard.admit(peer) {
         meters::refused(&refusal);
         if warnings.is_due(peer.ip().to_string()) {
             tracing::warn!(%peer, %refusal, "a node's connection was refused");
@@ -125,8 +125,8 @@ async fn connection(doors: Doors, socket: Socket, warnings: RecentWarnings) {
         return;
     }
     let protected = time::timeout(
-        doors.config.handshake_timeout,
-        protect(&doors.guard, socket.io),
+        services.config.handshake_timeout,
+        protect(&services.guard, socket.io),
     );
     let (io, caller) = match protected.await {
         Ok(Ok(protected)) => protected,
@@ -147,9 +147,9 @@ async fn connection(doors: Doors, socket: Socket, warnings: RecentWarnings) {
             );
         }
     };
-    let served = builder(&doors.config).serve_connection(
+    let served = builder(&services.config).serve_connection(
         TokioIo::new(io),
-        service_fn(move |request| doors.clone().answer(caller.clone(), request)),
+        service_fn(move |request| services.clone().answer(caller.clone(), request)),
     );
     if let Err(error) = served.await {
         tracing::debug!(%peer, %error, "a node's connection ended with an error");

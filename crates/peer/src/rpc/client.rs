@@ -25,7 +25,7 @@ use crate::link::{Class, Link, LinkReceiver, LinkSender, Links};
 pub(super) const WINDOW_BYTES: usize = 64 << 20;
 
 /// The connection with one node. It uses one link after another.
-pub(super) struct Way {
+pub(super) struct PeerChannel {
     to: NodeId,
     state: Mutex<State>,
 }
@@ -38,7 +38,7 @@ struct State {
     session: Result<Arc<Session>, String>,
 }
 
-impl Way {
+impl PeerChannel {
     pub(super) fn new(to: NodeId) -> Self {
         Self {
             to,
@@ -93,48 +93,48 @@ impl Way {
 
 /// Opens one link after another, and serves each until it breaks. Never returns.
 pub(super) async fn keep(
-    way: Arc<Way>,
+    channel: Arc<PeerChannel>,
     links: Arc<dyn Links>,
     class: Class,
     events: Arc<dyn ConnectionEvents>,
 ) {
     loop {
-        match links.open(way.to, class).await {
+        match links.open(channel.to, class).await {
             Ok(link) => {
-                let mut open = Open::begin(&way, &*events, link.version);
+                let mut open = Open::begin(&channel, &*events, link.version);
                 open.reason = open
                     .session
                     .run(link, &mut |notice| {
-                        events.told(way.to, notice);
+                        events.on_notice(channel.to, notice);
                     })
                     .await;
                 tracing::debug!(
-                    node = %way.to,
+                    node = %channel.to,
                     %class,
                     reason = open.reason,
                     "lost a link with a node; opening another one"
                 );
             }
-            Err(error) => way.not_opened(error.to_string()),
+            Err(error) => channel.not_opened(error.to_string()),
         }
     }
 }
 
 /// A link in use. When it is dropped for any reason, its requests fail and the loss is reported.
 struct Open<'a> {
-    way: &'a Way,
+    channel: &'a PeerChannel,
     events: &'a dyn ConnectionEvents,
     session: Arc<Session>,
     reason: String,
 }
 
 impl<'a> Open<'a> {
-    fn begin(way: &'a Way, events: &'a dyn ConnectionEvents, version: u32) -> Self {
+    fn begin(channel: &'a PeerChannel, events: &'a dyn ConnectionEvents, version: u32) -> Self {
         let session = Arc::new(Session::new());
-        way.opened(session.clone(), version);
-        events.opened(way.to);
+        channel.opened(session.clone(), version);
+        events.opened(channel.to);
         Self {
-            way,
+            channel,
             events,
             session,
             reason: "this node has closed the link".to_owned(),
@@ -144,9 +144,9 @@ impl<'a> Open<'a> {
 
 impl Drop for Open<'_> {
     fn drop(&mut self) {
-        self.way.lost(self.reason.clone());
+        self.channel.lost(self.reason.clone());
         self.session.end(&self.reason);
-        self.events.lost(self.way.to);
+        self.events.lost(self.channel.to);
     }
 }
 

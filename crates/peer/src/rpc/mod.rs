@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 use tokio::{runtime::Handle, task::JoinSet};
 
 use self::{
-    client::{Session, Way},
+    client::{PeerChannel, Session},
     server::Outgoing,
 };
 use crate::identity::Versions;
@@ -66,7 +66,7 @@ pub trait ConnectionEvents: Send + Sync + 'static {
     /// A link is open, so the node can be called from now on.
     fn opened(&self, node: NodeId);
     /// The node has sent a notice. Responses that it sent before have been delivered to their callers.
-    fn told(&self, node: NodeId, notice: Bytes);
+    fn on_notice(&self, node: NodeId, notice: Bytes);
     /// The last opened link is lost, and all requests on it have failed.
     fn lost(&self, node: NodeId);
 }
@@ -131,13 +131,13 @@ struct Running {
     class: Class,
     events: Arc<dyn ConnectionEvents>,
     runtime: Handle,
-    kept: Mutex<BTreeMap<NodeId, Kept>>,
+    kept: Mutex<BTreeMap<NodeId, PeerEntry>>,
     _answering: JoinSet<()>,
 }
 
 /// A node with which a link is kept.
-struct Kept {
-    way: Arc<Way>,
+struct PeerEntry {
+    channel: Arc<PeerChannel>,
     _job: JoinSet<()>,
 }
 
@@ -179,10 +179,10 @@ impl RpcEndpoint {
     /// # Errors
     /// [`RpcError`]; at once, if there is no link.
     pub async fn call(&self, to: NodeId, request: Bytes) -> Result<Bytes, RpcError> {
-        let way = self.0.kept.lock().get(&to).map(|kept| kept.way.clone());
-        let way =
-            way.ok_or_else(|| RpcError::NotSent(format!("no link is kept with node {to}")))?;
-        let session = way.session().map_err(RpcError::NotSent)?;
+        let channel = self.0.kept.lock().get(&to).map(|kept| kept.channel.clone());
+        let channel =
+            channel.ok_or_else(|| RpcError::NotSent(format!("no link is kept with node {to}")))?;
+        let session = channel.session().map_err(RpcError::NotSent)?;
         session.call(request).await
     }
 
@@ -190,7 +190,7 @@ impl RpcEndpoint {
     #[must_use]
     pub fn channel(&self, to: NodeId) -> Option<RpcChannel> {
         let kept = self.0.kept.lock();
-        let session = kept.get(&to)?.way.session();
+        let session = kept.get(&to)?.channel.session();
         session.ok().map(RpcChannel)
     }
 
@@ -204,7 +204,9 @@ impl RpcEndpoint {
     #[must_use]
     pub fn contacts(&self) -> BTreeMap<NodeId, Contact> {
         let kept = self.0.kept.lock();
-        let contacts = kept.iter().map(|(node, kept)| (*node, kept.way.contact()));
+        let contacts = kept
+            .iter()
+            .map(|(node, kept)| (*node, kept.channel.contact()));
         contacts.collect()
     }
 }
@@ -215,7 +217,7 @@ impl RpcEndpoint {
     #[must_use]
     pub fn common_version(&self) -> u32 {
         let kept = self.0.kept.lock();
-        let versions = kept.values().map(|kept| kept.way.version());
+        let versions = kept.values().map(|kept| kept.channel.version());
         versions
             .map(|version| version.unwrap_or(Versions::OURS.oldest))
             .chain([self.0.links.speaks().newest])
@@ -225,17 +227,17 @@ impl RpcEndpoint {
 }
 
 impl Running {
-    fn begin(&self, node: NodeId) -> Kept {
-        let way = Arc::new(Way::new(node));
+    fn begin(&self, node: NodeId) -> PeerEntry {
+        let channel = Arc::new(PeerChannel::new(node));
         let mut job = JoinSet::new();
         let keeping = client::keep(
-            way.clone(),
+            channel.clone(),
             self.links.clone(),
             self.class,
             self.events.clone(),
         );
         job.spawn_on(keeping, &self.runtime);
-        Kept { way, _job: job }
+        PeerEntry { channel, _job: job }
     }
 }
 

@@ -155,7 +155,7 @@ impl ConnectionEvents for Heard {
         self.note(Event::Opened(node));
     }
 
-    fn told(&self, node: NodeId, notice: Bytes) {
+    fn on_notice(&self, node: NodeId, notice: Bytes) {
         self.note(Event::Told(node, notice));
     }
 

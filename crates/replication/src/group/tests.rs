@@ -13,7 +13,7 @@ use tokio::time;
 use super::*;
 use crate::{
     GroupFault,
-    config::CheckpointThread,
+    config::BlockingThread,
     network::RemoteConfig,
     testing::{FAULT, Ledger, LogDisk, PANIC},
 };
@@ -49,7 +49,7 @@ impl Node {
         let faults = watch::Sender::new(None);
         *self.fault.lock() = faults.clone();
         let config = GroupConfig {
-            checkpoint_thread: CheckpointThread::Caller,
+            checkpoint_thread: BlockingThread::Caller,
             keeps_log: self.keeps_log,
             ..GroupConfig::default()
         };
@@ -248,7 +248,7 @@ async fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> 
 async fn a_checkpoint_may_block_a_thread_of_its_own() {
     let node = single();
     let config = GroupConfig {
-        checkpoint_thread: CheckpointThread::Blocking,
+        checkpoint_thread: BlockingThread::Pool,
         ..GroupConfig::default()
     };
     let setup = GroupSetup {

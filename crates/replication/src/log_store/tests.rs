@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::{
-    config::CheckpointThread,
+    config::BlockingThread,
     state_machine::StateMachine,
     testing::{Ledger, LogDisk},
     types::Content,
@@ -46,7 +46,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, (TempDir, Wal)> for Builde
             faults.clone(),
         );
         let ledger = Ledger::unordered().machine();
-        let machine = StateMachine::new(ledger, log.clone(), CheckpointThread::Caller, faults);
+        let machine = StateMachine::new(ledger, log.clone(), BlockingThread::Caller, faults);
         Ok(((dir, wal), log, machine.expect("a new ledger")))
     }
 }

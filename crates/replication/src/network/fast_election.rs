@@ -27,7 +27,7 @@ use super::Attached;
 use crate::types::{NodeId, TypeConfig, Vote};
 
 /// Delay between the campaigns of two followers that are next to each other in the order of campaigns.
-const TURN: Duration = Duration::from_millis(150);
+const CAMPAIGN_STAGGER: Duration = Duration::from_millis(150);
 
 /// How long a replica waits for a change after it has campaigned, before it does so again. Doubles with each attempt,
 /// because votes have to be durable and disks can be slow.
@@ -130,7 +130,7 @@ impl Attached {
         let Some(turn) = turn.filter(|_| leader == Some(gone)) else {
             return;
         };
-        self.ask(term, TURN * turn).await;
+        self.ask(term, CAMPAIGN_STAGGER * turn).await;
     }
 
     /// Looks at this replica's response to a candidate. If it has rejected a candidate that replaces a lost leader,
@@ -189,7 +189,7 @@ impl Attached {
                 () = self.candidacy.0.now.notified() => return false,
                 changed = time::timeout(timeout, WatchReceiver::changed(&mut seen)) => match changed {
                     // Another replica campaigns. Votes take a while.
-                    Ok(Ok(())) => timeout = timeout.max(2 * TURN),
+                    Ok(Ok(())) => timeout = timeout.max(2 * CAMPAIGN_STAGGER),
                     // The replica has stopped.
                     Ok(Err(_)) => return true,
                     Err(_) => return false,
@@ -233,7 +233,7 @@ impl Attached {
 /// would take each other's votes every time, because all nodes have their ticks at the same time.
 fn campaign_delay(quiet: u64, limit: u64, turn: u32) -> Option<Duration> {
     let over = quiet.checked_sub(limit + u64::from(turn))?;
-    (over % PAUSE == 0).then(|| TURN * turn)
+    (over % PAUSE == 0).then(|| CAMPAIGN_STAGGER * turn)
 }
 
 /// Returns this node's place in the order in which the remaining voters campaign, or `None` if it has no vote. The

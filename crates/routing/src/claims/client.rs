@@ -294,7 +294,7 @@ impl ConnectionEvents for Client {
         }
     }
 
-    fn told(&self, node: NodeId, notice: Bytes) {
+    fn on_notice(&self, node: NodeId, notice: Bytes) {
         let mut registry = self.0.registry.lock();
         match wire::decode_notice(notice) {
             Ok(Notice::Ready {

@@ -19,7 +19,7 @@ use longhaul_partition::{
     StreamSpec, WorkerName, WorkerStream,
 };
 use longhaul_peer::{Class, Contact, MemoryLinks, RpcHandler, RpcSetup};
-use longhaul_replication::{CheckpointThread, GroupConfig, GroupId, Network, RemoteConfig};
+use longhaul_replication::{BlockingThread, GroupConfig, GroupId, Network, RemoteConfig};
 use longhaul_storage::{MemStore, PartitionTables, Store};
 use longhaul_types::{NodeId, PartitionCount, PartitionId};
 use tokio::sync::watch;
@@ -42,7 +42,7 @@ struct World {
 struct Node {
     partitions: Partitions,
     rpc: RpcEndpoint,
-    desk: Arc<RequestHandler>,
+    handler: Arc<RequestHandler>,
 }
 
 /// Handles claims. Tests can hold back the responses.
@@ -145,7 +145,7 @@ impl World {
 
     /// Returns the number of requests between all nodes.
     fn asked(&self) -> usize {
-        let asked = |(_, node): &(NodeId, Node)| node.desk.asked.load(Ordering::Relaxed);
+        let asked = |(_, node): &(NodeId, Node)| node.handler.asked.load(Ordering::Relaxed);
         self.nodes.iter().map(asked).sum()
     }
 }
@@ -161,11 +161,11 @@ impl Node {
             node,
             config: Config {
                 turn_patience,
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 ..Config::default()
             },
             group_config: GroupConfig {
-                checkpoint_thread: CheckpointThread::Caller,
+                checkpoint_thread: BlockingThread::Caller,
                 ..GroupConfig::default()
             },
             network: Network::remote(node, MemoryLinks::new().of(node), RemoteConfig::default()),
@@ -178,7 +178,7 @@ impl Node {
         let partitions = start_single_node(setup, vec![(tables, log)]);
         let partitions = partitions.await.expect("starts");
         let claims = Claims::start(&partitions, Arc::new(Plain));
-        let desk = Arc::new(RequestHandler {
+        let handler = Arc::new(RequestHandler {
             claims: claims.clone(),
             asked: AtomicUsize::new(0),
             held: watch::Sender::new(false),
@@ -186,14 +186,14 @@ impl Node {
         let rpc = RpcEndpoint::start(RpcSetup {
             links: links.of(node),
             class: Class::Forward,
-            answers: desk.clone(),
+            answers: handler.clone(),
             events: claims.events(),
         });
         claims.serve(&rpc);
         Self {
             partitions,
             rpc,
-            desk,
+            handler,
         }
     }
 
@@ -425,7 +425,7 @@ async fn when_the_link_is_cut_slots_are_free_and_items_offered_again() {
 async fn an_open_claim_leaves_no_leases_when_its_link_is_cut() {
     let world = World::start(&[ONE, TWO]).await;
     world.node(TWO).create("a").await;
-    world.node(TWO).desk.held.send_replace(true);
+    world.node(TWO).handler.held.send_replace(true);
     let mut stream = world.node(ONE).stream(3);
     nothing(&mut stream).await;
     assert_eq!(
@@ -448,13 +448,13 @@ async fn items_for_a_stream_that_has_ended_are_given_back() {
         let mut stream = world.node(ONE).stream(1);
         next(&mut stream).await;
         let mut second = world.node(ONE).stream(1);
-        world.node(TWO).desk.held.send_replace(true);
+        world.node(TWO).handler.held.send_replace(true);
         world.nothing_yet(&mut second).await;
         drop((stream, second));
         let mut local = world.node(TWO).stream(2);
         assert_eq!(next(&mut local).await.key(), &key("a"), "at once");
         world.nothing_yet(&mut local).await;
-        world.node(TWO).desk.held.send_replace(false);
+        world.node(TWO).handler.held.send_replace(false);
         assert_eq!(next(&mut local).await.key(), &key("b"));
     })
     .await;
@@ -578,7 +578,7 @@ async fn subscriptions_end_with_the_streams_and_the_link_of_a_node() {
     let world = World::start(&[ONE, TWO]).await;
     let mut stream = world.node(ONE).stream(2);
     nothing(&mut stream).await;
-    let claims = &world.node(TWO).desk.claims;
+    let claims = &world.node(TWO).handler.claims;
     assert_eq!(claims.server.watches(), 1);
     drop(stream);
     until(|| claims.server.watches() == 0).await;

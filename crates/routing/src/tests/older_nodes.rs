@@ -30,7 +30,7 @@ impl RpcHandler for Silent {
 
 impl ConnectionEvents for Silent {
     fn opened(&self, _: NodeId) {}
-    fn told(&self, _: NodeId, _: Bytes) {}
+    fn on_notice(&self, _: NodeId, _: Bytes) {}
     fn lost(&self, _: NodeId) {}
 }
 

@@ -226,6 +226,30 @@ async fn an_instance_without_a_worker_is_explained_and_controlled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_chain_of_causes_ends_with_the_work_that_lacks_a_worker() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    let registry =
+        Registry::default().orchestrator("Flow", |turn: &Turn<'_>| match turn.instance_id {
+            "parent" => vec![actions::create_child(0, "Flow", "child".to_owned(), None)],
+            _ => vec![actions::schedule_activity(0, "Step", None)],
+        });
+    let (client, slots) = (
+        connect_to(&node, "default").await,
+        Slots::of_each(NonZeroU32::MIN),
+    );
+    let worker = Worker::start(client, registry, slots, History::Inline);
+    let start = json!({ "name": "Flow", "instanceId": "parent" });
+    done(&node, &format!("{HUB}/orchestrations"), start).await;
+    let parent = format!("{HUB}/orchestrations/parent/why");
+    let why = until(&node, &parent, |it| it["chain"][1]["work"] == "activity").await;
+    assert_eq!(why["chain"][1]["instanceId"], "child", "{why}");
+    assert_eq!(why["chain"][0].get("work"), None, "{why}");
+    drop(worker);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_run_is_followed_from_its_start_to_its_end() {
     let dir = new_dir();
     let node = start_in(&dir).await;

@@ -62,7 +62,7 @@ impl PartitionTables {
     ///
     /// # Errors
     /// [`TableFault`] if the store is broken.
-    pub fn look(&mut self) -> Result<QuerySnapshot, TableFault> {
+    pub fn query_snapshot(&mut self) -> Result<QuerySnapshot, TableFault> {
         Ok(QuerySnapshot {
             rows: self.rows.view()?,
             unwritten: self.residents.look(),

@@ -1,4 +1,4 @@
-//! The file operations that the log needs, as traits, so that a simulation can replace the disk.
+//! The file operations that the log and the small files of a node need, as traits, so that a simulation can replace the disk.
 
 use std::fmt::Debug;
 use std::io;
@@ -23,6 +23,19 @@ pub trait Files: Debug + Send + Sync {
 
     /// Creates a file for reading and writing; an existing one is emptied.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>>;
+
+    /// Does the same for a file that only its owner may read.
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        self.create(path)
+    }
+
+    /// Returns the whole content of a file. Fails with [`io::ErrorKind::NotFound`] if there is none.
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        let file = self.open(path)?;
+        let mut content = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
+        file.read_at(&mut content, 0)?;
+        Ok(content)
+    }
 
     /// Opens an existing file for reading and writing. Fails with [`io::ErrorKind::NotFound`] if
     /// there is none.

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -26,13 +26,15 @@ impl Files for RealFiles {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        let file = fs::File::options()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(path)?;
-        Ok(Arc::new(file))
+        create(path, 0o666)
+    }
+
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        create(path, 0o600)
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        fs::read(path)
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
@@ -63,6 +65,12 @@ impl Files for RealFiles {
         flock(&file, FlockOperation::NonBlockingLockExclusive)?;
         Ok(Box::new(FileLock(file)))
     }
+}
+
+fn create(path: &Path, mode: u32) -> io::Result<Arc<dyn File>> {
+    let mut options = fs::File::options();
+    options.read(true).write(true).create(true).truncate(true);
+    Ok(Arc::new(options.mode(mode).open(path)?))
 }
 
 impl File for fs::File {

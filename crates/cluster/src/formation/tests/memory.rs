@@ -12,8 +12,9 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time;
 
-use super::{founding, join};
+use super::{join, spec};
 use crate::catalog::{Command, Join, Reply};
+use crate::durable_file::{DurableFile, Sync};
 use crate::formation::{
     Admitted, Begin, Call, CallFailure, ClusterMembership, Denied, Description, Formation,
     FormationError, FormationHandler, FormationSetup, FormationStatus, FormationTransport,
@@ -29,7 +30,7 @@ struct Net(Arc<Mutex<Wires>>);
 
 #[derive(Default)]
 struct Wires {
-    desks: BTreeMap<Box<str>, Arc<FormationHandler>>,
+    handlers: BTreeMap<Box<str>, Arc<FormationHandler>>,
     /// Percentage of requests, and of responses, that are lost.
     lost: u64,
     random: u64,
@@ -60,18 +61,15 @@ impl Net {
         async move {
             // tidy: the clock is paused; this is the latency of a packet.
             time::sleep(Duration::from_millis(3)).await;
-            let desk = net.0.lock().desks.get(&address).cloned();
-            let Some(desk) = desk.filter(|_| !net.chance()) else {
+            let handler = net.0.lock().handlers.get(&address).cloned();
+            let Some(handler) = handler.filter(|_| !net.chance()) else {
                 return Err(lost());
             };
-            let answer = answer(desk).await;
+            let answer = answer(handler).await;
             if net.chance() {
                 return Err(lost());
             }
-            answer.map_err(|denied| match denied {
-                Denied::Later(reason) => CallFailure::Unreachable(reason),
-                Denied::Refused(reason) => CallFailure::Refused(reason),
-            })
+            answer.map_err(CallFailure::from)
         }
         .boxed()
     }
@@ -79,18 +77,20 @@ impl Net {
 
 impl FormationTransport for Net {
     fn describe(&self, address: &str) -> Call<Description> {
-        self.call(address, |desk| async move { Ok(desk.describe()) }.boxed())
+        self.call(address, |handler| {
+            async move { Ok(handler.describe()) }.boxed()
+        })
     }
 
     fn invite(&self, address: &str, invitation: Invitation) -> Call<()> {
-        self.call(address, |desk| {
-            async move { desk.be_invited(invitation) }.boxed()
+        self.call(address, |handler| {
+            async move { handler.accept_invitation(invitation) }.boxed()
         })
     }
 
     fn join(&self, address: &str, join: Join) -> Call<Admitted> {
-        self.call(address, |desk| {
-            async move { desk.admit(join).await }.boxed()
+        self.call(address, |handler| {
+            async move { handler.admit(join).await }.boxed()
         })
     }
 }
@@ -130,10 +130,9 @@ impl Node {
                 .collect(),
             known,
             begin: Begin::WithPeers,
-            founding: founding(self.id),
-            record: self.directory.path().join("formation.bin"),
-            sync: false,
-            way: Arc::new(net.clone()),
+            spec: spec(self.id),
+            record: DurableFile::real(self.directory.path().join("formation.bin"), Sync::Never),
+            transport: Arc::new(net.clone()),
         };
         Formation::new(setup).expect("a record that can be read")
     }
@@ -144,7 +143,7 @@ impl Node {
         }
         let formation = self.formation(net, None);
         let address = join(self.name, self.id).addresses.peers;
-        net.0.lock().desks.insert(address, formation.desk());
+        net.0.lock().handlers.insert(address, formation.handler());
         let (mut job, settled) = (JoinSet::new(), self.settled.clone());
         *settled.lock() = None;
         let settling = formation.clone();
@@ -157,7 +156,7 @@ impl Node {
 
     fn crash(&mut self, net: &Net) {
         let address = join(self.name, self.id).addresses.peers;
-        net.0.lock().desks.remove(&address);
+        net.0.lock().handlers.remove(&address);
         self.running = None;
     }
 
@@ -169,7 +168,7 @@ impl Node {
     /// Returns the identity in the node's formation record.
     fn recorded(&self) -> Option<ClusterMembership> {
         let formation = self.formation(&Net::default(), None);
-        formation.desk().describe().belongs
+        formation.handler().describe().membership
     }
 
     fn settled(&self) -> Option<ClusterMembership> {
@@ -288,9 +287,9 @@ async fn a_waiting_node_names_the_missing_peer() {
     assert!(nodes.iter().all(|node| node.recorded().is_none()));
     for node in &nodes[..2] {
         let (formation, _) = node.running.as_ref().expect("it runs");
-        let standing = formation.status().borrow().clone();
-        let said = standing.to_string();
-        assert!(matches!(standing, FormationStatus::Waiting(_)), "{said}");
+        let status = formation.status().borrow().clone();
+        let said = status.to_string();
+        assert!(matches!(status, FormationStatus::Waiting(_)), "{said}");
         assert!(said.contains("c does not answer"), "{said}");
     }
     nodes[2].start(&net);
@@ -339,8 +338,8 @@ async fn the_wrong_node_at_an_address_and_a_copied_directory_found_nothing() {
     nodes.iter_mut().for_each(|node| node.start(&net));
     {
         let mut wires = net.0.lock();
-        let b = wires.desks["b:8083"].clone();
-        wires.desks.insert("c:8083".into(), b);
+        let b = wires.handlers["b:8083"].clone();
+        wires.handlers.insert("c:8083".into(), b);
     }
     rounds().await;
     assert!(nodes.iter().all(|node| node.recorded().is_none()));
@@ -387,10 +386,9 @@ async fn the_identity_and_the_formation_record_must_agree() {
             peers: Vec::new(),
             known,
             begin: Begin::WithPeers,
-            founding: founding(2),
-            record,
-            sync: false,
-            way: Arc::new(net.clone()),
+            spec: spec(2),
+            record: DurableFile::real(record, Sync::Never),
+            transport: Arc::new(net.clone()),
         })
     };
     let refused = setup(Some(other)).map(drop).expect_err("another cluster");
@@ -416,10 +414,9 @@ async fn an_operator_may_begin_a_cluster_alone_and_others_join_it() {
             peers: vec![],
             known: None,
             begin: Begin::Alone,
-            founding: founding(2),
-            record: nodes[1].directory.path().join("other.bin"),
-            sync: false,
-            way: Arc::new(net.clone()),
+            spec: spec(2),
+            record: DurableFile::real(nodes[1].directory.path().join("other.bin"), Sync::Never),
+            transport: Arc::new(net.clone()),
         });
         formation.expect("new")
     };
@@ -428,8 +425,11 @@ async fn an_operator_may_begin_a_cluster_alone_and_others_join_it() {
     let mut cluster = Nodes::new(first);
     cluster.start(NodeId(1)).await;
     cluster.until(1, "the catalog", |_| Some(())).await;
-    formation.admit_by(cluster.at(1).clone());
-    net.0.lock().desks.insert("b:8083".into(), formation.desk());
+    formation.admit_by(cluster.at(1));
+    net.0
+        .lock()
+        .handlers
+        .insert("b:8083".into(), formation.handler());
 
     nodes[0].start(&net);
     let a = eventually("it has joined", || nodes[0].settled()).await;
@@ -455,7 +455,7 @@ async fn a_wiped_directory_joins_as_another_node_when_the_old_one_is_silent() {
     for (node, id) in nodes.iter().zip(1..) {
         cluster.start(NodeId(id)).await;
         let (formation, _) = node.running.as_ref().expect("it runs");
-        formation.admit_by(cluster.at(id).clone());
+        formation.admit_by(cluster.at(id));
     }
     cluster.until(3, "the catalog", |_| Some(())).await;
 
@@ -492,8 +492,8 @@ async fn a_node_of_another_cluster_at_a_listed_address_is_not_joined() {
     eventually("a cluster", || production.settled()).await;
     {
         let mut wires = net.0.lock();
-        let reused = wires.desks["production:8083"].clone();
-        wires.desks.insert("c:8083".into(), reused);
+        let reused = wires.handlers["production:8083"].clone();
+        wires.handlers.insert("c:8083".into(), reused);
     }
     let mut staging = Node::new("a", 1);
     staging.start(&net);

@@ -12,8 +12,9 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio::time;
 
-use super::{founding, join};
+use super::{join, spec};
 use crate::catalog::{Addresses, Command, Join, Reply};
+use crate::durable_file::{DurableFile, Sync};
 use crate::formation::{Begin, Formation, FormationSetup, GrpcFormationTransport, Peer, Settled};
 use crate::meta::{Me, Meta};
 use crate::testing::{Disk, Groups, eventually};
@@ -87,10 +88,9 @@ impl Machine {
             peers: self.peers.clone(),
             known: None,
             begin: Begin::WithPeers,
-            founding: founding(self.me.directory[0]),
-            record: self.disk.file("formation.bin"),
-            sync: true,
-            way: Arc::new(GrpcFormationTransport(port.calls())),
+            spec: spec(self.me.directory[0]),
+            record: DurableFile::real(self.disk.file("formation.bin"), Sync::Always),
+            transport: Arc::new(GrpcFormationTransport(port.calls())),
         });
         (port, formation.expect("nothing wrong is written down"))
     }
@@ -135,7 +135,7 @@ impl Machine {
         let links: Arc<dyn Links> = Arc::new(process.links.clone());
         let first = process.settled.first.clone();
         let meta = self.disk.start(me, first, links, &Groups::default()).await;
-        process.formation.admit_by(meta.clone());
+        process.formation.admit_by(&meta);
         process.meta = Some(meta);
         process
     }

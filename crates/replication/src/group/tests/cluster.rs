@@ -10,7 +10,7 @@ use super::*;
 fn network(links: &MemoryLinks, node: u64) -> Network {
     let node = NodeId(node);
     let config = RemoteConfig {
-        snapshot_thread: CheckpointThread::Caller,
+        snapshot_thread: BlockingThread::Caller,
         // Several requests for what the tests propose at once.
         message_bytes: 200,
         window_requests: 8,

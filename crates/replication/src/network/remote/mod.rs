@@ -60,7 +60,7 @@ use super::{
 };
 use crate::{
     codec::wire::{self, answer, request},
-    config::CheckpointThread,
+    config::BlockingThread,
     divergence::Check,
     types::{LogId, NodeId, TypeConfig, Vote},
 };
@@ -103,7 +103,7 @@ pub struct RemoteConfig {
     /// by default.
     pub snapshots_max: usize,
     /// The thread on which chunks of snapshots are read and written.
-    pub snapshot_thread: CheckpointThread,
+    pub snapshot_thread: BlockingThread,
 }
 
 impl Default for RemoteConfig {
@@ -119,7 +119,7 @@ impl Default for RemoteConfig {
             snapshot_bytes_per_second: NonZeroU64::new(64 << 20),
             snapshot_patience: Duration::from_secs(30),
             snapshots_max: 2,
-            snapshot_thread: CheckpointThread::Blocking,
+            snapshot_thread: BlockingThread::Pool,
         }
     }
 }

@@ -13,7 +13,7 @@ use tokio::{task, time};
 use super::{super::peer::StateSnapshot, RemoteConfig, Replicas, rate::Rate};
 use crate::{
     codec::wire::{self, SnapshotPart},
-    config::CheckpointThread,
+    config::BlockingThread,
     machine::{SnapshotContent, SnapshotReader, Stage},
     types::{NodeId, SnapshotMeta, Vote},
 };
@@ -22,7 +22,7 @@ use crate::{
 pub(super) struct Sending<'a> {
     pub(super) links: &'a dyn Links,
     pub(super) rate: &'a Rate,
-    pub(super) thread: CheckpointThread,
+    pub(super) thread: BlockingThread,
     pub(super) group: GroupId,
     pub(super) to: NodeId,
     /// Applies to each chunk, and to the installation.
@@ -200,7 +200,7 @@ async fn gather(
 }
 
 async fn write(
-    thread: CheckpointThread,
+    thread: BlockingThread,
     mut stage: Box<dyn Stage>,
     chunk: Bytes,
 ) -> io::Result<Box<dyn Stage>> {
@@ -224,18 +224,17 @@ fn not_kept(error: io::Error) -> String {
 
 /// Runs work that may block on the configured thread.
 async fn blocking<T: Send + 'static>(
-    thread: CheckpointThread,
+    thread: BlockingThread,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
-    match thread {
-        CheckpointThread::Caller => work(),
-        CheckpointThread::Blocking => match task::spawn_blocking(work).await {
-            Ok(done) => done,
-            Err(failed) => match failed.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                // The runtime is shutting down, and this task ends with it.
-                Err(_) => std::future::pending().await,
-            },
-        },
+    match thread
+        .run(work)
+        .await
+        .map_err(task::JoinError::try_into_panic)
+    {
+        Ok(done) => done,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down, and this task ends with it.
+        Err(Err(_)) => std::future::pending().await,
     }
 }

@@ -447,7 +447,7 @@ async fn a_snapshot_without_an_answer_fails_in_time() {
 async fn taken(parts: Vec<SnapshotPart>) -> (Result<Vote, String>, StagedCounts) {
     let hub = MemoryLinks::new();
     let config = RemoteConfig {
-        snapshot_thread: CheckpointThread::Caller,
+        snapshot_thread: BlockingThread::Caller,
         ..RemoteConfig::default()
     };
     let ledger = Ledger::default();

@@ -117,10 +117,10 @@ impl Run {
                 self.world.links.reconnect(node);
             }
             Step::Hold(node) => {
-                self.world.node(node).desk.held.send_replace(true);
+                self.world.node(node).handler.held.send_replace(true);
             }
             Step::LetGo(node) => {
-                self.world.node(node).desk.held.send_replace(false);
+                self.world.node(node).handler.held.send_replace(false);
             }
             // tidy: the clock is paused.
             Step::Wait(millis) => sleep(Duration::from_millis(millis)).await,
@@ -187,7 +187,7 @@ impl Run {
         self.cut.lock().clear();
         for node in NODES {
             self.world.links.reconnect(node);
-            self.world.node(node).desk.held.send_replace(false);
+            self.world.node(node).handler.held.send_replace(false);
         }
         for worker in self.workers.drain(..) {
             worker.job.abort();

@@ -169,7 +169,7 @@ impl Full {
             },
             id: self.ids[number].clone(),
         });
-        let look = self.tables.look().expect("looked");
+        let look = self.tables.query_snapshot().expect("looked");
         self.visits.take();
         let found = look.instances(&filter, after.as_ref(), PAGE);
         (found.expect("read"), self.visits.take())

@@ -347,7 +347,7 @@ fn agree<S: Subject>(subject: S, story: &Story) {
             kept.clear();
         }
         step.take(&mut world);
-        let look = world.tables.look().expect("looked");
+        let look = world.tables.query_snapshot().expect("looked");
         match is_late {
             true => kept.push((look, world.model.clone())),
             false => search(&look, &world.model),
@@ -409,7 +409,7 @@ fn what_is_looked_at_can_change_threads_and_outlive_the_tables() {
     world.apply(&put(0, Status::Running, 1));
     world.write_through();
     world.apply(&put(2, Status::Running, 0));
-    let look = world.tables.look().expect("looked");
+    let look = world.tables.query_snapshot().expect("looked");
     let World {
         tables, subject, ..
     } = world;
@@ -428,7 +428,7 @@ fn a_look_sees_nothing_that_happens_later() {
     }
     world.write_through();
     world.apply(&put(6, Status::Running, 6));
-    let look = world.tables.look().expect("looked");
+    let look = world.tables.query_snapshot().expect("looked");
     let seen = look.instances(&everything(), None, 10).expect("read");
     assert_eq!(ids(&seen), [0, 2, 4, 6].map(|number| key(number).id));
 
@@ -450,7 +450,7 @@ fn many_snapshots_that_were_not_searched_yet_keep_their_own_state() {
     let mut looks = Vec::new();
     for second in 0..200 {
         world.apply(&put(0, Status::Running, second));
-        looks.push(world.tables.look().expect("looked"));
+        looks.push(world.tables.query_snapshot().expect("looked"));
         if second == 150 {
             world.freeze();
         }
@@ -521,7 +521,7 @@ fn the_size_of_a_page_is_limited_with_and_without_an_id_prefix() {
             id_prefix: prefix.to_owned(),
             ..everything()
         };
-        let look = world.tables.look().expect("looked");
+        let look = world.tables.query_snapshot().expect("looked");
         let mut found: Vec<InstanceView> = Vec::new();
         loop {
             let after = found.last().map(|view| TimePosition {
@@ -552,7 +552,7 @@ fn an_index_that_contradicts_the_records_is_a_fault() {
         batch.delete(delete);
         batch.put(put, b"");
         world.tables.rows().write(batch).expect("written");
-        let look = world.tables.look().expect("looked");
+        let look = world.tables.query_snapshot().expect("looked");
         look.instances(&everything(), None, 10)
             .map(|found| ids(&found))
     };

@@ -223,7 +223,7 @@ fn measure_looks() {
             found.expect("there").turns += 1;
         }
         measure("count", 1, || tables.count(HubId(1))).expect("counted");
-        let look = measure("look", 1, || tables.look()).expect("looked");
+        let look = measure("look", 1, || tables.query_snapshot()).expect("looked");
         let any = InstanceFilter {
             hub: HubId(1),
             statuses: StatusSet::ALL,
@@ -258,7 +258,8 @@ fn measure_looks() {
             let found = tables.instance_mut(key).expect("read");
             found.expect("there").turns += 1;
         }
-        let look = measure("a look 100 changes later", 1, || tables.look()).expect("looked");
+        let look =
+            measure("a look 100 changes later", 1, || tables.query_snapshot()).expect("looked");
         measure("the first 100 of it", 1, || look.instances(&any, None, 100)).expect("read");
         drop(look);
         measure("checkpoint", 1, || checkpoint(&mut tables));

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-/// The fields that the benchmarks use.
+/// The fields that are in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Stat {
+pub(crate) struct Stat {
     user_ticks: u64,
     system_ticks: u64,
-    pub(super) threads: u64,
+    pub(crate) threads: u64,
 }
 
 impl Stat {
-    pub(super) fn parse(line: &str) -> Option<Self> {
+    pub(crate) fn parse(line: &str) -> Option<Self> {
         // The second field is the command in parentheses and may itself hold spaces and parentheses.
         let after_command = &line[line.rfind(')')? + 1..];
         let fields: Vec<&str> = after_command.split_ascii_whitespace().collect();
@@ -24,7 +24,7 @@ impl Stat {
         })
     }
 
-    pub(super) fn cpu(self, ticks_per_second: u64) -> Duration {
+    pub(crate) fn cpu(self, ticks_per_second: u64) -> Duration {
         Duration::from_secs_f64(
             (self.user_ticks + self.system_ticks) as f64 / ticks_per_second.max(1) as f64,
         )

@@ -1,31 +1,51 @@
 //! Reads the kernel's table of TCP sockets from `/proc`. It is empty on systems without `/proc`.
 
 use std::fs;
+use std::os::fd::RawFd;
+use std::path::Path;
 
 /// A TCP socket.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Socket {
+pub struct Socket {
     /// The local port.
-    pub(crate) local_port: u16,
+    pub local_port: u16,
     /// Whether it accepts connections.
-    pub(crate) listens: bool,
+    pub listens: bool,
     /// Number of consecutive retransmissions that the peer's machine has not acknowledged.
-    pub(crate) unacknowledged: u32,
+    pub unacknowledged: u32,
     /// The inode, by which the socket is found among the open files of its process.
-    pub(crate) inode: u64,
+    pub inode: u64,
 }
 
 /// The state of a listening socket.
 const LISTENING: &str = "0A";
 
 /// Returns every socket, over IPv4 and IPv6.
-pub(crate) fn sockets() -> Vec<Socket> {
+pub fn sockets() -> Vec<Socket> {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
     let lines = tables
         .iter()
         .flatten()
         .flat_map(|table| table.lines().skip(1));
     lines.filter_map(socket).collect()
+}
+
+/// Returns the inode of a socket of this process.
+pub fn inode(socket: RawFd) -> Option<u64> {
+    inode_behind(Path::new(&format!("/proc/self/fd/{socket}")))
+}
+
+/// Returns the inode of the socket that an entry of `/proc/<pid>/fd` links to; `None` for other files.
+pub(crate) fn inode_behind(descriptor: &Path) -> Option<u64> {
+    let name = fs::read_link(descriptor).ok()?;
+    let name = name.to_str()?.strip_prefix("socket:[")?;
+    name.strip_suffix(']')?.parse().ok()
+}
+
+/// Returns the inodes of the sockets that listen on `port`.
+pub(crate) fn listening_on(mut sockets: Vec<Socket>, port: u16) -> Vec<u64> {
+    sockets.retain(|socket| socket.listens && socket.local_port == port);
+    sockets.iter().map(|socket| socket.inode).collect()
 }
 
 /// Parses a line of the table: `sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout
@@ -49,6 +69,22 @@ fn socket(line: &str) -> Option<Socket> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const TABLE: &str = "\
+  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
+   0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000        0 31337 1 0000 100 0 0 10 0
+   1: 00000000:1F92 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4242 1 0000 100 0 0 10 0
+   2: 0100007F:1F90 0100007F:C001 01 00000000:00000000 00:00000000 00000000  1000        0 777 1 0000 20 4 30 10 -1
+   3: 00000000000000000000000001000000:1F90 00000000000000000000000000000000:0000 0A 0:0 00:0 0 1000 0 31338 1
+   garbage";
+
+    #[test]
+    fn only_listening_sockets_of_the_port() {
+        let inodes = |port| listening_on(TABLE.lines().filter_map(socket).collect(), port);
+        assert_eq!(inodes(8080), [31337, 31338]);
+        assert_eq!(inodes(8082), [4242]);
+        assert!(inodes(9).is_empty());
+    }
 
     #[test]
     fn lines_of_the_table_are_read() {

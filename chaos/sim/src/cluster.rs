@@ -1,0 +1,26 @@
+//! Deterministic simulation of a cluster: several real nodes, each on a simulated machine, and a
+//! network between them with delays, cuts and links that break.
+//!
+//! ```text
+//!   seed ─► plan ─► Simulation ─ runs in small steps ────┬─ Net          links, delays, cuts
+//!                       │                                ├─ Host ─ Process  (a runtime each)
+//!                       └─ nemesis, operator, clients    └─ Host ─ Process
+//! ```
+//!
+//! The nodes form their cluster, and its controller places the replicas. The nemesis injects faults, and has the operator
+//! add and remove nodes. Then the faults end, everything has to come to rest, and all replicas have to be equal.
+
+mod host;
+mod nemesis;
+mod network;
+mod operator;
+mod panics;
+mod peer_port;
+mod placement;
+mod plan;
+mod process;
+mod quiescence;
+mod simulation;
+
+pub use plan::Trouble;
+pub use simulation::{has_trouble, run};

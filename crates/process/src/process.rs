@@ -1,0 +1,109 @@
+//! Finds a process by its port, and reads its name, CPU time, memory and threads.
+
+use std::fs;
+use std::time::Duration;
+
+use crate::{stat, tcp_table};
+
+/// A process, identified by its id. Readings are `None` if it has ended or there is no `/proc`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Process {
+    /// The process id.
+    pub pid: u32,
+}
+
+impl Process {
+    /// Returns this process.
+    pub fn own() -> Self {
+        Self {
+            pid: std::process::id(),
+        }
+    }
+
+    /// Returns the process that listens on `port`; `None` if there is none or this user may not inspect it.
+    pub fn listening_on(port: u16) -> Option<Self> {
+        let inodes = tcp_table::listening_on(tcp_table::sockets(), port);
+        if inodes.is_empty() {
+            return None;
+        }
+        let entries = fs::read_dir("/proc").ok()?.flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        pids.map(|pid| Self { pid })
+            .find(|process| process.has_any_socket(&inodes))
+    }
+
+    /// Returns the name of its program.
+    pub fn name(self) -> Option<String> {
+        Some(self.read("comm")?.trim_end().to_owned())
+    }
+
+    /// Returns the user and system time of all threads, including those that have ended. The precision is a clock tick,
+    /// usually 10 ms.
+    pub fn cpu(self) -> Option<Duration> {
+        Some(self.stat()?.cpu(rustix::param::clock_ticks_per_second()))
+    }
+
+    /// Returns the number of running threads.
+    pub fn threads(self) -> Option<u64> {
+        Some(self.stat()?.threads)
+    }
+
+    /// Returns the resident memory.
+    pub fn rss_bytes(self) -> Option<u64> {
+        let statm = self.read("statm")?;
+        let pages: u64 = statm.split_ascii_whitespace().nth(1)?.parse().ok()?;
+        Some(pages * u64::try_from(rustix::param::page_size()).ok()?)
+    }
+
+    fn stat(self) -> Option<stat::Stat> {
+        stat::Stat::parse(&self.read("stat")?)
+    }
+
+    fn has_any_socket(self, inodes: &[u64]) -> bool {
+        let descriptors = fs::read_dir(format!("/proc/{}/fd", self.pid));
+        let descriptors = descriptors.into_iter().flatten().flatten();
+        descriptors
+            .filter_map(|descriptor| tcp_table::inode_behind(&descriptor.path()))
+            .any(|inode| inodes.contains(&inode))
+    }
+
+    fn read(self, file: &str) -> Option<String> {
+        fs::read_to_string(format!("/proc/{}/{file}", self.pid)).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn this_process_uses_memory_and_threads() {
+        let own = Process::own();
+        assert!(own.cpu().is_some());
+        assert!(own.name().is_some_and(|name| name.starts_with("longhaul")));
+        assert!(own.threads() >= Some(1));
+        assert!(own.rss_bytes() > Some(1 << 16));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_listener_of_this_process_is_found() {
+        let listeners = ["127.0.0.1:0", "[::1]:0"].map(std::net::TcpListener::bind);
+        // Not every machine has IPv6.
+        assert!(listeners[0].is_ok());
+        for listener in listeners.iter().flatten() {
+            let port = listener.local_addr().expect("it is bound").port();
+            assert_eq!(Process::listening_on(port), Some(Process::own()));
+        }
+    }
+
+    #[test]
+    fn a_missing_process_has_no_readings() {
+        let gone = Process { pid: u32::MAX };
+        assert_eq!(
+            (gone.cpu(), gone.rss_bytes(), gone.threads()),
+            (None, None, None)
+        );
+    }
+}
