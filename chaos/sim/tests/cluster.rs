@@ -9,9 +9,11 @@ use longhaul_sim::{Sabotage, cluster};
 const SEEDS: u64 = 200;
 
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
-const REMEMBERED: [u64; 4] = [
+const REMEMBERED: [u64; 6] = [
     57, // A lost replica was never replaced, because another replica of its partition was to move first.
+    449, // A removed node kept running, because it asked only a leader of the meta group that was lost.
     59, // A started instance was not handed out after the clock was set back to before its planned start.
+    699, // A partition elected no leader, because only the old one had the entry that removed it from the voters.
     200_121, // The log was purged up to an index that was not durable in storage.
     301_505, // A delayed start was not handed out after the clock was set back.
 ];

@@ -9,6 +9,7 @@
 //! | a partition's replicas are not on the wanted nodes, and the nodes concerned take part in no move | begin a move |
 //! | a move whose new replica is not in its group | add it to the group as a learner |
 //! | a move whose new replica has nearly all of the log | record that the voters change now |
+//! | a leader that loses its replica when the voters change | transfer leadership |
 //! | voters that differ from those after the move | change the voters |
 //! | voters that are those after the move | record the end of the move |
 //! | a learner that belongs to no move | remove it from its group |
@@ -208,11 +209,26 @@ impl Pass<'_> {
                 // controller asks again. Asking for a change that is in progress does no harm.
                 Some(if !group.changing && same(&voters, &group.voters) {
                     Step::Decide(Command::Settle { partition, voters })
+                } else if let Some(to) = self.successor(plan, group, &voters) {
+                    Step::TransferLeader { partition, to }
                 } else {
                     Step::ChangeVoters { partition, voters }
                 })
             }
         }
+    }
+
+    /// Returns the voter that has to lead before the present leader is removed from the voters. A leader that removes itself
+    /// and crashes may be the only node with that entry. It then neither campaigns nor votes for nodes that lack it.
+    fn successor(&self, plan: &Plan, group: &Group, voters: &[NodeId]) -> Option<NodeId> {
+        if group.changing || voters.contains(&group.leader) {
+            return None;
+        }
+        let stay = |node: &NodeId| {
+            voters.contains(node) && group.voters.contains(node) && self.is_up(*node)
+        };
+        let candidates = plan.wanted.iter().chain(voters).copied().filter(stay);
+        candidates.min_by_key(|node| !self.may_lead(*node))
     }
 
     /// Returns the moves to begin. A node takes part in one move at a time.

@@ -12,6 +12,14 @@ pub(super) struct Limit<V> {
     pub(super) admits: Box<dyn Fn(&V) -> bool>,
 }
 
+impl<V> Limit<V> {
+    /// Appends a reason to the text.
+    pub(super) fn because(mut self, reason: &str) -> Self {
+        self.text = format!("{}, {reason}", self.text);
+        self
+    }
+}
+
 /// Admits the values for which `admits` returns true.
 pub(super) fn that_is<V>(text: impl Display, admits: impl Fn(&V) -> bool + 'static) -> Limit<V> {
     Limit {

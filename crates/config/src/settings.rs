@@ -273,7 +273,7 @@ settings! {
         /// Maximum size of a message that workers in .NET, Python, Java and Go receive. Set it higher only if all of
         /// these workers accept longer messages. An orchestration with a longer history waits for a worker that streams
         /// histories, or for one in Node.js, which receives messages of any size.
-        message_max: ByteCount = "4MiB", at_least("4MiB");
+        message_max: ByteCount = "4MiB", at_least("4MiB").because("which every worker receives");
     }
 
     /// Limits of the gRPC port.

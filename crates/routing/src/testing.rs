@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::{Command, InstanceKey, Reply};
+use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply};
 use longhaul_partition::{
     Claimed, Clock, Config, Partition, Partitions, Randomness, ReplicaSetup, Setup,
 };
@@ -70,6 +70,24 @@ impl Cluster {
         completions: Arc<dyn CompletionHandler>,
         encoder: Arc<dyn Encoder>,
     ) -> Self {
+        Self::start_at(FeatureLevel::CURRENT, completions, encoder).await
+    }
+
+    /// Starts all nodes as those of a cluster that may have nodes of earlier releases.
+    pub(crate) async fn start_before_upgrade() -> Self {
+        Self::start_at(
+            FeatureLevel::V0_2,
+            Arc::new(NoCompletions),
+            Arc::new(NoWork),
+        )
+        .await
+    }
+
+    async fn start_at(
+        level: FeatureLevel,
+        completions: Arc<dyn CompletionHandler>,
+        encoder: Arc<dyn Encoder>,
+    ) -> Self {
         let links = MemoryLinks::new();
         let all: BTreeSet<NodeId> = REPLICAS.into_iter().chain([BYSTANDER]).collect();
         let members = watch::Sender::new(all.clone());
@@ -79,7 +97,7 @@ impl Cluster {
             nodes.insert(
                 node,
                 Node::new(
-                    node,
+                    (node, level),
                     &links,
                     members.subscribe(),
                     lost.clone(),
@@ -151,7 +169,7 @@ fn leads(partition: &Partition) -> bool {
 
 impl Node {
     fn new(
-        node: NodeId,
+        (node, level): (NodeId, FeatureLevel),
         links: &MemoryLinks,
         members: watch::Receiver<BTreeSet<NodeId>>,
         lost: Arc<AtomicBool>,
@@ -166,6 +184,7 @@ impl Node {
             config: Config {
                 checkpoint_thread: BlockingThread::Caller,
                 pending_events_max: PENDING_MAX,
+                level,
                 ..Config::default()
             },
             group_config: GroupConfig {

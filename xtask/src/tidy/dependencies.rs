@@ -334,7 +334,7 @@ pub(super) const TABLE: &[Rule] = &[
     ),
     rule(
         "longhaul-server",
-        "the binary: starts and stops the parts, and has the subcommands that need no running node",
+        "the binary: arguments, the assembly of node and gateway, and the subcommands that work on local files",
         &[
             "longhaul-types",
             "longhaul-auth",

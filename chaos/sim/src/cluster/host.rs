@@ -23,7 +23,7 @@ pub(crate) struct Host {
     /// Index of its present machine.
     pub(crate) machine: usize,
     lives: u32,
-    /// Whether a node on it has ever completed its start.
+    /// Whether the node on its present disk has ever completed its start.
     pub(crate) has_been_up: bool,
     /// The running process.
     pub(crate) running: Option<Running>,

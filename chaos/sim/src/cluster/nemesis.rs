@@ -288,6 +288,7 @@ impl Nemesis {
         let (world, host) = (&simulation.world, &mut simulation.hosts[number]);
         let old = std::mem::replace(&mut host.machine, new);
         host.starts = Some(simulation.now + self.rng.millis(0, 2_000));
+        host.has_been_up = false;
         world.note(TraceEvent::InjectedFault(InjectedFault::Wiped(host.id.0)));
         if world.sabotage() == Sabotage::ReusedNodeId {
             copy_identity(&world.machine(old).disk, &world.machine(new).disk);

@@ -95,7 +95,9 @@ impl Simulation {
                     .get(*node)
                     .is_some_and(|it| it.state != state)
             };
-            if let Some(node) = node.filter(differs) {
+            // A node that is removed before it has received its first catalog does not notice that, and keeps waiting.
+            let has_started = self.hosts.iter().any(|it| it.id == *host && it.has_been_up);
+            if let Some(node) = node.filter(|node| has_started && differs(node)) {
                 if state == MemberState::Leaving {
                     let Some(left) = spare.checked_sub(1) else {
                         continue;

@@ -218,7 +218,8 @@ impl Simulation {
             self.attach(story);
         }
         self.operate();
-        let mut running = self.hosts.iter().filter_map(|host| host.running.as_ref());
+        let up = self.hosts.iter().filter(|host| host.process().is_some());
+        let mut running = up.filter_map(|host| host.running.as_ref());
         if running.all(|it| it.workers == 0) && self.world.healed() {
             let first = self.processes().next();
             first

@@ -222,6 +222,13 @@ impl World {
             voters.len() >= group.voters.len().min(REPLICAS),
             "fewer replicas than before"
         );
+        let has_successor = voters
+            .iter()
+            .any(|it| group.voters.contains(it) && self.up[it]);
+        assert!(
+            group.changing || voters.contains(&group.leader) || !has_successor,
+            "the leader removes itself"
+        );
         // A leader that is lost during a change leaves it unfinished. The next leader continues only when asked.
         group.changing = !same(&voters, &group.voters) && std::mem::take(&mut self.torn);
         group.learners.clear();
@@ -360,7 +367,10 @@ fn a_lost_node_is_replaced_also_where_another_replica_has_to_move() {
         (0..200).for_each(|_| world.look());
         for plan in &world.catalog.plans {
             let is_whole = plan.voters.iter().filter(|it| world.up[it]).count() == REPLICAS;
-            assert!(is_whole && same(&plan.voters, &plan.wanted), "{lost}, {leaving}: {plan:?}");
+            assert!(
+                is_whole && same(&plan.voters, &plan.wanted),
+                "{lost}, {leaving}: {plan:?}"
+            );
         }
     }
 }

@@ -119,7 +119,7 @@ impl Inner {
             let leader = leadership.borrow_and_update().leader;
             let target = hint
                 .take()
-                .or(leader)
+                .or(leader.filter(|it| self.is_reachable(*it)))
                 .or_else(|| self.next_contact(attempts));
             attempts += 1;
             if let Some(target) = target {
@@ -150,7 +150,13 @@ impl Inner {
         })
     }
 
-    /// Returns the next node to ask, in round-robin order, while no leader is known.
+    /// Returns whether a node can be asked. A node that was removed from the group hears of no later leader, so the one that it
+    /// knows may be gone for good.
+    fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.me.node || self.rpc.channel(node).is_some()
+    }
+
+    /// Returns the next node to ask, in round-robin order, while no leader is known or reachable.
     fn next_contact(&self, attempts: usize) -> Option<NodeId> {
         let contacts = self.rpc.contacts();
         let count = contacts.len().max(1);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
 use longhaul_engine::command::Undo;
-use longhaul_engine::{Command, RequestId};
+use longhaul_engine::{Command, FeatureLevel, RequestId};
 use longhaul_peer::{
     Class, ConnectionEvents, Contact, RpcCaller, RpcCallerId, RpcEndpoint, RpcHandler, RpcSetup,
     Versions,
@@ -60,7 +60,7 @@ fn proposed(cluster: &Cluster) -> Undo {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_command_is_proposed_once_every_node_knows_it() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start_before_upgrade().await;
     assert_eq!(proposed(&cluster), Undo::UnhandledFailures);
     assert!(remembers_purges(&cluster));
     assert!(cluster.router(BYSTANDER).can_rewind_from_steps());
@@ -100,4 +100,17 @@ async fn a_new_command_is_proposed_once_every_node_knows_it() {
     cluster.links.reconnect(OLD);
     until(|| is_up(OLD)).await;
     assert_eq!(proposed(&cluster), Undo::UnhandledFailures);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_was_never_reached_is_not_old_if_the_catalog_says_so() {
+    let cluster = Cluster::start_before_upgrade().await;
+    cluster.members.send_modify(|members| {
+        members.insert(OLD);
+    });
+    until(|| proposed(&cluster) == Undo::EveryFailure).await;
+    let router = cluster.router(BYSTANDER);
+    router.partitions().allow_level(FeatureLevel::V0_3);
+    assert_eq!(proposed(&cluster), Undo::UnhandledFailures);
+    assert!(remembers_purges(&cluster) && router.can_rewind_from_steps());
 }
