@@ -51,7 +51,7 @@ use longhaul_cli::session::Session;
 
 use super::{interrupted, target::Target, unless_interrupted};
 use report::Report;
-use service::{Caller, Host, Service};
+use service::{Caller, Host, Hosts, Service};
 
 /// The interval between updates of the progress bar, long enough not to affect the measurement.
 const BAR_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,7 +84,7 @@ pub(super) async fn run(args: RunArgs) -> anyhow::Result<ExitCode> {
 
 /// Runs a worker for all scenarios until it is interrupted.
 async fn serve_as_worker(args: &RunArgs) -> anyhow::Result<ExitCode> {
-    let worker = start_host(args, &Target::attach(&args.target).await?).await?;
+    let worker = start_hosts(args, &Target::attach(&args.target).await?).await?;
     eprintln!("serving work items until interrupted");
     interrupted().await?;
     let Totals {
@@ -115,7 +115,7 @@ async fn measure(args: &RunArgs, target: &Target) -> anyhow::Result<Report> {
 
     let worker = match args.no_worker || !args.scenario.needs_worker() {
         true => None,
-        false => Some(start_host(args, target).await?),
+        false => Some(start_hosts(args, target).await?),
     };
     let client = Client::connect_many(&target.endpoint, args.client_connections()).await?;
     let run = Run::new(
@@ -134,7 +134,7 @@ async fn measure(args: &RunArgs, target: &Target) -> anyhow::Result<Report> {
     let driving = drive(
         load,
         || run.runner(),
-        || Usage::read(target.process, worker.as_ref().map(Host::totals)),
+        || Usage::read(target.process, worker.as_ref().map(Hosts::totals)),
     );
     let readings = match args.orchestrations {
         Some(_) => driving.await,
@@ -193,17 +193,22 @@ fn pace(args: &RunArgs) -> Pace {
     }
 }
 
-async fn start_host(args: &RunArgs, target: &Target) -> anyhow::Result<Host> {
-    let endpoint = target
-        .endpoint
-        .clone()
-        .with_worker_id(format!("longhaul-bench,{}", std::process::id()));
-    let client = Client::connect_many(&endpoint, args.worker_connections).await?;
-    let slots = Slots::of_each(args.worker_slots());
-    Ok(Host::start(
-        args.service,
-        client,
-        slots,
-        args.extended_sessions,
-    ))
+async fn start_hosts(args: &RunArgs, target: &Target) -> anyhow::Result<Hosts> {
+    let mut hosts = Vec::new();
+    for number in 0..args.workers.get() {
+        let name = match number {
+            0 => format!("longhaul-bench,{}", std::process::id()),
+            _ => format!("longhaul-bench-{number},{}", std::process::id()),
+        };
+        let endpoint = target.endpoint.clone().with_worker_id(name);
+        let client = Client::connect_many(&endpoint, args.worker_connections).await?;
+        let slots = Slots::of_each(args.worker_slots());
+        hosts.push(Host::start(
+            args.service,
+            client,
+            slots,
+            args.extended_sessions,
+        ));
+    }
+    Ok(Hosts(hosts))
 }

@@ -104,11 +104,15 @@ pub struct RunArgs {
     #[arg(long)]
     pub(super) connections: Option<NonZeroUsize>,
 
-    /// Number of the worker's connections
+    /// Number of workers, each with its own connections and slots
+    #[arg(long, default_value = "1")]
+    pub(super) workers: NonZeroUsize,
+
+    /// Number of each worker's connections
     #[arg(long, default_value = "1")]
     pub(super) worker_connections: NonZeroUsize,
 
-    /// Number of work items of each kind that the worker processes at a time [default: --concurrency, but at least 100]
+    /// Number of work items of each kind that a worker processes at a time [default: --concurrency, but at least 100]
     #[arg(long)]
     pub(super) worker_slots: Option<NonZeroU32>,
 

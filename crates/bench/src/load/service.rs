@@ -109,7 +109,35 @@ impl Caller {
     }
 }
 
-/// The worker that runs the orchestrations, activities and entities of the scenarios.
+/// The workers of a run.
+#[derive(Debug)]
+pub(super) struct Hosts(pub(super) Vec<Host>);
+
+impl Hosts {
+    pub(super) fn totals(&self) -> Totals {
+        self.0.iter().map(Host::totals).fold(Totals::default(), sum)
+    }
+
+    pub(super) async fn stop(self) -> Totals {
+        let stopped = futures::future::join_all(self.0.into_iter().map(Host::stop)).await;
+        stopped.into_iter().fold(Totals::default(), sum)
+    }
+}
+
+fn sum(a: Totals, b: Totals) -> Totals {
+    Totals {
+        turns: a.turns + b.turns,
+        activities: a.activities + b.activities,
+        batches: a.batches + b.batches,
+        operations: a.operations + b.operations,
+        without_history: a.without_history + b.without_history,
+        in_session: a.in_session + b.in_session,
+        unanswered: a.unanswered + b.unanswered,
+        streams: a.streams + b.streams,
+    }
+}
+
+/// A worker that runs the orchestrations, activities and entities of the scenarios.
 #[derive(Debug)]
 pub(super) enum Host {
     Worker(Worker),
@@ -137,14 +165,14 @@ impl Host {
         }
     }
 
-    pub(super) fn totals(&self) -> Totals {
+    fn totals(&self) -> Totals {
         match self {
             Self::Worker(worker) => worker.totals(),
             Self::Dispatcher(dispatcher) => dispatcher.totals(),
         }
     }
 
-    pub(super) async fn stop(self) -> Totals {
+    async fn stop(self) -> Totals {
         match self {
             Self::Worker(worker) => worker.stop().await,
             Self::Dispatcher(dispatcher) => dispatcher.stop().await,
