@@ -20,7 +20,7 @@ use crate::leader::{Leader, Notifications};
 use crate::outbox::OutboxTransport;
 use crate::proposer::Queue;
 use crate::time::{PartitionTime, Reading};
-use crate::worker_streams::WeakWorkerStreams;
+use crate::worker_streams::{Reminder, WeakWorkerStreams};
 
 /// Sends the reply to the caller of a command.
 pub(crate) type Caller = oneshot::Sender<Result<Reply, ProposeError>>;
@@ -73,6 +73,10 @@ pub(crate) struct Shared {
     /// Weak, because streams refer to partitions.
     pub(crate) worker_streams: WeakWorkerStreams,
     pub(crate) ready: ReadyCounts,
+    /// Wakes further streams for items that stay queued.
+    pub(crate) reminder: Reminder,
+    /// Counts the answers to early turns that are dropped.
+    pub(crate) early_turns_dropped: metrics::Counter,
     pub(crate) timers_changed: Notify,
     pub(crate) outbox_changed: BTreeMap<PartitionId, Notify>,
     /// The current leader, as far as the tasks of this replica have followed. Closed when they have ended.
@@ -109,8 +113,11 @@ impl Shared {
         if !notifications.work.is_empty()
             && let Some(worker_streams) = self.worker_streams.upgrade()
         {
-            for (hub, kind, class) in &notifications.work {
-                worker_streams.wake_for(*hub, *kind, class);
+            for items in notifications.work.chunk_by(PartialEq::eq) {
+                let (hub, kind, class) = &items[0];
+                if worker_streams.wake_for(*hub, *kind, class, items.len()) {
+                    self.reminder.arm();
+                }
             }
         }
         if notifications.timers {
@@ -121,6 +128,20 @@ impl Shared {
                 changed.notify_one();
             }
         }
+    }
+
+    /// Wakes `factor` streams for each queued item. Returns whether more may be waiting.
+    pub(crate) fn wake_more(&self, factor: usize) -> bool {
+        let claimable = self.with_leader(|leader, _, _| Ok(leader.dispatcher.claimable()));
+        let (Some(claimable), Some(worker_streams)) = (claimable, self.worker_streams.upgrade())
+        else {
+            return false;
+        };
+        let mut more = false;
+        for (hub, kind, class, items) in claimable {
+            more |= worker_streams.wake_for(hub, kind, &class, items.saturating_mul(factor));
+        }
+        more
     }
 
     /// Runs `act` on the leader's state and the tables. Returns `None` if this replica does not lead.

@@ -65,6 +65,7 @@ impl Jobs {
             tokio::spawn(follow_leadership(partition.clone(), leadership)),
             tokio::spawn(run_timers(partition.clone())),
             tokio::spawn(take_back_overdue(partition.clone())),
+            tokio::spawn(remind_streams(partition.clone())),
         ];
         for target in shared.outbox_changed.keys() {
             others.push(tokio::spawn(outbox::run(
@@ -116,6 +117,11 @@ impl Jobs {
         }
         drop(calls);
     }
+}
+
+/// Wakes further streams for items that those woken first have not taken.
+async fn remind_streams(Partition { shared, .. }: Partition) {
+    shared.reminder.run(|factor| shared.wake_more(factor)).await;
 }
 
 /// Builds the leader's state when leadership begins, and drops it when leadership ends.

@@ -219,7 +219,11 @@ impl Leader {
                 seq,
                 name,
                 version,
-            } => (Item::Activity(key, seq), Class::new(name, version, None)),
+            } => {
+                let class =
+                    Class::new(name, version, None).first(is_after_first_turn(tables, &key)?);
+                (Item::Activity(key, seq), class)
+            }
             other => return self.run(tables, other, notifications),
         };
         self.withheld.extend(self.dispatcher.withhold(item, class));
@@ -302,7 +306,10 @@ impl Leader {
                 version,
                 dialect,
             } => {
-                let class = Class::new(name, version, dialect);
+                // Only an instance without a history has no dialect. A child continues the work of a running instance.
+                let is_first = dialect.is_none()
+                    && tables.instance(&key)?.is_some_and(|it| it.parent.is_none());
+                let class = Class::new(name, version, dialect).first(is_first);
                 self.dispatcher.offer_turn(key, class);
             }
             Effect::ActivityReady {
@@ -311,7 +318,8 @@ impl Leader {
                 name,
                 version,
             } => {
-                let class = Class::new(name, version, None);
+                let class =
+                    Class::new(name, version, None).first(is_after_first_turn(tables, &key)?);
                 self.dispatcher.offer_activity(key, seq, class);
             }
             Effect::TimerArmed {
@@ -515,6 +523,11 @@ impl Leader {
         }
         notifications.work.extend(self.dispatcher.take_woken());
     }
+}
+
+/// Returns whether the instance has had exactly one turn.
+fn is_after_first_turn(tables: &mut dyn Tables, key: &InstanceKey) -> Result<bool, TableFault> {
+    Ok(tables.instance(key)?.is_some_and(|it| it.turns == 1))
 }
 
 /// Returns since when the work of an effect has been ready, in real time; `None` if it is not known.

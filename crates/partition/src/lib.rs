@@ -56,7 +56,7 @@ pub use dispatch::{
     DispatchStats, EncodedItem, FailureSample, Filters, HubStats, Introduction, ItemLocation,
     ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load, NameFilter, PartialTooLarge,
     RECONNECT_MAX, StreamAddress, StreamLease, StreamLeases, StreamSpec, TerminalCounts, TurnLease,
-    WorkKind, WorkSelector, WorkStats, WorkerName,
+    Wait, WorkKind, WorkSelector, WorkStats, WorkerName,
 };
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
@@ -67,6 +67,6 @@ pub use retention::{RetentionAges, RetentionPolicy};
 pub use token_mac::TokenMac;
 pub use waiters::WaitFor;
 pub use worker_streams::{
-    ClaimResult, PollSeq, RemotePoller, RemoteStream, RemoteWork, StreamHandle, StreamView,
-    WorkListener, WorkSubscription, WorkerStream, WorkerStreams,
+    ClaimResult, PollSeq, Reminder, RemotePoller, RemoteStream, RemoteWork, StreamHandle,
+    StreamView, WorkListener, WorkSubscription, WorkerStream, WorkerStreams,
 };

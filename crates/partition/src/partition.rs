@@ -20,8 +20,8 @@ use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
 use crate::dispatch::{
     AbandonDelay, ActivityLease, ActivityOut, ClaimRequest, Claimed, Class, Dispatcher,
-    EarlyCommit, LeaderGone, LeaseId, Overlong, PartialTooLarge, Share, StreamState, TurnLease,
-    WorkKind,
+    EarlyCommit, LeaderGone, LeaseId, Overlong, PartialTooLarge, Served, Share, StreamState,
+    TurnLease, WorkKind,
 };
 use crate::errors::{ProposeError, ReadError};
 use crate::waiters::WaitFor;
@@ -393,7 +393,11 @@ impl Partition {
         after: Option<EarlyCommit>,
     ) -> Result<bool, ProposeError> {
         let Some(after) = after else { return Ok(true) };
-        after.committed_as_received().await.map_err(|LeaderGone| {
+        let committed = after.committed_as_received().await;
+        if committed != Ok(true) {
+            self.shared.early_turns_dropped.increment(1);
+        }
+        committed.map_err(|LeaderGone| {
             let leader = self.group.leadership().borrow().leader;
             ProposeError::NotLeader { leader }
         })
@@ -537,17 +541,14 @@ impl Partition {
         abandoned.unwrap_or(false)
     }
 
-    /// Leases to a stream its share of the ready items. Returns whether it left items to other streams.
+    /// Leases to a stream its share of the ready items.
     pub(crate) fn claim(
         &self,
         stream: &Arc<StreamState>,
         kind: WorkKind,
         share: Share,
         out: &mut VecDeque<Claimed>,
-    ) -> bool {
-        if self.shared.ready.count(kind) == 0 {
-            return false;
-        }
+    ) -> Served {
         let hub = stream.spec.hub;
         let has_native = |class: &Class| {
             let worker_streams = self.shared.worker_streams.upgrade();
@@ -562,21 +563,21 @@ impl Partition {
         };
         let mut nonce = || fresh_number(&*self.shared.randomness);
         let claimed = self.shared.with_leader(|leader, tables, notifications| {
-            let left = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
+            let served = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
             leader.reconsider_released(tables, request.now, notifications)?;
             let Overlong { held, ended } = leader.dispatcher.take_overlong();
             leader.delay(held, notifications);
             notifications.work.extend(leader.dispatcher.take_woken());
-            Ok((left, ended))
+            Ok((served, ended))
         });
-        let (left, ended) = claimed.unwrap_or_default();
+        let (served, ended) = claimed.unwrap_or_default();
         for turn in ended {
             let (queue, config) = (&self.shared.queue, &self.shared.config);
             let command = Command::CompleteTurn(Box::new(turn));
             // The queue refuses this command only if the partition is stopping. Then the next leader ends the turn.
             let _ = queue.push(command, None, config.queue_bytes_max);
         }
-        left
+        served
     }
 
     /// Offers the leased items of a lost stream again.

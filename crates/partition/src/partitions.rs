@@ -25,7 +25,7 @@ use crate::outbox::OutboxTransport;
 use crate::partition::Partition;
 use crate::proposer::Queue;
 use crate::time::PartitionTime;
-use crate::worker_streams::WorkerStreams;
+use crate::worker_streams::{Reminder, WorkerStreams};
 
 /// Settings and services that the partitions of a node use.
 pub struct Setup {
@@ -367,6 +367,8 @@ impl Directory {
             queue: Queue::new(),
             worker_streams: self.worker_streams.downgrade(),
             ready: ReadyCounts::default(),
+            reminder: Reminder::default(),
+            early_turns_dropped: metrics::counter!("longhaul_early_turns_dropped_total"),
             timers_changed: Notify::new(),
             outbox_changed: setup
                 .count

@@ -14,6 +14,7 @@
 //! An item is in one of these states, or the dispatcher does not know it. A queue entry only identifies the item. The
 //! work itself is read from the partition's state when the item is claimed.
 
+mod claim;
 mod early;
 mod extended_sessions;
 mod inspect;
@@ -22,16 +23,15 @@ mod redelivery;
 mod slow_workers;
 mod takeover;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use foldhash::{HashMap, HashSet};
+use longhaul_engine::InstanceKey;
 use longhaul_engine::batch::BatchContext;
-use longhaul_engine::dispatch::{Past, TurnContext};
+use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::Answer;
-use longhaul_engine::{FeatureLevel, InstanceKey, Now, TableFault, Tables};
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
 use super::early_turns::{EarlyCommit, EarlyTurns};
@@ -41,13 +41,11 @@ use super::lease::{ActivityOut, Body, Lease};
 use super::queue_age::QueueAge;
 use super::redelivery_policy::RedeliveryPolicy;
 use super::tracker::{ItemState, ItemTracker};
-use super::{
-    Claimed, DispatchStats, Item, LeaseId, ReadyCounts, Share, StreamState, Tokens, WorkKind,
-};
+use super::{DispatchStats, Item, LeaseId, ReadyCounts, StreamState, Tokens, WorkKind};
 
+pub(crate) use claim::{ClaimRequest, Served};
 pub(crate) use extended_sessions::{Asked, Continued};
 pub use inspect::{Backlog, ItemLocation, ItemStatus, StreamAddress};
-use load_item::{overlong, take};
 pub(crate) use redelivery::Overlong;
 use slow_workers::Stalled;
 pub use takeover::RECONNECT_MAX;
@@ -96,16 +94,6 @@ struct Waiting {
     given_back: FairQueue<InstanceKey, Queued>,
 }
 
-impl Waiting {
-    /// Takes the next item for a stream that accepts the classes for which `takes` returns true.
-    fn pop(&mut self, stream: u64, takes: impl Fn(&Class) -> bool) -> Option<(Class, Queued)> {
-        let others = |class: &Class| !class.is_refused_by(stream) && takes(class);
-        self.given_back
-            .pop(others)
-            .or_else(|| self.queue.pop(&takes))
-    }
-}
-
 /// A delayed item, as the dashboard and the CLI show it.
 #[derive(Debug)]
 struct Delay {
@@ -145,17 +133,6 @@ pub(crate) struct Offer {
 
 /// A delayed item, and for how long it is delayed.
 pub(crate) type Delayed = (Offer, Duration);
-
-/// A stream's request for work.
-pub(crate) struct ClaimRequest<'a> {
-    pub(crate) stream: &'a Arc<StreamState>,
-    pub(crate) kind: WorkKind,
-    /// The stream's share of the ready items.
-    pub(crate) share: Share,
-    pub(crate) now: Now,
-    /// Returns whether some stream accepts the class and can replay its histories.
-    pub(crate) has_native: &'a dyn Fn(&Class) -> bool,
-}
 
 /// A leased turn whose completion has begun.
 #[derive(Debug)]
@@ -243,6 +220,18 @@ impl Dispatcher {
         classes.any(|(class, _, _)| admit(class))
     }
 
+    /// Returns the classes of all items that streams may claim, each with the number of its items.
+    pub(crate) fn claimable(&self) -> Vec<(HubId, WorkKind, Class, usize)> {
+        let mut all = Vec::new();
+        for (&(hub, kind), waiting) in &self.queues {
+            let classes = waiting.given_back.classes().chain(waiting.queue.classes());
+            all.extend(classes.map(|(class, items, _)| (hub, kind, class.clone(), items)));
+        }
+        // Sorted, so that a simulation wakes the streams in the same order in every run.
+        all.sort_by_key(|(hub, kind, ..)| (*hub, *kind as u8));
+        all
+    }
+
     /// Returns whether there are items that other streams may claim but this one may not: it has abandoned them, has too many
     /// suspects, or is stalled.
     pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
@@ -305,16 +294,15 @@ impl Dispatcher {
         let class = class.for_all_streams();
         let Waiting { queue, ages, .. } = self.queues.entry((hub, kind)).or_default();
         let flow = item.key().clone();
-        let since = since.seconds;
-        ages.add(since);
+        ages.add(since.seconds);
         let queued = Queued {
             item,
             ticket,
-            since,
+            since: since.seconds,
         };
         match end {
-            End::Front => queue.push_front(&class, &flow, queued),
-            End::Back => queue.push_back(&class, &flow, queued),
+            End::Front => queue.push_front(&class, &flow, queued, since),
+            End::Back => queue.push_back(&class, &flow, queued, since),
         }
         self.ready.add(kind);
         self.woken.push((hub, kind, class));
@@ -323,122 +311,6 @@ impl Dispatcher {
     fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
-    }
-
-    /// Leases to a stream its share of the ready items. Returns whether it left items to other streams that it could
-    /// have taken.
-    pub(crate) fn claim(
-        &mut self,
-        tables: &mut dyn Tables,
-        request: &ClaimRequest<'_>,
-        nonce: &mut dyn FnMut() -> u64,
-        out: &mut VecDeque<Claimed>,
-    ) -> Result<bool, TableFault> {
-        let ClaimRequest {
-            stream,
-            kind,
-            share,
-            now,
-            has_native,
-        } = *request;
-        self.time_is(now.at);
-        let waiting = self.queues.get(&(stream.spec.hub, kind));
-        let ready = waiting.map_or(0, |it| it.queue.len() + it.given_back.len());
-        let limit = share.of(ready);
-        let capabilities = stream.spec.capabilities;
-        let mut left = limit;
-        while left > 0 && !stream.is_stalled() {
-            let Some(waiting) = self.queues.get_mut(&(stream.spec.hub, kind)) else {
-                break;
-            };
-            let takes = |class: &Class| {
-                stream.admits(kind, class)
-                    && stream.has_room_for(kind, class)
-                    && (class.is_spoken_by(capabilities) || !has_native(class))
-            };
-            let Some((class, queued)) = waiting.pop(stream.id, takes) else {
-                break;
-            };
-            let Queued {
-                item,
-                ticket,
-                since,
-            } = queued;
-            if !class.is_given_back() {
-                let entry = self.tracker.get_mut(&item);
-                let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
-                if abandoned_by == Some(stream.id) && share.takers > 1 {
-                    let flow = item.key().clone();
-                    let queued = Queued {
-                        item,
-                        ticket,
-                        since,
-                    };
-                    waiting.queue.push_front(&class, &flow, queued);
-                    return Ok(true);
-                }
-                waiting.ages.remove(since);
-            }
-            self.ready.subtract(kind, 1);
-            match self.tracker.place(&item) {
-                Some(
-                    ItemState::Queued { ticket: it, lost }
-                    | ItemState::Delayed { ticket: it, lost },
-                ) if it == ticket => {
-                    self.delays.remove(&ticket);
-                    if let Some(lost) = lost {
-                        self.leases.remove(&lost);
-                    }
-                }
-                Some(ItemState::Leased { lease })
-                    if lease == ticket && self.take_from_slow_worker(lease) => {}
-                _ => continue,
-            }
-            if let Some((bytes, context)) = overlong(tables, &item, now, capabilities)? {
-                self.hold(item, class, stream.id, bytes, &context);
-                continue;
-            }
-            let mut id = LeaseId {
-                number: self.next_number(),
-                nonce: nonce(),
-            };
-            let token = |fingerprint: Option<u64>| {
-                id.nonce = fingerprint.unwrap_or(id.nonce);
-                self.tokens.issue(self.partition, kind, item.key(), id)
-            };
-            let early = self.early.messages(item.key());
-            let Some((body, claimed)) = take(tables, &item, early, now, capabilities, token)?
-            else {
-                self.tracker.remove(&item);
-                // The clock was set back after this item was queued, so it is not due any longer.
-                if let Item::Turn(key) = item {
-                    self.released.push(key);
-                }
-                continue;
-            };
-            if let Some(since) = self.tracker.since(&item) {
-                let work = self.stats.work(item.key().hub, kind);
-                work.dispatched.record(self.now.since(since));
-            }
-            let history = match &claimed {
-                Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
-                    // Nodes of earlier releases do not report that they have sent a history.
-                    match tables.partition().level >= FeatureLevel::V0_3 {
-                        true => HistoryFetch::Incomplete,
-                        false => HistoryFetch::Sent,
-                    }
-                }
-                _ => HistoryFetch::NotNeeded,
-            };
-            self.add_lease(Lease {
-                stream: Some(stream.clone()),
-                history,
-                ..Lease::new(id, item, class, body, now.at)
-            });
-            out.push_back(claimed);
-            left -= 1;
-        }
-        Ok(left == 0 && limit < share.free && (limit as usize) < ready)
     }
 
     /// Adds a lease, and takes a slot of its stream if it has one.

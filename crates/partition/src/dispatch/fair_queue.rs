@@ -11,16 +11,27 @@
 //! flows were added. So a new flow waits for one item of each existing flow, however many items these have, and later
 //! flows cannot overtake it again and again. A flow without items is removed. Adding or taking an item costs the
 //! logarithm of the number of flows.
+//!
+//! A *backlog* is a class with the first work of many new instances. While other items wait, it gets one turn in ten, so
+//! that running instances end and new ones still begin.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;
 use std::sync::Arc;
+use std::time::Duration;
 
 use foldhash::HashMap;
 use longhaul_engine::{Dialect, InstanceKey};
+use longhaul_types::Timestamp;
 
 use super::Capabilities;
 use super::suspicion::Suspicion;
+
+/// The first work of up to this many new instances is no backlog. It waits in order with all other work.
+const BACKLOG_MIN: usize = 64;
+
+/// Number of other items that are taken before the next one of a backlog.
+const BEFORE_BACKLOG: u32 = 9;
 
 /// The properties of an item that decide which streams may take it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -33,6 +44,8 @@ pub(crate) struct Class {
     refused_by: Option<Arc<[u64]>>,
     /// How strongly it is suspected of ending its workers.
     pub(crate) suspicion: Suspicion,
+    /// Whether it is the first turn of an instance, or an activity of that turn.
+    is_first: bool,
 }
 
 impl Class {
@@ -43,7 +56,13 @@ impl Class {
             dialect,
             refused_by: None,
             suspicion: Suspicion::default(),
+            is_first: false,
         }
+    }
+
+    /// Returns the class with the mark of an instance's first work, or without it.
+    pub(crate) fn first(self, is_first: bool) -> Self {
+        Self { is_first, ..self }
     }
 
     /// Creates the class of an entity's batches.
@@ -98,6 +117,19 @@ pub(crate) struct FairQueue<F, T> {
     first_rank: i64,
     last_rank: i64,
     len: usize,
+    /// Number of items that have overtaken a backlog since its last turn.
+    overtaken: u32,
+    /// When a backlog had its last turn.
+    backlog_served: Timestamp,
+}
+
+/// An item that was taken from the queue.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Taken<T> {
+    pub(crate) class: Class,
+    pub(crate) item: T,
+    /// For how long its flow, or its backlog, had waited for this turn.
+    pub(crate) waited: Duration,
 }
 
 /// The flows of one class, at least one.
@@ -116,6 +148,8 @@ struct Flow<F, T> {
     items: VecDeque<T>,
     /// Number of items that were added at the front. They are taken before the flow moves to the end.
     urgent: usize,
+    /// When it was added, or had its last turn.
+    since: Timestamp,
 }
 
 impl<F, T> Default for FairQueue<F, T> {
@@ -126,6 +160,8 @@ impl<F, T> Default for FairQueue<F, T> {
             first_rank: 0,
             last_rank: 0,
             len: 0,
+            overtaken: 0,
+            backlog_served: Timestamp::EPOCH,
         }
     }
 }
@@ -145,7 +181,8 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         self.len
     }
 
-    pub(crate) fn push_back(&mut self, class: &Class, of: &F, item: T) {
+    /// Adds an item that has been ready since this time.
+    pub(crate) fn push_back(&mut self, class: &Class, of: &F, item: T, since: Timestamp) {
         self.len += 1;
         let queue = self.class_queue(class);
         if let Some(rank) = queue.ranks.get(of) {
@@ -158,12 +195,13 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             of: of.clone(),
             items: VecDeque::from([item]),
             urgent: 0,
+            since,
         };
         self.insert(class, self.last_rank, flow);
     }
 
     /// Adds an item in front of all others.
-    pub(crate) fn push_front(&mut self, class: &Class, of: &F, item: T) {
+    pub(crate) fn push_front(&mut self, class: &Class, of: &F, item: T, since: Timestamp) {
         self.len += 1;
         let queue = self.class_queue(class);
         let rank = queue.ranks.get(of).copied();
@@ -173,6 +211,7 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
                 of: of.clone(),
                 items: VecDeque::new(),
                 urgent: 0,
+                since,
             });
         flow.items.push_front(item);
         flow.urgent += 1;
@@ -181,11 +220,29 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
     }
 
     /// Takes the next item of the classes that `admit` accepts.
-    pub(crate) fn pop(&mut self, mut admit: impl FnMut(&Class) -> bool) -> Option<(Class, T)> {
-        let mut heads = self.heads.iter();
-        let (&rank, class) = heads.find(|(_, class)| admit(class))?;
+    pub(crate) fn pop(
+        &mut self,
+        now: Timestamp,
+        mut admit: impl FnMut(&Class) -> bool,
+    ) -> Option<Taken<T>> {
+        let heads = self.heads.iter().map(|(rank, class)| (*rank, class));
+        let mut admitted = heads.filter(|(_, class)| admit(class));
+        let first = admitted.next()?;
+        let is_backlog = self.is_backlog(first);
+        let overtaking = match is_backlog && self.overtaken < BEFORE_BACKLOG {
+            true => admitted.find(|head| !self.is_backlog(*head)),
+            false => None,
+        };
+        let (overtakes, (rank, class)) = (overtaking.is_some(), overtaking.unwrap_or(first));
         let class = class.clone();
         let mut flow = self.remove(&class, rank).expect("a head is in its class");
+        let mut since = std::mem::replace(&mut flow.since, now);
+        if overtakes {
+            self.overtaken += 1;
+        } else if is_backlog {
+            self.overtaken = 0;
+            since = since.max(std::mem::replace(&mut self.backlog_served, now));
+        }
         let item = flow.items.pop_front().expect("a flow has items");
         flow.urgent = flow.urgent.saturating_sub(1);
         if !flow.items.is_empty() {
@@ -198,7 +255,16 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             self.insert(&class, rank, flow);
         }
         self.len -= 1;
-        Some((class, item))
+        Some(Taken {
+            class,
+            item,
+            waited: now.since(since),
+        })
+    }
+
+    /// Returns whether the first flow of a class is part of a backlog. One that was added at the front is not.
+    fn is_backlog(&self, (rank, class): (i64, &Class)) -> bool {
+        class.is_first && rank > 0 && self.classes[class].flows.len() > BACKLOG_MIN
     }
 
     /// Removes the items of a flow for which `matches` returns true, in all classes. Returns how many there were.
@@ -230,9 +296,10 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         before - self.len
     }
 
-    /// Returns each class, the number of its items, and its next item.
+    /// Returns each class, the number of its items, and its next item, in the order of these items.
     pub(crate) fn classes(&self) -> impl Iterator<Item = (&Class, usize, &T)> {
-        self.classes.iter().filter_map(|(class, queue)| {
+        self.heads.values().filter_map(|class| {
+            let queue = self.classes.get(class)?;
             let (_, flow) = queue.flows.first_key_value()?;
             Some((class, queue.len, flow.items.front()?))
         })

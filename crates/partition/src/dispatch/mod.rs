@@ -18,10 +18,11 @@ mod stream_state;
 mod suspicion;
 mod token;
 mod tracker;
+mod waits;
 
 pub(crate) use dispatcher::{
-    Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Offer, Overlong, Settled,
-    Takeover,
+    Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Offer, Overlong, Served,
+    Settled, Takeover,
 };
 pub use dispatcher::{Backlog, ItemLocation, ItemStatus, RECONNECT_MAX, StreamAddress};
 pub(crate) use early_turns::{EarlyCommit, LeaderGone};
@@ -42,6 +43,7 @@ pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
 pub use stream_state::{Capabilities, EncodedItem, Introduction, StreamSpec, WorkerName};
 pub(crate) use stream_state::{Foreign, Share, StreamState};
 pub(crate) use token::Tokens;
+pub use waits::Wait;
 
 /// The kinds of work item, each with its own limit per stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

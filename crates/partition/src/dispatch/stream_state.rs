@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 
 use bytes::Bytes;
 use futures::task::AtomicWaker;
@@ -12,6 +12,7 @@ use longhaul_types::{HubId, NodeId, Timestamp};
 use parking_lot::Mutex;
 
 use super::fair_queue::Class;
+use super::waits::Waits;
 use super::{Filters, WorkKind};
 
 /// The settings with which a worker opens a stream.
@@ -111,7 +112,7 @@ pub(crate) struct StreamState {
     pub(super) stalls: AtomicU32,
     /// Whether its worker has closed it, and may still complete its items.
     pub(crate) is_closed: AtomicBool,
-    next_partition: AtomicUsize,
+    pub(crate) waits: Mutex<Waits>,
     /// Items that arrive from other nodes.
     pub(crate) inbox: Inbox,
     pub(crate) introduction: OnceLock<Introduction>,
@@ -150,7 +151,7 @@ impl StreamState {
             answered_at: AtomicI64::new(0),
             stalls: AtomicU32::new(0),
             is_closed: AtomicBool::new(false),
-            next_partition: AtomicUsize::new(0),
+            waits: Mutex::default(),
             inbox: Inbox::default(),
             introduction: OnceLock::new(),
             origin: foreign.as_ref().map(|foreign| foreign.of),
@@ -271,17 +272,24 @@ impl StreamState {
 
     /// Returns whether the stream is expected to take an item of this class that has just become ready.
     pub(crate) fn is_about_to_take(&self, kind: WorkKind, class: &Class) -> bool {
-        !self.late.load(Ordering::Relaxed)
-            && self.free(kind) > 0
+        !self.late.load(Ordering::Relaxed) && self.can_take(kind, class)
+    }
+
+    /// Returns whether the stream gets an item of this class if it claims one.
+    pub(crate) fn can_take(&self, kind: WorkKind, class: &Class) -> bool {
+        self.free(kind) > 0
             && self.is_native(kind, class)
             && !class.is_refused_by(self.id)
             && self.has_room_for(kind, class)
     }
 
-    pub(crate) fn wake_if_looking(&self) {
-        if self.looking.swap(false, Ordering::SeqCst) {
+    /// Wakes the stream if it waits for work. Returns whether it does.
+    pub(crate) fn wake_if_looking(&self) -> bool {
+        let is_looking = self.looking.swap(false, Ordering::SeqCst);
+        if is_looking {
             self.waker.wake();
         }
+        is_looking
     }
 
     pub(crate) fn admits(&self, kind: WorkKind, class: &Class) -> bool {
@@ -296,10 +304,6 @@ impl StreamState {
         !self.is_draining()
             && class.is_spoken_by(self.spec.capabilities)
             && self.admits(kind, class)
-    }
-
-    pub(crate) fn next_partition(&self) -> usize {
-        self.next_partition.fetch_add(1, Ordering::Relaxed)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests of leases and completions on a whole node, with a log that can be stalled.
 
+mod backlog;
 mod clocks;
 mod early_turns;
 

@@ -2,14 +2,18 @@
 //!
 //! ```text
 //!   stream.rs   one stream: claims work while it has free slots
-//!   mod.rs      all streams: wakes those that take a work item when it becomes ready
+//!   mod.rs      all streams: opens, drains and closes them
+//!   wake.rs     wakes one stream for each work item that becomes ready
+//!   claim.rs    takes a stream's share of the ready items, the oldest first
 //!   remote.rs   work of partitions that other nodes lead, and streams of other nodes that take work from here
 //!   arrivals.rs callers that wait for work without taking it, such as autoscalers
 //! ```
 
 mod arrivals;
+mod claim;
 mod remote;
 mod stream;
+mod wake;
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,6 +30,8 @@ pub use self::remote::{
     WorkSubscription,
 };
 pub use self::stream::WorkerStream;
+pub use self::wake::Reminder;
+use self::wake::Rotation;
 use crate::dispatch::{
     Capabilities, Class, Foreign, Introduction, LeaseHolder, StreamLease, StreamLeases, StreamSpec,
     StreamState, WorkKind, WorkerName,
@@ -67,6 +73,9 @@ struct HubStreams {
     watches: Vec<Arc<SubscriptionState>>,
     /// Work for which callers of [`WorkerStreams::arrival`] wait.
     awaited: Vec<Arc<AwaitedWork>>,
+    /// The stream and the subscription that are woken next, by kind.
+    next_stream: [Rotation; 3],
+    next_watch: [Rotation; 3],
 }
 
 impl HubStreams {
@@ -314,38 +323,6 @@ impl WorkerStreams {
         streams.map(|state| u64::from(state.out())).sum()
     }
 
-    /// Wakes the streams that wait for work, accept this class and have a free slot. Streams of other nodes are woken
-    /// only if none here is about to take the item. Otherwise they would poll in vain, or take work away from the node
-    /// that has it.
-    ///
-    /// All such streams of this node are woken. If only one was, its client might not read the connection, and the item
-    /// would not get to the other streams. Such a stream is woken only once, because it does not poll again until its
-    /// client reads.
-    pub(crate) fn wake_for(&self, hub: HubId, kind: WorkKind, class: &Class) {
-        let by_hub = self.0.by_hub.read();
-        let Some(takers) = by_hub.get(&hub) else {
-            return;
-        };
-        for awaited in &takers.awaited {
-            awaited.notify_of(kind, class);
-        }
-        for state in &takers.streams {
-            if state.free(kind) > 0 && state.admits(kind, class) && !class.is_refused_by(state.id) {
-                state.wake_if_looking();
-            }
-        }
-        if takers.watches.is_empty() {
-            return;
-        }
-        let mut streams = takers.streams.iter();
-        if !self.is_draining() && streams.any(|it| it.is_about_to_take(kind, class)) {
-            return self.0.kept_here.notify_one();
-        }
-        for watch in &takers.watches {
-            watch.wake(kind, class);
-        }
-    }
-
     /// Waits until work has become ready about which other nodes were not told.
     async fn kept_something(&self) {
         self.0.kept_here.notified().await;
@@ -502,33 +479,5 @@ impl WorkerStreams {
             }
         }
         (named, nameless)
-    }
-
-    /// Returns how many streams of the hub have a free slot and share the ready work. Streams of other nodes are not
-    /// counted, because they only get the work that is left.
-    pub(crate) fn takers(&self, hub: HubId, kind: WorkKind) -> u32 {
-        self.count_takers(hub, kind, |_| 0)
-    }
-
-    /// Returns the same number, plus the number of other nodes whose last claim was not filled.
-    fn takers_anywhere(&self, hub: HubId, kind: WorkKind) -> u32 {
-        self.count_takers(hub, kind, |watches| {
-            let hungry = watches.iter().filter(|watch| watch.is_hungry(kind));
-            hungry.count()
-        })
-    }
-
-    fn count_takers(
-        &self,
-        hub: HubId,
-        kind: WorkKind,
-        others: impl FnOnce(&[Arc<SubscriptionState>]) -> usize,
-    ) -> u32 {
-        let by_hub = self.0.by_hub.read();
-        let count = by_hub.get(&hub).map_or(0, |takers| {
-            let free = takers.streams.iter().filter(|state| state.free(kind) > 0);
-            free.count() + others(&takers.watches)
-        });
-        u32::try_from(count).unwrap_or(u32::MAX).max(1)
     }
 }

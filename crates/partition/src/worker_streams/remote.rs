@@ -13,7 +13,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -47,9 +47,10 @@ pub trait RemoteWork: Send + Sync + 'static {
 /// Gets work of other nodes for one stream. It is dropped when the stream ends. Items that are leased to the stream
 /// must then be given back.
 pub trait RemotePoller: Send + Sync + 'static {
-    /// Polls other nodes for work. Called whenever the stream has polled this node and has free slots left. The stream
-    /// waits for work already, so [`StreamHandle::wake`] makes it poll again. Must not block.
-    fn look(&mut self);
+    /// Polls other nodes for work that has waited at least this long, by kind. Called before the stream polls this node, and
+    /// again with zero if it has free slots left. The stream waits for work already, so [`StreamHandle::wake`] makes it poll
+    /// again. Must not block.
+    fn look(&mut self, waits_min: [Duration; 3]);
 }
 
 /// A stream of this node, for the component that gets work of other nodes for it.
@@ -108,11 +109,9 @@ impl StreamHandle {
         self.1.end_stream(self.0.id);
     }
 
-    /// Lets the stream poll again if it waits for work and has a free slot for this kind.
-    pub fn wake(&self, kind: WorkKind) {
-        if self.0.free(kind) > 0 {
-            self.0.wake_if_looking();
-        }
+    /// Lets the stream poll again if it waits for work and has a free slot for this kind. Returns whether that is so.
+    pub fn wake(&self, kind: WorkKind) -> bool {
+        self.0.free(kind) > 0 && self.0.wake_if_looking()
     }
 }
 
@@ -144,6 +143,8 @@ pub(super) struct SubscriptionState {
     looking: [AtomicBool; 3],
     /// Whether the last claim got fewer items than it asked for, by kind.
     hungry: [AtomicBool; 3],
+    /// Number of the node's streams that had a free slot at the last claim, by kind.
+    streams: [AtomicU32; 3],
     polls: AtomicU64,
 }
 
@@ -154,9 +155,12 @@ impl std::fmt::Debug for SubscriptionState {
 }
 
 impl SubscriptionState {
-    /// Returns whether the node shares the ready items, because its last claim was not filled.
-    pub(super) fn is_hungry(&self, kind: WorkKind) -> bool {
-        self.hungry[kind as usize].load(Ordering::Relaxed)
+    /// Returns the number of the node's streams that share the ready items: none if its last claim was filled.
+    pub(super) fn hungry_streams(&self, kind: WorkKind) -> u32 {
+        match self.hungry[kind as usize].load(Ordering::Relaxed) {
+            true => self.streams[kind as usize].load(Ordering::Relaxed),
+            false => 0,
+        }
     }
 
     /// Returns whether its streams accept the class and can replay its histories.
@@ -169,21 +173,24 @@ impl SubscriptionState {
         filters.is_none_or(|filters| filters.admit(kind, class))
     }
 
-    /// Notifies the listener of new work if it waits for work of this class.
-    pub(super) fn wake(&self, kind: WorkKind, class: &Class) {
-        if self.admits(kind, class) {
-            self.wake_if_looking(kind);
-        }
+    /// Notifies the listener of new work if it waits for work of this class. Returns whether it waits, and its streams can replay
+    /// the history.
+    pub(super) fn wake(&self, kind: WorkKind, class: &Class) -> bool {
+        self.admits(kind, class)
+            && self.wake_if_looking(kind)
+            && class.is_spoken_by(self.capabilities)
     }
 
     pub(super) fn is_looking(&self, kind: WorkKind) -> bool {
         self.looking[kind as usize].load(Ordering::SeqCst)
     }
 
-    pub(super) fn wake_if_looking(&self, kind: WorkKind) {
-        if self.looking[kind as usize].swap(false, Ordering::SeqCst) {
+    pub(super) fn wake_if_looking(&self, kind: WorkKind) -> bool {
+        let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
+        if is_looking {
             self.listener.ready(kind, self.next_poll());
         }
+        is_looking
     }
 
     /// Announces a poll. Must be called before the poll, so that the listener is notified of work that becomes ready
@@ -229,37 +236,44 @@ pub struct ClaimResult {
     pub more: bool,
     /// Whether there are items that this stream has abandoned and that other streams may take.
     pub refused: bool,
+    /// For how long the items have waited for their turn; see [`Wait`](crate::Wait).
+    pub waited: Duration,
 }
 
 impl RemoteStream {
+    /// Records how many streams of its node have a free slot. Returns this stream's share of all work that is ready here.
+    #[must_use]
+    pub fn share(&self, watch: &WorkSubscription, kind: WorkKind, streams: u32) -> u32 {
+        watch.state.streams[kind as usize].store(streams.max(1), Ordering::Relaxed);
+        watch.state.hungry[kind as usize].store(true, Ordering::Relaxed);
+        let partitions = self.worker_streams.partitions();
+        let ready = partitions
+            .iter()
+            .map(|it| it.shared.ready.count(kind))
+            .sum();
+        let (free, takers) = (
+            u32::MAX,
+            self.worker_streams.takers(&self.state, kind, ready),
+        );
+        Share { free, takers }.of(ready)
+    }
+
     /// Leases to this stream its share of the work that is ready here, at most `slots` items. The stream must be one of
     /// those for which `watch` was created.
     #[must_use]
     pub fn claim(&self, watch: &WorkSubscription, kind: WorkKind, slots: u32) -> ClaimResult {
-        let mut found = ClaimResult {
-            look: watch.state.announce_poll(kind),
-            items: VecDeque::new(),
-            more: false,
-            refused: false,
-        };
+        let (look, mut items) = (watch.state.announce_poll(kind), VecDeque::new());
         let partitions = self.worker_streams.partitions();
-        let offset = self.state.next_partition();
-        for index in 0..partitions.len() {
-            let partition = &partitions[(offset + index) % partitions.len()];
-            let taken = u32::try_from(found.items.len()).unwrap_or(u32::MAX);
-            let free = slots.saturating_sub(taken);
-            if free == 0 {
-                break;
-            }
-            if !partition.has_ready(kind) {
-                continue;
-            }
-            let takers = self
-                .worker_streams
-                .takers_anywhere(self.state.spec.hub, kind);
-            let share = Share { free, takers };
-            found.more |= partition.claim(&self.state, kind, share, &mut found.items);
-        }
+        let served = self
+            .worker_streams
+            .claim(&self.state, (kind, slots), &partitions, &mut items);
+        let mut found = ClaimResult {
+            look,
+            items,
+            more: served.left_to_others,
+            refused: false,
+            waited: served.waited,
+        };
         if found.items.len() >= slots as usize {
             found.more = true;
             watch.state.hungry[kind as usize].store(false, Ordering::Relaxed);
@@ -438,6 +452,7 @@ impl WorkerStreams {
             listener: Box::new(listener),
             looking: Default::default(),
             hungry: Default::default(),
+            streams: [1; 3].map(AtomicU32::new),
             polls: AtomicU64::new(0),
         });
         self.add_watch(state.clone());

@@ -12,12 +12,15 @@ use futures::Stream;
 use tokio::time::Sleep;
 
 use super::{RemotePoller, WorkerStreams};
-use crate::dispatch::{Claimed, Introduction, Share, StreamSpec, StreamState, WorkKind};
+use crate::dispatch::{Claimed, Introduction, StreamSpec, StreamState, WorkKind};
 use crate::partition::Partition;
 
 /// How long a stream pauses after it has left items to other streams. That is long enough for each of them to poll, and
 /// too short to be noticed.
 const SHARE_PAUSE: Duration = Duration::from_millis(1);
+
+/// By how much longer the work of another node must have waited to go first. Work of this node needs no messages between nodes.
+const HEAD_START: Duration = Duration::from_millis(100);
 
 /// A worker stream. When it is dropped, the stream is lost, and its items are offered again.
 pub struct WorkerStream {
@@ -108,6 +111,7 @@ impl WorkerStream {
             self.pause = None;
         }
         let partitions = self.worker_streams.partitions();
+        self.claim_older_elsewhere(&partitions);
         let mut left_for_others = false;
         for kind in WorkKind::ALL {
             left_for_others |= self.claim(kind, &partitions);
@@ -115,7 +119,7 @@ impl WorkerStream {
         if let Some(poller) = &mut self.outlook
             && WorkKind::ALL.iter().any(|kind| self.state.free(*kind) > 0)
         {
-            poller.look();
+            poller.look([Duration::ZERO; 3]);
         }
         if left_for_others {
             let mut pause = Box::pin(tokio::time::sleep(SHARE_PAUSE));
@@ -134,27 +138,37 @@ impl WorkerStream {
         if self.state.free(kind) == 0 {
             return false;
         }
-        let mut left_for_others = false;
-        let offset = self.state.next_partition();
-        for index in 0..partitions.len() {
-            let free = self.state.free(kind);
-            if free == 0 {
-                break;
-            }
-            let partition = &partitions[(offset + index) % partitions.len()];
-            if !partition.has_ready(kind) {
-                continue;
-            }
-            let takers = self.worker_streams.takers(self.state.spec.hub, kind);
-            let limit = Share { free, takers };
-            left_for_others |= partition.claim(&self.state, kind, limit, &mut self.claimed);
-        }
+        let slots = (kind, self.state.free(kind));
+        let served = self
+            .worker_streams
+            .claim(&self.state, slots, partitions, &mut self.claimed);
         if self.state.free(kind) == 0 {
             // Other nodes were not told about the remaining items, because this stream was expected to take them.
             self.worker_streams
                 .offer_elsewhere(self.state.spec.hub, kind);
         }
-        left_for_others
+        served.left_to_others
+    }
+
+    /// Claims the work of other nodes that has waited clearly longer than the work that is ready here.
+    fn claim_older_elsewhere(&mut self, partitions: &[Partition]) {
+        let Some(poller) = &mut self.outlook else {
+            return;
+        };
+        let waits_min = WorkKind::ALL.map(|kind| {
+            match self.state.free(kind) > 0 && partitions.iter().any(|it| it.has_ready(kind)) {
+                true => self
+                    .state
+                    .waits
+                    .lock()
+                    .of_node(kind)
+                    .saturating_add(HEAD_START),
+                false => Duration::MAX,
+            }
+        });
+        if waits_min != [Duration::MAX; 3] {
+            poller.look(waits_min);
+        }
     }
 }
 

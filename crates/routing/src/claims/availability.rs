@@ -4,15 +4,17 @@
 //!     ┌───────────────── claim: nothing more ──────────────┐
 //!     ▼                                                    │
 //!   Empty ── notice ──► Hinted ── claim: there is more ──► Available
-//!                       one stream claims, others wait     all streams claim
+//!                       one stream claims, others wait     any stream claims
 //! ```
 //!
 //! After a notice, only one stream claims at first, because there may be a single item. If that stream has given the
 //! item back before, another stream claims next.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use longhaul_partition::{PollSeq, WorkKind};
+use longhaul_partition::{PollSeq, Wait, WorkKind};
+use tokio::time::Instant;
 
 use super::wire::{ByKind, Looked};
 
@@ -38,6 +40,7 @@ pub(super) struct Availability {
     kinds: ByKind<(PollSeq, Supply)>,
     /// Streams that have given back the items that are left.
     refused_by: ByKind<BTreeSet<u64>>,
+    waits: ByKind<Wait>,
 }
 
 impl Availability {
@@ -58,6 +61,20 @@ impl Availability {
             Supply::Hinted => !self.probing,
             Supply::Available => true,
         }
+    }
+
+    /// Returns for how many streams there may be work of a kind. It is two while there is more, so that the number of streams
+    /// that claim doubles with each response.
+    pub(super) fn streams_wanted(&self, kind: WorkKind) -> usize {
+        match self.kinds[kind as usize].1 {
+            Supply::Available => 2,
+            Supply::Hinted | Supply::Empty => usize::from(self.offers(kind)),
+        }
+    }
+
+    /// Estimates for how long the node's next item of a kind has waited.
+    pub(super) fn wait(&self, kind: WorkKind, now: Instant) -> Duration {
+        self.waits[kind as usize].at(now)
     }
 
     /// Returns whether this stream has given back the items that are left of a kind. Only other streams may take them.
@@ -81,8 +98,9 @@ impl Availability {
         self.registered = true;
         self.probing &= !probes;
         let kinds = self.kinds.iter_mut().zip(&mut self.refused_by);
-        for ((kind, refused_by), found) in kinds.zip(found) {
+        for (((kind, refused_by), wait), found) in kinds.zip(&mut self.waits).zip(found) {
             let Some(found) = found else { continue };
+            *wait = Wait::seen(found.waited);
             let supply = match found {
                 Looked { more: true, .. } => Supply::Available,
                 Looked { refused: true, .. } => Supply::Hinted,
@@ -113,6 +131,9 @@ impl Availability {
 
     /// Records a notice that there is work.
     pub(super) fn told(&mut self, kind: WorkKind, look: PollSeq) {
+        if self.kinds[kind as usize].1 == Supply::Empty {
+            self.waits[kind as usize] = Wait::default();
+        }
         if update(&mut self.kinds[kind as usize], look, Supply::Hinted) {
             self.refused_by[kind as usize].clear();
         }
@@ -144,6 +165,7 @@ mod tests {
             more,
             unsent: 0,
             refused: false,
+            waited: Duration::ZERO,
         })
     }
 

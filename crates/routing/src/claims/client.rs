@@ -70,8 +70,19 @@ impl Client {
         self.0.rpc.get().and_then(WeakRpcEndpoint::upgrade)
     }
 
-    fn look(&self, stream: u64) {
-        let claims = self.0.registry.lock().look(stream);
+    /// Wakes further streams for work that those woken first have not claimed. Never returns.
+    pub(super) fn remind_streams(&self) -> impl Future<Output = ()> + use<> {
+        let (reminder, shared) = (self.0.registry.lock().reminder(), Arc::downgrade(&self.0));
+        let wake = move |factor| {
+            shared
+                .upgrade()
+                .is_some_and(|it| it.registry.lock().wake_more(factor))
+        };
+        async move { reminder.run(wake).await }
+    }
+
+    fn look(&self, stream: u64, waits_min: [Duration; 3]) {
+        let claims = self.0.registry.lock().look(stream, waits_min);
         for claim in claims {
             self.0.runtime.spawn(self.clone().claim(claim));
         }
@@ -82,12 +93,14 @@ impl Client {
             channel,
             ticket,
             introduction,
+            streams,
         } = claim;
         let request = wire::encode_ask(Ask::Claim(Claim {
             profile: ticket.profile,
             introduction,
             stream: ticket.stream,
             slots: ticket.slots,
+            streams,
         }));
         let answered = channel.call(request).await;
         let given = answered.and_then(|answer| {
@@ -273,9 +286,9 @@ struct StreamPoller {
 }
 
 impl RemotePoller for StreamPoller {
-    fn look(&mut self) {
+    fn look(&mut self, waits_min: [Duration; 3]) {
         if !self.idle.load(Ordering::SeqCst) {
-            self.client.look(self.stream);
+            self.client.look(self.stream, waits_min);
         }
     }
 }

@@ -8,9 +8,9 @@
 //!                ◄─ release ─     ◄─── Freed ─────        ◄─ leases that have ended
 //! ```
 //!
-//! A stream first takes the items that are ready on its own node. For the slots that are left, it claims items of other
-//! nodes. The leader responds to a claim at once. If it had fewer items than were requested, it sends a notice when
-//! there is work again.
+//! A stream first takes the items that are ready on its own node, unless those of another node have waited clearly longer.
+//! For the slots that are left, it claims items of other nodes. The leader responds to a claim at once. If it had fewer
+//! items than were requested, it sends a notice when there is work again.
 //!
 //! The leader keeps the lease, on a [`RemoteStream`](longhaul_partition::RemoteStream) that represents the worker
 //! stream. If the stream ends or the link between the nodes breaks, the leader offers the item again. If the link
@@ -35,6 +35,7 @@ use futures::future::BoxFuture;
 use longhaul_partition::{Claimed, Partitions};
 use longhaul_peer::{ConnectionEvents, RpcCaller, RpcCallerId, RpcEndpoint};
 use longhaul_types::NodeId;
+use tokio::task::JoinSet;
 
 use self::{client::Client, server::Server};
 
@@ -57,6 +58,7 @@ pub trait Encoder: Send + Sync + 'static {
 pub struct Claims {
     client: Client,
     server: Server,
+    _reminding: Arc<JoinSet<()>>,
 }
 
 impl Claims {
@@ -67,9 +69,12 @@ impl Claims {
         let worker_streams = partitions.worker_streams().clone();
         let client = Client::new(worker_streams.leases().clone(), partitions.count());
         worker_streams.set_remote_work(Arc::new(client.clone()));
+        let mut reminding = JoinSet::new();
+        reminding.spawn(client.remind_streams());
         Self {
             client,
             server: Server::start(worker_streams, encoder),
+            _reminding: Arc::new(reminding),
         }
     }
 

@@ -9,15 +9,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use longhaul_partition::{LeaseHolder, PollSeq, StreamHandle, StreamLease, WorkKind};
+use longhaul_partition::{LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLease, WorkKind};
 use longhaul_types::NodeId;
+use tokio::time::Instant;
 
 use super::availability::Availability;
 use super::wire::{ByKind, Freed, Given, Gone, LeasedByStream, Profile};
 
 /// Maximum number of slots of one kind for one claim. The others are left for claims to other nodes.
 const SLOTS_MAX: u32 = 256;
+
+/// Maximum number of streams that are checked for free slots, to tell a leader among how many its work is shared.
+const SHARING_MAX: usize = 64;
 
 /// The streams of this node, and the nodes that may have work for them. `L` is a channel to a node.
 pub(super) struct Registry<L> {
@@ -29,6 +34,7 @@ pub(super) struct Registry<L> {
     last_claim: u64,
     /// Numbers of the claims without a response.
     claims: BTreeSet<u64>,
+    reminder: Reminder,
 }
 
 /// A node with which there is a link.
@@ -45,8 +51,6 @@ struct Node<L> {
 struct Stream {
     handle: StreamHandle,
     profile: u64,
-    /// Counts the polls, so that each begins with another node.
-    polls: usize,
 }
 
 /// A profile, and the streams that have it.
@@ -55,6 +59,8 @@ struct ProfileEntry {
     streams: BTreeSet<u64>,
     /// Whether no node has work for the profile. Streams check it without locking the registry.
     idle: Arc<AtomicBool>,
+    /// The stream that was woken last.
+    last_woken: ByKind<u64>,
 }
 
 /// The slots that a stream uses for one node; see the [module](self).
@@ -72,6 +78,8 @@ pub(super) struct Outgoing<L> {
     pub(super) channel: L,
     pub(super) ticket: Ticket,
     pub(super) introduction: Option<Profile>,
+    /// Number of the profile's streams that have a free slot.
+    pub(super) streams: ByKind<u32>,
 }
 
 /// Identifies an open claim.
@@ -108,6 +116,7 @@ impl<L> Default for Registry<L> {
             last_link: 0,
             last_claim: 0,
             claims: BTreeSet::new(),
+            reminder: Reminder::default(),
         }
     }
 }
@@ -126,12 +135,12 @@ impl<L: Clone> Registry<L> {
             profile,
             streams: BTreeSet::new(),
             idle: Arc::default(),
+            last_woken: [0; 3],
         });
         entry.streams.insert(handle.id());
         let idle = entry.idle.clone();
         let stream = Stream {
             profile: number,
-            polls: 0,
             handle,
         };
         self.streams.insert(stream.handle.id(), stream);
@@ -195,42 +204,55 @@ impl<L: Clone> Registry<L> {
         last
     }
 
-    /// Reserves free slots of a stream, and returns the claims to send for them.
-    pub(super) fn look(&mut self, id: u64) -> Vec<Outgoing<L>> {
-        let Some(stream) = self.streams.get_mut(&id) else {
+    /// Reserves free slots of a stream for work that has waited at least `waits_min`, and returns the claims to send. The slots
+    /// are divided among the nodes that may have such work, beginning with the longest wait.
+    pub(super) fn look(&mut self, id: u64, waits_min: ByKind<Duration>) -> Vec<Outgoing<L>> {
+        let Some(stream) = self.streams.get(&id) else {
             return Vec::new();
         };
-        let number = stream.profile;
-        let Some(entry) = self.profiles.get(&number) else {
+        let Some(entry) = self.profiles.get(&stream.profile) else {
             return Vec::new();
         };
-        let first = stream.polls.checked_rem(self.nodes.len()).unwrap_or(0);
-        stream.polls = stream.polls.wrapping_add(1);
-        let (before, from) = {
-            let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
-            let (before, from) = nodes.split_at(first);
-            (before.to_vec(), from.to_vec())
-        };
+        let now = Instant::now();
+        let nodes = self.nodes.iter_mut();
+        let offers = nodes.map(|(id, node)| (*id, node.offers(stream, waits_min, now), node));
+        let mut offers: Vec<_> = offers.filter(|(_, waits, _)| *waits != [None; 3]).collect();
+        if offers.is_empty() {
+            return Vec::new();
+        }
+        offers.sort_by_key(|(_, waits, _)| waits.iter().max().copied());
+        let streams = WorkKind::ALL.map(|kind| {
+            let sample = entry.streams.iter().take(SHARING_MAX);
+            let free = sample.filter(|id| self.streams[id].handle.free(kind) > 0);
+            free.map(|_| 1).sum()
+        });
         let mut claims = Vec::new();
-        for id in from.into_iter().chain(before) {
-            let Some(node) = self.nodes.get_mut(&id) else {
+        while let Some((node_id, waits, node)) = offers.pop() {
+            let slots = WorkKind::ALL.map(|kind| {
+                let later = offers.iter().filter_map(|(_, it, _)| it[kind as usize]);
+                let share = stream
+                    .handle
+                    .free(kind)
+                    .div_ceil(1 + later.map(|_| 1).sum::<u32>());
+                waits[kind as usize].map_or(0, |_| share.min(SLOTS_MAX))
+            });
+            if slots == [0; 3] {
                 continue;
-            };
-            let Some((slots, probes)) = node.reserve(stream) else {
-                continue;
-            };
+            }
+            let probes = node.reserve(stream, slots);
             self.last_claim += 1;
             self.claims.insert(self.last_claim);
-            let unregistered = node.availabilities[&number].is_unregistered();
+            let unregistered = node.availabilities[&stream.profile].is_unregistered();
             claims.push(Outgoing {
                 channel: node.channel.clone(),
                 introduction: unregistered.then(|| entry.profile.clone()),
+                streams,
                 ticket: Ticket {
                     number: self.last_claim,
-                    node: id,
+                    node: node_id,
                     link: node.link,
-                    stream: stream.handle.id(),
-                    profile: number,
+                    stream: id,
+                    profile: stream.profile,
                     hub: entry.profile.hub,
                     slots,
                     probes,
@@ -415,7 +437,7 @@ impl<L: Clone> Registry<L> {
         }
     }
 
-    /// Wakes the streams of a profile for which some node may have work.
+    /// Records whether any node has work for a profile, and wakes streams for it.
     fn settle(&mut self, number: u64) {
         let Some(entry) = self.profiles.get(&number) else {
             return;
@@ -427,20 +449,57 @@ impl<L: Clone> Registry<L> {
         entry
             .idle
             .store(self.nodes.values().all(is_idle), Ordering::SeqCst);
-        let offers = |kind, stream| {
-            let offers = |availability: &Availability| {
-                availability.offers(kind) && !availability.is_refused_by(stream, kind)
-            };
-            let mut nodes = self.nodes.values();
-            nodes.any(|node| node.availabilities.get(&number).is_none_or(offers))
+        if self.wake(number, 1) {
+            self.reminder.arm();
+        }
+    }
+
+    /// Returns the reminder that has to call [`Registry::wake_more`].
+    pub(super) fn reminder(&self) -> Reminder {
+        self.reminder.clone()
+    }
+
+    /// Wakes further streams for the work that no stream has claimed. Returns whether more may be waiting.
+    pub(super) fn wake_more(&mut self, factor: usize) -> bool {
+        let mut more = false;
+        for profile in Vec::from_iter(self.profiles.keys().copied()) {
+            more |= self.wake(profile, factor);
+        }
+        more
+    }
+
+    /// Wakes `factor` times as many streams of a profile as the nodes may have work for, in rotation. Returns whether more may
+    /// be waiting.
+    fn wake(&mut self, number: u64, factor: usize) -> bool {
+        let Some(entry) = self.profiles.get_mut(&number) else {
+            return false;
         };
-        for kind in WorkKind::ALL {
-            for id in entry.streams.iter().filter(|id| offers(kind, **id)) {
-                if let Some(stream) = self.streams.get(id) {
-                    stream.handle.wake(kind);
+        let availabilities = || self.nodes.values().map(|it| it.availabilities.get(&number));
+        let mut more = false;
+        for (kind, last) in WorkKind::ALL.into_iter().zip(&mut entry.last_woken) {
+            let wanted = availabilities().map(|it| it.map_or(1, |it| it.streams_wanted(kind)));
+            let mut wanted = wanted.sum::<usize>().saturating_mul(factor);
+            if wanted == 0 {
+                continue;
+            }
+            for id in entry
+                .streams
+                .range(*last + 1..)
+                .chain(entry.streams.range(..=*last))
+            {
+                if wanted == 0 {
+                    more = true;
+                    break;
+                }
+                let offers = |it: &Availability| it.offers(kind) && !it.is_refused_by(*id, kind);
+                if availabilities().any(|it| it.is_none_or(offers))
+                    && self.streams[id].handle.wake(kind)
+                {
+                    (*last, wanted) = (*id, wanted - 1);
                 }
             }
         }
+        more
     }
 }
 
@@ -451,28 +510,36 @@ fn node_of<L>(nodes: &mut BTreeMap<NodeId, Node<L>>, ticket: Ticket) -> Option<&
 }
 
 impl<L: Clone> Node<L> {
-    /// Reserves slots of a stream for the work that the node may have. Returns them, and whether other streams have to
-    /// wait for the response. Returns `None` if there is nothing to claim.
-    fn reserve(&mut self, stream: &Stream) -> Option<(ByKind<u32>, bool)> {
+    /// Returns the estimated wait of each kind of work that a stream may claim from the node now.
+    fn offers(
+        &mut self,
+        stream: &Stream,
+        waits_min: ByKind<Duration>,
+        now: Instant,
+    ) -> ByKind<Option<Duration>> {
         let id = stream.handle.id();
         let reservation = self.reservations.get(&id);
         if reservation.is_some_and(|reservation| reservation.reserved.is_some()) {
-            return None;
+            return [None; 3];
         }
         let availability = self.availabilities.entry(stream.profile).or_default();
-        let offers = |kind| availability.offers(kind) && !availability.is_refused_by(id, kind);
-        let slots = WorkKind::ALL.map(|kind| match offers(kind) {
-            true => stream.handle.free(kind).min(SLOTS_MAX),
-            false => 0,
-        });
-        if slots == [0; 3] {
-            return None;
-        }
+        WorkKind::ALL.map(|kind| {
+            let offers = availability.offers(kind) && !availability.is_refused_by(id, kind);
+            let wait = availability.wait(kind, now);
+            (offers && stream.handle.free(kind) > 0 && wait >= waits_min[kind as usize])
+                .then_some(wait)
+        })
+    }
+
+    /// Reserves slots of a stream for a claim. Returns whether other streams have to wait for the response.
+    fn reserve(&mut self, stream: &Stream, slots: ByKind<u32>) -> bool {
         for (kind, slots) in WorkKind::ALL.into_iter().zip(slots) {
             stream.handle.reserve(kind, slots);
         }
-        self.reservations.entry(id).or_default().reserved = Some(slots);
-        Some((slots, availability.begin(slots)))
+        let reservation = self.reservations.entry(stream.handle.id()).or_default();
+        reservation.reserved = Some(slots);
+        let availability = self.availabilities.entry(stream.profile).or_default();
+        availability.begin(slots)
     }
 
     /// Removes a profile whose streams are all draining. Returns the message to send. Does nothing while one of the

@@ -187,7 +187,7 @@ impl Server {
             &*self.0.encoder,
             &remote_stream,
             &subscribed.subscription,
-            claim.slots,
+            &claim,
         ))
     }
 
@@ -324,15 +324,21 @@ fn give(
     encoder: &dyn Encoder,
     remote_stream: &RemoteStream,
     subscription: &WorkSubscription,
-    slots: wire::ByKind<u32>,
+    claim: &Claim,
 ) -> Given {
     let mut given = Given {
         tells_ended: true,
         ..Given::default()
     };
     let mut bytes = 0;
-    for (kind, slots) in WorkKind::ALL.into_iter().zip(slots) {
-        let (mut left, mut unsent) = (slots, 0);
+    for (kind, slots) in WorkKind::ALL.into_iter().zip(claim.slots) {
+        if slots == 0 {
+            continue;
+        }
+        // Each poll takes a share of what is left, so several polls together need a limit of their own.
+        let share = remote_stream.share(subscription, kind, claim.streams[kind as usize]);
+        let mut left = slots.min(share.max(ITEMS_AT_ONCE));
+        let (mut unsent, mut longest) = (0, Duration::ZERO);
         while left > 0 {
             // If the response is full, the last poll takes nothing, and reports that there may be more.
             let room = bytes < ANSWER_BYTES;
@@ -342,7 +348,9 @@ fn give(
                 items,
                 more,
                 refused,
+                waited,
             } = remote_stream.claim(subscription, kind, at_once);
+            longest = longest.max(waited);
             let count = u32::try_from(items.len()).unwrap_or(u32::MAX);
             for claimed in items {
                 match encode(encoder, remote_stream, claimed) {
@@ -358,6 +366,7 @@ fn give(
                 more,
                 unsent,
                 refused,
+                waited: longest,
             });
             if count < at_once || at_once == 0 {
                 break;

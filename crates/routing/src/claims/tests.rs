@@ -2,6 +2,7 @@
 //! therefore its leader.
 
 mod chance;
+mod fairness;
 mod leaders;
 
 use std::collections::BTreeSet;

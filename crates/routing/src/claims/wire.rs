@@ -3,6 +3,7 @@
 mod leased;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use longhaul_engine::InstanceKey;
@@ -57,6 +58,8 @@ pub(super) struct Claim {
     pub(super) introduction: Option<Profile>,
     pub(super) stream: u64,
     pub(super) slots: ByKind<u32>,
+    /// Number of the profile's streams that have a free slot.
+    pub(super) streams: ByKind<u32>,
 }
 
 /// Streams and profiles that have ended.
@@ -86,6 +89,8 @@ pub(super) struct Looked {
     pub(super) unsent: u32,
     /// Whether this stream has given back the items that are left, so that only other streams may take them now.
     pub(super) refused: bool,
+    /// For how long the items have waited for their turn.
+    pub(super) waited: Duration,
 }
 
 /// A message that a leader sends without a request.
@@ -128,6 +133,7 @@ pub(super) fn encode_ask(ask: Ask) -> Bytes {
             introduction: claim.introduction.map(profile_to_wire),
             stream: claim.stream,
             slots: claim.slots.to_vec(),
+            streams: claim.streams.to_vec(),
         }),
         Ask::Gone(Gone { streams, profiles }) => Wire::Gone(proto::Gone { streams, profiles }),
         Ask::Leased(leased) => Wire::Leased(leased::to_wire(leased)),
@@ -153,6 +159,10 @@ pub(super) fn decode_ask(bytes: Bytes) -> Result<Ask, Malformed> {
                 introduction: claim.introduction.map(profile_from_wire),
                 stream: claim.stream,
                 slots: by_kind(&claim.slots)?,
+                streams: match claim.streams.is_empty() {
+                    true => [1; 3],
+                    false => by_kind(&claim.streams)?,
+                },
             }),
             Wire::Gone(proto::Gone { streams, profiles }) => Ask::Gone(Gone { streams, profiles }),
             Wire::Leased(leased) => Ask::Leased(leased::from_wire(leased)?),
@@ -178,6 +188,7 @@ pub(super) fn encode_given(given: Given) -> Bytes {
             more,
             unsent,
             refused,
+            waited,
         } = looked?;
         Some(proto::ClaimedKind {
             kind: kind as u32,
@@ -185,6 +196,7 @@ pub(super) fn encode_given(given: Given) -> Bytes {
             more,
             unsent,
             refused,
+            waited_millis: u32::try_from(waited.as_millis()).unwrap_or(u32::MAX),
         })
     });
     let claimed = proto::Claimed {
@@ -222,6 +234,7 @@ pub(super) fn decode_given(
             more: looked.more,
             unsent: looked.unsent,
             refused: looked.refused,
+            waited: Duration::from_millis(looked.waited_millis.into()),
         });
     }
     let unsaid = |(slots, said): (&u32, &Option<_>)| *slots > 0 && said.is_none();

@@ -229,7 +229,9 @@ impl Dispatcher {
             since: self.now.seconds,
         };
         let waiting = self.queues.entry((hub, kind)).or_default();
-        waiting.given_back.push_back(&class, item.key(), queued);
+        waiting
+            .given_back
+            .push_back(&class, item.key(), queued, self.now);
         self.ready.add(kind);
         self.woken.push((hub, kind, class));
     }

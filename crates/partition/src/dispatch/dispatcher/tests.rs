@@ -1,7 +1,9 @@
 //! Tests of the dispatcher with an engine in memory.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use longhaul_engine::Tables;
 use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::mem::MemTables;
@@ -20,7 +22,7 @@ mod takeover;
 
 use super::*;
 use crate::config::Config;
-use crate::dispatch::{Capabilities, Filters, NameFilter, Share, StreamSpec, Tokens};
+use crate::dispatch::{Capabilities, Claimed, Filters, NameFilter, Share, StreamSpec, Tokens};
 use crate::leader::CommandTarget;
 use crate::worker_streams::{WorkerStream, WorkerStreams};
 

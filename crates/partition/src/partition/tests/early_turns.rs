@@ -1,6 +1,7 @@
 //! Tests of turns that are handed out before the messages that they begin with are committed.
 
 use futures::future::{BoxFuture, join};
+use metrics_exporter_prometheus::PrometheusBuilder;
 
 use super::*;
 
@@ -124,14 +125,22 @@ async fn overtaken(partition: &Partition, activity: ActivityLease) -> Committing
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_is_dropped_if_the_turn_now_begins_with_another_message() {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _recording = metrics::set_default_local_recorder(&recorder);
+    let has_dropped = |count| {
+        let sample = format!("\nlonghaul_early_turns_dropped_total {count}\n");
+        recorder.handle().render().contains(&sample)
+    };
     let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
     let partition = waiting.partition.clone();
     let completed = overtaken(&partition, activity).await;
     let turn = waiting.next().await.expect("the turn is early");
     let answered = answered(&partition, turn);
+    assert!(has_dropped(0));
     waiting.node.stall(false);
     completed.await.expect("committed");
     assert!(!answered.await.expect("the worker gets no error"));
+    assert!(has_dropped(1));
     assert!(partition.turn_lease(turn).is_none(), "the lease has ended");
     assert_eq!(waiting.later_events().await, 0, "the answer has no effect");
     let turn = waiting.next().await.expect("the turn is offered again");

@@ -266,7 +266,7 @@ impl RemoteWork for Handed {
 }
 
 impl RemotePoller for Noted {
-    fn look(&mut self) {
+    fn look(&mut self, _waits_min: [Duration; 3]) {
         self.polls.lock().push(self.stream.id());
         self.stream.reserve(TURN, self.reserves);
         self.reserves = 0;

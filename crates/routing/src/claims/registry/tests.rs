@@ -15,6 +15,7 @@ use crate::claims::wire::Looked;
 
 const HUB: HubId = HubId(1);
 const THERE: NodeId = NodeId(2);
+const ANY: ByKind<Duration> = [Duration::ZERO; 3];
 const KIND: WorkKind = WorkKind::Activity;
 
 #[derive(Default)]
@@ -23,7 +24,7 @@ struct Caught(Mutex<Vec<StreamHandle>>);
 struct Idle;
 
 impl RemotePoller for Idle {
-    fn look(&mut self) {}
+    fn look(&mut self, _waits_min: ByKind<Duration>) {}
 }
 
 impl RemoteWork for Caught {
@@ -62,11 +63,11 @@ impl Fixture {
         let mut registry = Registry::default();
         registry.open(handle.clone());
         registry.link_opened(THERE, "first link");
-        let claims = registry.look(handle.id());
+        let claims = registry.look(handle.id(), ANY);
         assert_eq!(claims[0].ticket.slots, [0, 3, 0]);
         assert!(claims[0].introduction.is_some());
         assert_eq!(handle.free(KIND), 0);
-        assert!(registry.look(handle.id()).is_empty(), "one at a time");
+        assert!(registry.look(handle.id(), ANY).is_empty(), "one at a time");
         Self {
             ticket: claims[0].ticket,
             registry,
@@ -87,6 +88,7 @@ impl Fixture {
             more: false,
             unsent: 0,
             refused: false,
+            waited: Duration::ZERO,
         };
         let given = Given {
             items: vec![item; items],
@@ -176,7 +178,7 @@ fn a_draining_stream_claims_nothing_and_keeps_its_items() {
     let message = ("first link", Gone { streams, profiles });
     assert_eq!(fixture.give(2), Some(message));
     assert_eq!(fixture.handle.free(KIND), 1);
-    assert!(fixture.registry.look(id).is_empty());
+    assert!(fixture.registry.look(id, ANY).is_empty());
     let (streams, profiles) = (vec![id], Vec::new());
     let end = fixture.registry.close(id);
     assert_eq!(end, [("first link", Gone { streams, profiles })]);
@@ -190,7 +192,7 @@ fn a_failed_claim_frees_all_slots_and_is_repeated_after_a_pause() {
     let message = fixture.registry.failed(fixture.ticket);
     assert_eq!(message, Some(("first link", Gone { streams, profiles })));
     assert_eq!(fixture.handle.free(KIND), 3);
-    assert!(fixture.registry.look(id).is_empty());
+    assert!(fixture.registry.look(id, ANY).is_empty());
     fixture.registry.end_pause(fixture.ticket);
-    assert_eq!(fixture.registry.look(id).len(), 1);
+    assert_eq!(fixture.registry.look(id, ANY).len(), 1);
 }

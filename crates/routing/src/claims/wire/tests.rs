@@ -41,14 +41,15 @@ fn ask() -> impl Strategy<Value = Ask> {
         any::<u64>(),
         option::of(profile()),
         any::<u64>(),
-        any::<ByKind<u32>>(),
+        any::<[ByKind<u32>; 2]>(),
     );
-    let claim = claim.prop_map(|(profile, introduction, stream, slots)| {
+    let claim = claim.prop_map(|(profile, introduction, stream, [slots, streams])| {
         Ask::Claim(Claim {
             profile,
             introduction,
             stream,
             slots,
+            streams,
         })
     });
     let numbers = || collection::vec(any::<u64>(), 0..4);
@@ -120,6 +121,7 @@ fn looked(look: u64, more: bool, unsent: u32) -> Looked {
         more,
         unsent,
         refused: unsent > 1,
+        waited: Duration::from_millis(look.0 % 100_000),
     }
 }
 

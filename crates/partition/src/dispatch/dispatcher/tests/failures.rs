@@ -64,7 +64,7 @@ fn an_abandoned_item_goes_to_another_stream_first() {
             .dispatcher
             .claim(&mut fixture.tables, &request, &mut || 7, &mut claimed)
             .expect("memory does not break");
-        (left, claimed.len())
+        (left.left_to_others, claimed.len())
     };
     assert_eq!(claim(&mut fixture, &first), (true, 0), "left to the other");
     assert_eq!(claim(&mut fixture, &second).1, 1);

@@ -1,0 +1,180 @@
+//! Leases queued items to a stream.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use longhaul_engine::dispatch::Past;
+use longhaul_engine::{FeatureLevel, Now, TableFault, Tables};
+use longhaul_types::Timestamp;
+
+use super::load_item::{overlong, take};
+use super::{Dispatcher, Queued, Waiting};
+use crate::dispatch::fair_queue::Taken;
+use crate::dispatch::history_fetch::HistoryFetch;
+use crate::dispatch::lease::Lease;
+use crate::dispatch::tracker::ItemState;
+use crate::dispatch::{Claimed, Class, Item, LeaseId, Share, StreamState, WorkKind};
+
+/// A stream's request for work.
+pub(crate) struct ClaimRequest<'a> {
+    pub(crate) stream: &'a Arc<StreamState>,
+    pub(crate) kind: WorkKind,
+    /// The stream's share of the ready items.
+    pub(crate) share: Share,
+    pub(crate) now: Now,
+    /// Returns whether some stream accepts the class and can replay its histories.
+    pub(crate) has_native: &'a dyn Fn(&Class) -> bool,
+}
+
+/// The outcome of a claim, beside its items.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Served {
+    /// Whether the stream has left items to other streams that it could have taken.
+    pub(crate) left_to_others: bool,
+    /// For how long the last item had waited for its turn; zero if there was none.
+    pub(crate) waited: Duration,
+}
+
+impl Waiting {
+    /// Takes the next item for a stream that accepts the classes for which `takes` returns true.
+    fn pop(
+        &mut self,
+        stream: u64,
+        now: Timestamp,
+        takes: impl Fn(&Class) -> bool,
+    ) -> Option<Taken<Queued>> {
+        let others = |class: &Class| !class.is_refused_by(stream) && takes(class);
+        self.given_back
+            .pop(now, others)
+            .or_else(|| self.queue.pop(now, &takes))
+    }
+}
+
+impl Dispatcher {
+    /// Leases to a stream its share of the ready items.
+    pub(crate) fn claim(
+        &mut self,
+        tables: &mut dyn Tables,
+        request: &ClaimRequest<'_>,
+        nonce: &mut dyn FnMut() -> u64,
+        out: &mut VecDeque<Claimed>,
+    ) -> Result<Served, TableFault> {
+        let ClaimRequest {
+            stream,
+            kind,
+            share,
+            now,
+            has_native,
+        } = *request;
+        self.time_is(now.at);
+        let waiting = self.queues.get(&(stream.spec.hub, kind));
+        let ready = waiting.map_or(0, |it| it.queue.len() + it.given_back.len());
+        let limit = share.of(ready);
+        let capabilities = stream.spec.capabilities;
+        let (mut left, mut served) = (limit, Served::default());
+        while left > 0 && !stream.is_stalled() {
+            let Some(waiting) = self.queues.get_mut(&(stream.spec.hub, kind)) else {
+                break;
+            };
+            let takes = |class: &Class| {
+                stream.admits(kind, class)
+                    && stream.has_room_for(kind, class)
+                    && (class.is_spoken_by(capabilities) || !has_native(class))
+            };
+            let Some(Taken {
+                class,
+                item: queued,
+                waited,
+            }) = waiting.pop(stream.id, self.now, takes)
+            else {
+                break;
+            };
+            let Queued {
+                item,
+                ticket,
+                since,
+            } = queued;
+            if !class.is_given_back() {
+                let entry = self.tracker.get_mut(&item);
+                let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
+                if abandoned_by == Some(stream.id) && share.takers > 1 {
+                    let flow = item.key().clone();
+                    let queued = Queued {
+                        item,
+                        ticket,
+                        since,
+                    };
+                    waiting
+                        .queue
+                        .push_front(&class, &flow, queued, self.now - waited);
+                    self.woken.push((stream.spec.hub, kind, class));
+                    served.left_to_others = true;
+                    return Ok(served);
+                }
+                waiting.ages.remove(since);
+            }
+            self.ready.subtract(kind, 1);
+            match self.tracker.place(&item) {
+                Some(
+                    ItemState::Queued { ticket: it, lost }
+                    | ItemState::Delayed { ticket: it, lost },
+                ) if it == ticket => {
+                    self.delays.remove(&ticket);
+                    if let Some(lost) = lost {
+                        self.leases.remove(&lost);
+                    }
+                }
+                Some(ItemState::Leased { lease })
+                    if lease == ticket && self.take_from_slow_worker(lease) => {}
+                _ => continue,
+            }
+            if let Some((bytes, context)) = overlong(tables, &item, now, capabilities)? {
+                self.hold(item, class, stream.id, bytes, &context);
+                continue;
+            }
+            let mut id = LeaseId {
+                number: self.next_number(),
+                nonce: nonce(),
+            };
+            let token = |fingerprint: Option<u64>| {
+                id.nonce = fingerprint.unwrap_or(id.nonce);
+                self.tokens.issue(self.partition, kind, item.key(), id)
+            };
+            let early = self.early.messages(item.key());
+            let Some((body, claimed)) = take(tables, &item, early, now, capabilities, token)?
+            else {
+                self.tracker.remove(&item);
+                // The clock was set back after this item was queued, so it is not due any longer.
+                if let Item::Turn(key) = item {
+                    self.released.push(key);
+                }
+                continue;
+            };
+            if let Some(since) = self.tracker.since(&item) {
+                let work = self.stats.work(item.key().hub, kind);
+                work.dispatched.record(self.now.since(since));
+            }
+            let history = match &claimed {
+                Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
+                    // Nodes of earlier releases do not report that they have sent a history.
+                    match tables.partition().level >= FeatureLevel::V0_3 {
+                        true => HistoryFetch::Incomplete,
+                        false => HistoryFetch::Sent,
+                    }
+                }
+                _ => HistoryFetch::NotNeeded,
+            };
+            self.add_lease(Lease {
+                stream: Some(stream.clone()),
+                history,
+                ..Lease::new(id, item, class, body, now.at)
+            });
+            out.push_back(claimed);
+            served.waited = waited;
+            left -= 1;
+        }
+        served.left_to_others = left == 0 && limit < share.free && (limit as usize) < ready;
+        Ok(served)
+    }
+}

@@ -1,0 +1,76 @@
+//! Estimates for how long work has waited in each partition and node, so that a stream claims the oldest first.
+//!
+//! The estimate is the wait of the last item that was taken there, plus the time since. It grows until the next claim, so
+//! every partition and node gets its turn. Only durations are compared, because the clocks of nodes differ.
+
+use std::time::Duration;
+
+use longhaul_types::PartitionId;
+use tokio::time::Instant;
+
+use super::WorkKind;
+
+/// The estimated wait of the next item in one place.
+#[derive(Clone, Copy, Debug)]
+pub struct Wait {
+    waited: Duration,
+    seen: Instant,
+}
+
+impl Wait {
+    /// Begins an estimate with an item that was just taken after this wait.
+    #[must_use]
+    pub fn seen(waited: Duration) -> Self {
+        Self {
+            waited,
+            seen: Instant::now(),
+        }
+    }
+
+    /// Returns the estimate at this time.
+    #[must_use]
+    pub fn at(self, now: Instant) -> Duration {
+        let since = now.saturating_duration_since(self.seen);
+        self.waited.saturating_add(since)
+    }
+}
+
+impl Default for Wait {
+    fn default() -> Self {
+        Self::seen(Duration::ZERO)
+    }
+}
+
+/// One stream's estimates for the partitions that this node leads, by kind. Each stream has its own, because streams accept
+/// different work.
+#[derive(Debug, Default)]
+pub(crate) struct Waits {
+    partitions: Vec<[Option<Wait>; 3]>,
+    node: [Option<Wait>; 3],
+}
+
+impl Waits {
+    /// Returns the estimate for a partition. It is the longest possible before the first claim there.
+    pub(crate) fn of_partition(&self, id: PartitionId, kind: WorkKind, now: Instant) -> Duration {
+        let waits = self.partitions.get(usize::from(id.0));
+        let wait = waits.and_then(|waits| waits[kind as usize]);
+        wait.map_or(Duration::MAX, |wait| wait.at(now))
+    }
+
+    /// Returns the same for the whole node.
+    pub(crate) fn of_node(&self, kind: WorkKind) -> Duration {
+        self.node[kind as usize].map_or(Duration::MAX, |wait| wait.at(Instant::now()))
+    }
+
+    pub(crate) fn set_partition(&mut self, id: PartitionId, kind: WorkKind, waited: Duration) {
+        let index = usize::from(id.0);
+        if self.partitions.len() <= index {
+            self.partitions.resize(index + 1, [None; 3]);
+        }
+        self.partitions[index][kind as usize] = Some(Wait::seen(waited));
+    }
+
+    pub(crate) fn set_node(&mut self, kind: WorkKind, waited: Duration) {
+        self.node[kind as usize] = Some(Wait::seen(waited));
+    }
+}
