@@ -157,7 +157,8 @@ def test_a_call_that_was_sent_is_never_repeated(nodes: list[Node], kind: str):
 @pytest.mark.skipif("nginx" not in PROGRAMS, reason="nginx cannot be had")
 def test_a_node_reports_a_proxy_that_ends_waits(nodes: list[Node], key: str):
     timeout_s, waits = 5, 5
-    only_first = {f"server {node.host}:8080 fail_timeout=2s;": "" for node in nodes[1:]}
+    only_first = {f"server {node.host}:8080 {options};": "" for node in nodes[1:]
+                  for options in ("fail_timeout=2s", "backup max_fails=0")}
     shorter = {"grpc_read_timeout 1d;": f"grpc_read_timeout {timeout_s}s;"}
     with Proxy(PROGRAMS["nginx"], CHANGED_AT, CHANGED, only_first | shorter), \
             closing(Program(f"https://{CHANGED}", "nginx", key, retries=False)) as program, \
