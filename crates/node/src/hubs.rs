@@ -243,7 +243,7 @@ impl HubRegistry {
     /// Records that the content of a deleted hub has been removed.
     ///
     /// # Errors
-    /// [`HubError`]. The hub may still be among [`HubRegistry::doomed`].
+    /// [`HubError`]. The hub may still be among [`HubRegistry::being_deleted`].
     pub async fn removed(&self, hub: HubId) -> Result<(), HubError> {
         let reply = self.decisions.decide(Command::ForgetHub(hub)).await;
         reply.map(drop).map_err(HubError::Unavailable)
