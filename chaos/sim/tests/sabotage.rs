@@ -138,13 +138,7 @@ fn a_critical_section_that_is_open_to_others() {
 
 #[test]
 fn a_row_that_a_query_leaves_out() {
-    // Retention is checked by comparing two queries, so that check can notice the missing row first.
-    let seeds = (0..SEEDS).filter(|seed| {
-        let violation = run(*seed, Sabotage::SkippedRow, false).violation;
-        violation.is_none_or(|it| it.invariant != "retention deletes what is old enough")
-    });
-    let promises = ["queries find what they should"];
-    expect_caught(run, seeds, Sabotage::SkippedRow, &promises);
+    check(Sabotage::SkippedRow, &["queries find what they should"]);
 }
 
 #[test]

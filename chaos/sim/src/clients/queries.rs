@@ -80,7 +80,8 @@ impl Pages<'_> {
                 false => self.instances(all.last()).await?,
             };
             let last = page.len() < self.size;
-            let sabotaged = self.world.sabotage() == Sabotage::SkippedRow;
+            // Not in the last listings, by which retention is checked.
+            let sabotaged = self.world.sabotage() == Sabotage::SkippedRow && !self.world.healed();
             let skips = sabotaged && !all.is_empty() && page.len() > 1;
             all.extend(page.into_iter().skip(usize::from(skips)));
             if last {
