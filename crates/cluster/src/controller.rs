@@ -254,9 +254,7 @@ impl Pass<'_> {
     /// Returns whether the nodes that keep or get a replica in a move are up. A node that loses its replica in a later move
     /// because it is lost or leaving may be down, while the others are a majority. Otherwise that move would never begin.
     fn may_begin(&self, plan: &Plan, change: Move) -> bool {
-        let voters = plan.voters.iter().copied();
-        let stay = voters.filter(|node| Some(*node) != change.remove);
-        let after: Vec<NodeId> = stay.chain(change.add).collect();
+        let after = plan.voters_after(change);
         let mut down = after.iter().filter(|node| !self.is_up(**node));
         let is_replaced = |node: &NodeId| !self.is_usable(*node) && !plan.wanted.contains(node);
         let has_majority = |voters: &[NodeId]| {

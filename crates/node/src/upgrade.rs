@@ -8,13 +8,11 @@ use longhaul_cluster::catalog::Catalog;
 use longhaul_engine::FeatureLevel;
 use longhaul_partition::WeakPartitions;
 use longhaul_replication::BlockingThread;
+use longhaul_routing::PROTOCOL_OF_0_3;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::data_dir::FormatRaiser;
-
-/// The version of the protocol between nodes that comes with [`FeatureLevel::V0_3`].
-const PROTOCOL_OF_0_3: u32 = 6;
 
 /// Pause before the format is written again, for example on a full disk.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);

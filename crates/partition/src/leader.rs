@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
@@ -220,8 +221,7 @@ impl Leader {
                 name,
                 version,
             } => {
-                let class =
-                    Class::new(name, version, None).first(is_after_first_turn(tables, &key)?);
+                let class = activity_class(tables, &key, name, version)?;
                 (Item::Activity(key, seq), class)
             }
             other => return self.run(tables, other, notifications),
@@ -318,8 +318,7 @@ impl Leader {
                 name,
                 version,
             } => {
-                let class =
-                    Class::new(name, version, None).first(is_after_first_turn(tables, &key)?);
+                let class = activity_class(tables, &key, name, version)?;
                 self.dispatcher.offer_activity(key, seq, class);
             }
             Effect::TimerArmed {
@@ -525,9 +524,15 @@ impl Leader {
     }
 }
 
-/// Returns whether the instance has had exactly one turn.
-fn is_after_first_turn(tables: &mut dyn Tables, key: &InstanceKey) -> Result<bool, TableFault> {
-    Ok(tables.instance(key)?.is_some_and(|it| it.turns == 1))
+/// Returns the class of an instance's activity. It is first work if the instance has had exactly one turn.
+fn activity_class(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    name: Arc<str>,
+    version: Option<Arc<str>>,
+) -> Result<Class, TableFault> {
+    let is_first = tables.instance(key)?.is_some_and(|it| it.turns == 1);
+    Ok(Class::new(name, version, None).first(is_first))
 }
 
 /// Returns since when the work of an effect has been ready, in real time; `None` if it is not known.

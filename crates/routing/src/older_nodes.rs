@@ -18,8 +18,8 @@ const REMEMBERS_PURGES: u32 = 3;
 /// From this version on, partitions apply [`Command::RewindFrom`].
 const REWINDS_FROM_STEPS: u32 = 5;
 
-/// All nodes speak this version when [`FeatureLevel::V0_3`] is allowed.
-const WITH_LEVEL_V0_3: u32 = 6;
+/// The version of the protocol between nodes that comes with [`FeatureLevel::V0_3`].
+pub const PROTOCOL_OF_0_3: u32 = 6;
 
 impl Router {
     /// Returns whether [`Command::RewindFrom`] may be proposed. No older command can replace it.
@@ -67,7 +67,7 @@ impl Router {
     /// Returns whether all nodes speak at least this version of the protocol. The links do not show that for a node that has
     /// been down since this one started, but the level does, which comes from the catalog.
     pub(crate) fn all_speak(&self, version: u32) -> bool {
-        if version <= WITH_LEVEL_V0_3 && self.has_level(FeatureLevel::V0_3) {
+        if version <= PROTOCOL_OF_0_3 && self.has_level(FeatureLevel::V0_3) {
             return true;
         }
         let cluster = self.0.cluster.as_ref();

@@ -58,6 +58,11 @@ impl Plan {
         let Some((Move { add, remove }, _)) = self.moving else {
             return self.voters.clone();
         };
+        self.voters_after(Move { add, remove })
+    }
+
+    /// Returns the voters that the partition has after a move.
+    pub(crate) fn voters_after(&self, Move { add, remove }: Move) -> Vec<NodeId> {
         let stay = self.voters.iter().copied();
         stay.filter(|node| Some(*node) != remove)
             .chain(add)
