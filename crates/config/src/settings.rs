@@ -261,9 +261,9 @@ settings! {
         /// SDKs do that when they stop, and then finish what they have. Behind a proxy that keeps its own connections
         /// open, a killed worker looks the same, so its items wait for this time.
         closed_stream_grace: Duration = "30s";
-        /// Whether a worker gets the next turn of an orchestration while the log still stores the result or event that
-        /// the turn begins with. The worker then replays the orchestrator during that sync instead of after it. What
-        /// the worker decides has no effect before the result is committed.
+        /// Whether a worker gets the next turn of an orchestration before the result or event that the turn begins with is
+        /// stored. Both then share one sync, for which the result waits at most 20 ms. What the worker decides has no
+        /// effect before the result is committed.
         early_turns: bool = true;
         /// How many times in a row a work item may be returned by its worker, or be lost with it, before it is parked.
         /// Parking logs a warning and counts in `longhaul_work_items_parked`. 0 for no limit.
@@ -324,6 +324,8 @@ settings! {
         cache_size: MemorySize = "auto";
         /// Whether new log files are filled with zeros, for disks on which the first write to a block is slow.
         prewrite: bool = false;
+        /// Time that is added to every sync, to try out a slower disk. Not for production.
+        sync_delay: Duration = "0s", at_most("1s");
     }
 
     /// The state of instances, in memory and on disk.

@@ -137,6 +137,7 @@ pub(crate) fn wal_config(
         batch_bytes: config.wal.batch_size.0,
         cache_bytes: machine.memory.log_cache,
         prewrite: config.wal.prewrite,
+        sync_delay: config.wal.sync_delay,
         sync: data.sync() == Sync::Always,
         must_exist: data.identity().has_log,
         hooks: longhaul_wal::Hooks {

@@ -52,6 +52,8 @@ pub struct Config {
     /// Whether files are synced. If false, every sync is a no-op and a crash of the machine may
     /// lose data. Default: true.
     pub sync: bool,
+    /// Time that is added to every sync of a file, for benchmarks. Default: none.
+    pub sync_delay: Duration,
     /// Whether new segments are filled with zeros instead of only reserving their blocks. Useful
     /// for disks on which the first write to a block is slow. Default: false.
     pub prewrite: bool,
@@ -77,6 +79,7 @@ impl Config {
             watermark_batches: 32,
             watermark_idle: Duration::from_millis(5),
             sync: true,
+            sync_delay: Duration::ZERO,
             prewrite: false,
             must_exist: false,
             hooks: Hooks::default(),

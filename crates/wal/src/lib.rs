@@ -35,6 +35,7 @@ mod record;
 mod recovery;
 mod room;
 mod segment;
+mod settler;
 mod stall;
 mod stats;
 mod view;

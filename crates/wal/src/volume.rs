@@ -4,8 +4,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use crate::config::Config;
 use crate::error::FileError;
 use crate::files::{File, Files, Lock};
 use crate::room::Room;
@@ -26,6 +27,7 @@ pub(crate) struct Volume {
     files: Arc<dyn Files>,
     dir: PathBuf,
     sync: bool,
+    sync_delay: Duration,
     room: Arc<Room>,
 }
 
@@ -50,12 +52,13 @@ pub(crate) struct Listing {
 }
 
 impl Volume {
-    /// Creates a volume. If `sync` is false, every sync is a no-op.
-    pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf, sync: bool, room: Arc<Room>) -> Volume {
+    /// Creates the volume of a log.
+    pub(crate) fn new(files: Arc<dyn Files>, config: &Config, room: Arc<Room>) -> Volume {
         Volume {
             files,
-            dir,
-            sync,
+            dir: config.dir.clone(),
+            sync: config.sync,
+            sync_delay: config.sync_delay,
             room,
         }
     }
@@ -235,6 +238,7 @@ impl Volume {
     /// Makes a file's content durable. Fails if the disk is full.
     pub(crate) fn sync(&self, file: &dyn File, path: &Path) -> Result<(), FileError> {
         if self.sync {
+            std::thread::sleep(self.sync_delay);
             file.sync().map_err(failed("sync", path))
         } else {
             Ok(())
@@ -272,14 +276,10 @@ fn parent(path: &Path) -> &Path {
 
 /// Returns a function that turns an I/O error into a [`FileError`] with the attempted action and
 /// the path.
-pub(crate) fn failed(
-    action: &'static str,
-    path: &Path,
-) -> impl FnOnce(io::Error) -> FileError + use<> {
-    let path = path.to_path_buf();
+pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FileError {
     move |source| FileError {
         action,
-        path,
+        path: path.to_path_buf(),
         source: Arc::new(source),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
 
 use crate::batch::Position;
@@ -28,6 +28,8 @@ pub struct Wal {
     shared: Arc<Shared>,
     recovery: Recovery,
     thread: Option<JoinHandle<()>>,
+    /// The thread has the other end, and drops it after the writer.
+    running: Weak<()>,
 }
 
 /// State shared by [`Wal`], the [`GroupLog`] handles and the [`Writer`].
@@ -69,7 +71,11 @@ impl Wal {
         let idle = config.watermark_idle;
         let dir = config.dir.clone();
         let (mut wal, mut writer) = Wal::open_unthreaded(config, identity, files)?;
-        let shared = wal.shared.clone();
+        writer
+            .settle_in_background()
+            .map_err(failed("start the writer of", &dir))?;
+        let (shared, running) = (wal.shared.clone(), Arc::new(()));
+        wal.running = Arc::downgrade(&running);
         let drive = move || {
             let mut step = || match writer.run_once() {
                 Progress::Idle => {
@@ -82,6 +88,8 @@ impl Wal {
                 progress => progress == Progress::Worked,
             };
             while catch_unwind(AssertUnwindSafe(&mut step)).unwrap_or_else(|_| shared.panicked()) {}
+            drop(writer);
+            drop(running);
         };
         let thread = std::thread::Builder::new()
             .name("wal-writer".into())
@@ -103,7 +111,7 @@ impl Wal {
     ) -> Result<(Wal, Writer), OpenError> {
         config.validate()?;
         let room = Arc::new(Room::new(config.dir.clone(), config.hooks.pause.clone()));
-        let volume = Volume::new(files, config.dir.clone(), config.sync, room.clone());
+        let volume = Volume::new(files, &config, room.clone());
         volume.create_dirs(&config.watermark)?;
         let Some(held) = volume.lock()? else {
             return Err(OpenError::Locked { dir: config.dir });
@@ -144,6 +152,7 @@ impl Wal {
                 shared,
                 recovery,
                 thread: None,
+                running: Weak::new(),
             },
             writer,
         ))
@@ -208,6 +217,12 @@ impl Wal {
         }
     }
 
+    /// Returns a function that tells whether the writer has ended and unlocked the log.
+    pub fn watch_closing(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let running = self.running.clone();
+        move || running.strong_count() == 0
+    }
+
     /// Makes all queued operations durable, then stops the writer. Later operations fail with
     /// [`WalFault::Closed`], and so do queued ones if the disk is full. Without a writer thread,
     /// this only asks the writer to finish; [`Writer::run_once`] returns [`Progress::Closed`] when
@@ -243,7 +258,7 @@ impl Shared {
     }
 
     /// Stops the log permanently. Only the first fault is kept and reported.
-    pub(crate) fn set_fault(&self, fault: &WalFault) {
+    fn set_fault(&self, fault: &WalFault) {
         let mut status = lock(&self.status);
         if status.fault.is_some() {
             return;
@@ -253,11 +268,15 @@ impl Shared {
         (self.hooks.on_fault)(fault.clone());
     }
 
-    /// Stops the log permanently without reporting a fault. Used when the log is being closed while
-    /// its disk is full.
-    pub(crate) fn give_up(&self) {
-        let mut status = lock(&self.status);
-        status.fault.get_or_insert(WalFault::Closed);
+    /// Stops the log permanently and returns the fault. A full disk is an error only while the log
+    /// is being closed, which then ends without reporting a fault.
+    pub(crate) fn fail(&self, fault: WalFault) -> WalFault {
+        if matches!(&fault, WalFault::File(error) if error.is_full()) {
+            lock(&self.status).fault.get_or_insert(WalFault::Closed);
+            return WalFault::Closed;
+        }
+        self.set_fault(&fault);
+        fault
     }
 
     /// Stops the log because a callback or hook panicked. Returns true, so that the writer keeps

@@ -20,12 +20,13 @@
 //! segments that must exist, so a missing file is always detected.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use crate::batch::{Position, SECTOR_BYTES};
 use crate::config::Identity;
 use crate::error::{FileError, OpenError};
 use crate::files::File;
+use crate::queue::lock;
 use crate::record::{u32_at, u64_at};
 use crate::segment::FORMAT_VERSION;
 use crate::volume::{Volume, read_all};
@@ -101,15 +102,30 @@ fn checksum(bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &bytes[16..ENCODED_BYTES])
 }
 
-/// The open watermark file.
-#[derive(Debug)]
+/// The open watermark file. Clones write the same file.
+#[derive(Clone, Debug)]
 pub(crate) struct Watermark {
     volume: Volume,
     path: PathBuf,
     file: Arc<dyn File>,
     identity: Identity,
-    /// The settled slot to write next: never the one that holds the newest settled mark.
+    /// Locked while a settled slot is written.
+    settled: Arc<Mutex<Settled>>,
+}
+
+#[derive(Debug)]
+struct Settled {
+    /// The newest mark that was settled since the file was opened.
+    mark: Mark,
+    /// The slot to write next: never the one that holds the newest settled mark.
     next_slot: u64,
+}
+
+impl Settled {
+    fn before(next_slot: u64) -> Arc<Mutex<Settled>> {
+        let mark = Mark::START;
+        Arc::new(Mutex::new(Settled { mark, next_slot }))
+    }
 }
 
 impl Watermark {
@@ -163,13 +179,12 @@ impl Watermark {
                 reason: "is unreadable",
             });
         };
-        let next_slot = u64::from(a > b);
         let watermark = Watermark {
             volume: volume.clone(),
             path: path.into(),
             file,
             identity,
-            next_slot,
+            settled: Settled::before(u64::from(a > b)),
         };
         Ok(Some((watermark, settled.max(noted.unwrap_or(settled)))))
     }
@@ -184,12 +199,12 @@ impl Watermark {
         // readable slot.
         let draft = path.with_extension("watermark-draft");
         let file = volume.create(&draft, FILE_BYTES)?;
-        let mut watermark = Watermark {
+        let watermark = Watermark {
             volume: volume.clone(),
             path: draft,
             file,
             identity,
-            next_slot: 0,
+            settled: Settled::before(0),
         };
         watermark.settle(&Mark::START)?;
         volume.rename(&watermark.path, path)?;
@@ -207,13 +222,30 @@ impl Watermark {
             .write(&*self.file, &self.path, (NOTED_SLOT * SLOT_BYTES, &slot))
     }
 
-    /// Writes and syncs a mark. The log must already be durable up to the mark.
-    pub(crate) fn settle(&mut self, mark: &Mark) -> Result<(), FileError> {
+    /// Writes and syncs the newest mark. The log must already be durable up to the mark.
+    pub(crate) fn settle(&self, mark: &Mark) -> Result<(), FileError> {
+        self.settle_with(mark, &[NOTED_SLOT])
+    }
+
+    /// Does the same for a mark after which newer ones may have been noted or settled.
+    pub(crate) fn settle_earlier(&self, mark: &Mark) -> Result<(), FileError> {
+        self.settle_with(mark, &[])
+    }
+
+    fn settle_with(&self, mark: &Mark, other_slots: &[u64]) -> Result<(), FileError> {
+        let mut settled = lock(&self.settled);
+        if *mark < settled.mark {
+            return Ok(());
+        }
         let slot = mark.encode(self.identity);
-        let slots = [self.next_slot, NOTED_SLOT].map(|number| (number * SLOT_BYTES, &slot[..]));
+        let numbers = std::iter::once(&settled.next_slot).chain(other_slots);
+        let slots: Vec<_> = numbers
+            .map(|number| (number * SLOT_BYTES, &slot[..]))
+            .collect();
         self.volume
             .persist(&*self.file, &self.path, &slots, || {})?;
-        self.next_slot = (self.next_slot + 1) % SETTLED_SLOTS;
+        settled.mark = *mark;
+        settled.next_slot = (settled.next_slot + 1) % SETTLED_SLOTS;
         Ok(())
     }
 }

@@ -29,6 +29,7 @@ use crate::reader::{Wanted, read_payloads};
 use crate::record::{Kind, Record};
 use crate::recovery::Recovered;
 use crate::segment::{Header, SEGMENT_HEADER_BYTES, Segment};
+use crate::settler::Settler;
 use crate::stats::BatchStats;
 use crate::volume::{Spare, Volume};
 use crate::wal::Shared;
@@ -58,7 +59,9 @@ pub struct Writer {
     at: u64,
     position: Position,
     watermark: Watermark,
-    /// Batches written since the watermark was synced.
+    /// Syncs the watermark, unless the writer has to wait for that.
+    settler: Option<Settler>,
+    /// Batches written since the last sync of the watermark was begun.
     unsettled: u32,
     spares: Vec<Spare>,
     /// Number of spares created so far, used in their names.
@@ -100,6 +103,7 @@ impl Writer {
             at,
             position,
             watermark,
+            settler: None,
             unsettled: 0,
             spares: vec![],
             created: 0,
@@ -110,6 +114,12 @@ impl Writer {
         }
     }
 
+    /// Starts a thread for the regular syncs of the watermark.
+    pub(crate) fn settle_in_background(&mut self) -> std::io::Result<()> {
+        self.settler = Some(Settler::start(self.watermark.clone(), self.shared.clone())?);
+        Ok(())
+    }
+
     /// Takes the queued operations, makes them durable and calls their callbacks. Blocks only on
     /// the disk.
     pub fn run_once(&mut self) -> Progress {
@@ -117,7 +127,7 @@ impl Writer {
             && self.shared.fault().is_none()
             && let Err(fault) = self.begin_scrub()
         {
-            self.fail(fault);
+            self.shared.fail(fault);
         }
         let taken = self.shared.queue.take(self.config.batch_bytes);
         if let Some(fault) = self.shared.fault() {
@@ -136,12 +146,12 @@ impl Writer {
                 self.shared.queue.completed();
             }
             Err(fault) => {
-                let fault = self.fail(fault);
+                let fault = self.shared.fail(fault);
                 return self.refuse(taken, &fault);
             }
         }
         if let Err(fault) = self.tidy() {
-            self.fail(fault);
+            self.shared.fail(fault);
         }
         Progress::Worked
     }
@@ -156,19 +166,6 @@ impl Writer {
         self.tidy()
     }
 
-    /// Stops the log permanently and returns the fault. A full disk is an error only while the log
-    /// is being closed, which then ends without a fault.
-    fn fail(&self, fault: WalFault) -> WalFault {
-        if let WalFault::File(error) = &fault
-            && error.is_full()
-        {
-            self.shared.give_up();
-            return WalFault::Closed;
-        }
-        self.shared.set_fault(&fault);
-        fault
-    }
-
     /// Syncs the watermark and prepares a file for the next segment. To be called when the writer
     /// is idle.
     pub fn settle(&mut self) {
@@ -177,7 +174,7 @@ impl Writer {
         }
         let settled = self.settle_watermark().and_then(|()| self.prepare_spare());
         if let Err(error) = settled {
-            self.fail(error.into());
+            self.shared.fail(error.into());
         }
     }
 
@@ -415,11 +412,15 @@ impl Writer {
     }
 
     fn settle_watermark(&mut self) -> Result<(), FileError> {
-        if self.unsettled > 0 {
-            self.settle_watermark_now()
-        } else {
-            Ok(())
+        if self.unsettled == 0 {
+            return Ok(());
         }
+        let Some(settler) = &self.settler else {
+            return self.settle_watermark_now();
+        };
+        settler.settle(self.mark());
+        self.unsettled = 0;
+        Ok(())
     }
 
     fn settle_watermark_now(&mut self) -> Result<(), FileError> {
@@ -432,8 +433,9 @@ impl Writer {
 
     /// Syncs the watermark of a log that is being closed, and closes the queue.
     fn finish(&mut self) -> Progress {
+        self.settler = None;
         if let Err(error) = self.settle_watermark() {
-            self.fail(error.into());
+            self.shared.fail(error.into());
         }
         if self.shared.queue.closed() {
             Progress::Closed

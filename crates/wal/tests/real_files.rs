@@ -2,12 +2,16 @@
 
 mod common;
 
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::sync_channel;
-use std::sync::{Arc, Barrier};
+use std::sync::{Arc, Barrier, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use common::{A, Acks, IDENTITY, entries, entry};
-use longhaul_wal::{Config, Files, GroupId, GroupLog, OpenError, RealFiles, Wal};
+use longhaul_wal::{Config, File, Files, GroupId, GroupLog, Lock, OpenError, RealFiles, Wal};
 
 fn open(config: &Config) -> Result<Wal, OpenError> {
     Wal::open(config.clone(), IDENTITY, Arc::new(RealFiles))
@@ -168,5 +172,108 @@ fn prewritten_segments_and_an_idle_watermark_work_too() {
     assert_eq!(
         wal.group(A).read(..).expect("readable"),
         entries(0..400, 1000)
+    );
+}
+
+/// Real files. Syncs of the watermark wait while `gate` is locked.
+#[derive(Debug, Clone, Default)]
+struct Gated {
+    gate: Arc<Mutex<()>>,
+    /// Number of syncs of the watermark that have begun.
+    begun: Arc<AtomicU32>,
+}
+
+#[derive(Debug)]
+struct GatedFile(Gated, Arc<dyn File>);
+
+impl Files for Gated {
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        let file = RealFiles.open(path)?;
+        Ok(match path.to_string_lossy().ends_with("watermark") {
+            true => Arc::new(GatedFile(self.clone(), file)),
+            false => file,
+        })
+    }
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        RealFiles.create_dir(dir)
+    }
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        RealFiles.list(dir)
+    }
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        RealFiles.create(path)
+    }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        RealFiles.rename(from, to)
+    }
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        RealFiles.remove(path)
+    }
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        RealFiles.sync_dir(dir)
+    }
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+        RealFiles.lock(path)
+    }
+}
+
+impl File for GatedFile {
+    fn sync(&self) -> io::Result<()> {
+        self.0.begun.fetch_add(1, Ordering::SeqCst);
+        drop(self.0.gate.lock());
+        self.1.sync()
+    }
+    fn len(&self) -> io::Result<u64> {
+        self.1.len()
+    }
+    fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<()> {
+        self.1.read_at(buffer, at)
+    }
+    fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
+        self.1.write_at(bytes, at)
+    }
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.1.allocate(len)
+    }
+    fn forget(&self) -> io::Result<()> {
+        self.1.forget()
+    }
+}
+
+#[test]
+fn no_batch_waits_for_a_sync_of_the_watermark() {
+    let (dir, files) = (tempfile::tempdir().expect("a directory"), Gated::default());
+    open(&config(&dir))
+        .expect("a first start")
+        .close()
+        .expect("no fault");
+    let every_batch = Config {
+        watermark_batches: 1,
+        ..config(&dir)
+    };
+    let wal = Wal::open(every_batch, IDENTITY, Arc::new(files.clone())).expect("opens");
+    let (log, before) = (wal.group(A), files.begun.load(Ordering::SeqCst));
+    let closed_gate = files.gate.lock();
+    for index in 0..10 {
+        let (sender, receiver) = sync_channel(1);
+        log.append(
+            entries(index..index + 1, 10),
+            Box::new(move |result| drop(sender.send(result))),
+        );
+        let result = receiver.recv_timeout(Duration::from_secs(60));
+        result.expect("does not wait").expect("durable");
+        while files.begun.load(Ordering::SeqCst) == before {
+            std::thread::yield_now();
+        }
+    }
+    drop(closed_gate);
+    let is_closed = wal.watch_closing();
+    assert!(!is_closed());
+    wal.close().expect("no fault");
+    assert!(is_closed());
+    let syncs = files.begun.load(Ordering::SeqCst) - before;
+    assert!(
+        (2..=3).contains(&syncs),
+        "the one that has waited, and the newest marks: {syncs}"
     );
 }
