@@ -1,6 +1,7 @@
 //! Opens the write-ahead log and the state in a data directory.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use longhaul_config::Config;
@@ -17,6 +18,9 @@ use crate::readiness::Readiness;
 
 /// The key under which the state stores the identity of its node.
 const OWNER_FACT: &[u8] = b"owner";
+
+/// How often [`Files::closed`] checks.
+const CLOSED_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Where a node keeps its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,6 +114,17 @@ impl Files {
     /// Returns whether writes wait for free disk space.
     pub(crate) fn lacks_room(&self) -> bool {
         self.wal.lacks_room() || self.store.lacks_room()
+    }
+
+    /// Waits until both are closed. Does not keep them open.
+    pub(crate) fn closed(&self) -> impl Future<Output = ()> + use<> {
+        let (log_is_closed, store_is_closed) =
+            (self.wal.watch_closing(), self.store.watch_closing());
+        async move {
+            while !log_is_closed() || !store_is_closed() {
+                tokio::time::sleep(CLOSED_INTERVAL).await;
+            }
+        }
     }
 
     /// Closes both, unless they are still in use.

@@ -250,6 +250,12 @@ impl Node {
         join_all(groups.map(hand_over)).await;
     }
 
+    /// Waits until the log and the state are closed, so that they can be opened again. That is after [`Node::stop`], when the
+    /// last task that refers to a part of the node has ended.
+    pub fn closed(&self) -> impl Future<Output = ()> + use<> {
+        self.files.closed()
+    }
+
     /// Finishes the commands in progress, writes a last checkpoint and closes the log.
     pub async fn stop(self) {
         self.background.stop().await;

@@ -7,7 +7,7 @@
 //! ```
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use longhaul_admin::Admin;
 use longhaul_config::Loaded;
@@ -18,17 +18,18 @@ use longhaul_node::data_dir::{DataDir, hex};
 use longhaul_node::{Components, DataPlace, Machine, Node, NodeSetup, formed_settings};
 use longhaul_telemetry::metrics::MetricsPage;
 use longhaul_types::HubName;
+use tokio::time::{Instant, timeout_at};
 
 use crate::http_api::{self, ServedApi};
 
 /// [`ServerSetup::linger`] of a server that runs as a process of its own.
 pub(crate) const LINGER: Duration = Duration::from_secs(3);
-/// How long the last checkpoint may take; without it, the next start only reads more of the log.
-const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(1);
+/// [`ServerSetup::close_timeout`] of a process that ends afterwards.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long stopping takes after `node.shutdown_grace`, at most.
 pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(2);
 const _: () = assert!(
-    GOAWAY_TIMEOUT.as_millis() + CHECKPOINT_TIMEOUT.as_millis() < STOP_MARGIN.as_millis(),
+    GOAWAY_TIMEOUT.as_millis() + CLOSE_TIMEOUT.as_millis() < STOP_MARGIN.as_millis(),
     "a node ends in time"
 );
 
@@ -47,6 +48,9 @@ pub struct ServerSetup {
     /// How long a stopping server still accepts connections if the cluster has other nodes, because load balancers keep
     /// sending some until they have noticed that it is not ready. Limited by `node.shutdown_grace`.
     pub linger: Duration,
+    /// How long a stopping server waits for its last checkpoint, and for its files to close. Without that checkpoint, the next
+    /// start only reads more of the log. But the same process cannot open the files again before they are closed.
+    pub close_timeout: Duration,
 }
 
 impl ServerSetup {
@@ -66,6 +70,7 @@ impl ServerSetup {
             machine: Machine::of_process(&loaded.config),
             metrics: MetricsPage::of_process()?,
             linger: Duration::ZERO,
+            close_timeout: CLOSE_TIMEOUT,
         })
     }
 }
@@ -79,6 +84,7 @@ pub struct Server {
     gateway: Gateway,
     shutdown_grace: Duration,
     linger: Duration,
+    close_timeout: Duration,
     /// Dropped last, because it locks the directory.
     data: DataDir,
 }
@@ -124,6 +130,7 @@ impl Server {
             gateway,
             shutdown_grace: config.node.shutdown_grace,
             linger: setup.linger,
+            close_timeout: setup.close_timeout,
             data,
         };
         server.log_start(began.elapsed());
@@ -177,15 +184,16 @@ impl Server {
             .drain(&self.node, self.shutdown_grace, self.linger)
             .await;
         self.admin.stop().await;
-        if tokio::time::timeout(CHECKPOINT_TIMEOUT, self.node.stop())
-            .await
-            .is_err()
-        {
+        let (deadline, closed) = (Instant::now() + self.close_timeout, self.node.closed());
+        if timeout_at(deadline, self.node.stop()).await.is_err() {
             tracing::info!(
                 "stopped before the last checkpoint was written; the next start replays the log"
             );
         }
         self.gateway.close().await;
+        if timeout_at(deadline, closed).await.is_err() {
+            tracing::debug!("stopped before the data files were closed");
+        }
         drop(self.data);
         tracing::info!("stopped");
     }

@@ -61,6 +61,8 @@ pub(crate) struct Database {
     stagings: AtomicU64,
     room: Room,
     ends_compactions: AtomicBool,
+    /// Dropped after `db`.
+    open: Arc<()>,
 }
 
 type Numbers = BTreeMap<PartitionId, u64>;
@@ -109,6 +111,7 @@ impl RocksStore {
             stagings: AtomicU64::new(0),
             room: Room::new(dir),
             ends_compactions: AtomicBool::new(false),
+            open: Arc::new(()),
         };
         staging::clear(dir)?;
         database.prepare_facts()?;
@@ -226,6 +229,11 @@ impl Store for RocksStore {
             .ends_compactions
             .store(true, Ordering::Relaxed);
         self.database.db.cancel_all_background_work(false);
+    }
+
+    fn watch_closing(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        let open = Arc::downgrade(&self.database.open);
+        Box::new(move || open.strong_count() == 0)
     }
 }
 

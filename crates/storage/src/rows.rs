@@ -175,6 +175,12 @@ pub trait Store: Send + Sync {
 
     /// Makes present and future calls of [`Store::compact`] return early. Nothing can be flushed afterwards.
     fn end_compactions(&self) {}
+
+    /// Returns a function that tells whether the store's files are closed. That is so after its last handle was dropped,
+    /// including those of its rows.
+    fn watch_closing(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        Box::new(|| true)
+    }
 }
 
 /// Collects rows that will replace those of a partition. If this is dropped, they are removed.

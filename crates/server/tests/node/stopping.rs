@@ -191,4 +191,11 @@ async fn stopped_node_leaves_nothing_in_use() {
     };
     let data = DataDir::open(&data, fresh);
     assert!(data.expect("free again").identity().has_log);
+    let descriptors = std::fs::read_dir("/proc/self/fd")
+        .into_iter()
+        .flatten()
+        .flatten();
+    let files = descriptors.filter_map(|it| std::fs::read_link(it.path()).ok());
+    let open: Vec<_> = files.filter(|it| it.starts_with(dir.path())).collect();
+    assert!(open.is_empty(), "{open:?}");
 }

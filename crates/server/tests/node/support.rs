@@ -15,6 +15,7 @@ use longhaul_proto::admin::v1::HealthRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_proto::sidecar::{OrchestratorResponse, work_item};
 use longhaul_server::server::{Server, ServerSetup};
+use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tonic::transport::Channel;
@@ -39,6 +40,8 @@ pub(crate) async fn start(
     loaded.validate()?;
     let mut setup = ServerSetup::of_process(&loaded, DataPlace::Configured, PlainGrpc::Off)?;
     setup.machine.on_fault = FaultHandler::new(|cause| panic!("{cause}"));
+    // Tests start the node again in the same process.
+    setup.close_timeout = Duration::from_secs(60);
     Server::start(setup).await
 }
 
