@@ -118,6 +118,8 @@ pub(crate) struct StreamState {
     pub(crate) introduction: OnceLock<Introduction>,
     /// The node of the stream and its number there, if it is open on another node.
     pub(crate) origin: Option<(NodeId, u64)>,
+    /// Whether items that other nodes have pushed may be waiting for the stream.
+    pub(crate) has_pushed: AtomicBool,
     /// Set for a stream that is open on another node.
     freed: Option<Freed>,
     /// Whether its worker is about to disconnect. It gets no new items, and completes those that it has.
@@ -153,6 +155,7 @@ impl StreamState {
             is_closed: AtomicBool::new(false),
             waits: Mutex::default(),
             inbox: Inbox::default(),
+            has_pushed: AtomicBool::new(false),
             introduction: OnceLock::new(),
             origin: foreign.as_ref().map(|foreign| foreign.of),
             freed: foreign.map(|foreign| foreign.tell),
@@ -173,13 +176,28 @@ impl StreamState {
     /// Returns the number of free slots. There are none while the stream drains, its worker does not answer pings, or the
     /// worker's credential has expired.
     pub(crate) fn free(&self, kind: WorkKind) -> u32 {
-        let is_held =
-            self.unresponsive.load(Ordering::Relaxed) || self.expired.load(Ordering::Relaxed);
-        if self.is_draining() || is_held || self.is_stalled() {
+        if self.is_held() {
             return 0;
         }
         let index = kind as usize;
         self.spec.limits[index].saturating_sub(self.out[index].load(Ordering::Acquire))
+    }
+
+    /// Returns by how many slots the stream exceeds its limit; `u32::MAX` while it takes no new items.
+    pub(crate) fn excess(&self, kind: WorkKind) -> u32 {
+        if self.is_held() {
+            return u32::MAX;
+        }
+        let index = kind as usize;
+        let out = self.out[index].load(Ordering::Acquire);
+        out.saturating_sub(self.spec.limits[index])
+    }
+
+    fn is_held(&self) -> bool {
+        self.is_draining()
+            || self.is_stalled()
+            || self.unresponsive.load(Ordering::Relaxed)
+            || self.expired.load(Ordering::Relaxed)
     }
 
     pub(super) fn is_stalled(&self) -> bool {

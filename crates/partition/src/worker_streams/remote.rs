@@ -51,6 +51,10 @@ pub trait RemotePoller: Send + Sync + 'static {
     /// again with zero if it has free slots left. The stream waits for work already, so [`StreamHandle::wake`] makes it poll
     /// again. Must not block.
     fn look(&mut self, waits_min: [Duration; 3]);
+
+    /// Hands the stream the items that other nodes have pushed, as far as it has slots. Called after
+    /// [`StreamHandle::announce_push`]. Returns whether items are left.
+    fn take_pushed(&mut self) -> bool;
 }
 
 /// A stream of this node, for the component that gets work of other nodes for it.
@@ -80,8 +84,20 @@ impl StreamHandle {
         self.0.free(kind)
     }
 
-    /// Takes slots for items that may arrive. May only be called from [`RemotePoller::look`], and for no more slots
-    /// than are free, because no other call takes slots at that time.
+    /// Returns by how many slots the stream exceeds its limit; `u32::MAX` while it takes no new items.
+    #[must_use]
+    pub fn excess(&self, kind: WorkKind) -> u32 {
+        self.0.excess(kind)
+    }
+
+    /// Makes the stream call [`RemotePoller::take_pushed`].
+    pub fn announce_push(&self) {
+        self.0.has_pushed.store(true, Ordering::SeqCst);
+        self.0.waker.wake();
+    }
+
+    /// Takes slots for items that may arrive. Unless this is called from [`RemotePoller::look`], the stream may take the same
+    /// slots at the same time: see [`StreamHandle::excess`].
     pub fn reserve(&self, kind: WorkKind, slots: u32) {
         self.0.take_slots(kind, slots);
     }
@@ -210,6 +226,14 @@ impl SubscriptionState {
     }
 }
 
+impl WorkSubscription {
+    /// Notifies the listener, whether it waits for work or not.
+    pub fn notify(&self, kind: WorkKind) {
+        self.state.looking[kind as usize].store(false, Ordering::SeqCst);
+        self.state.listener.ready(kind, self.state.next_poll());
+    }
+}
+
 impl Drop for WorkSubscription {
     fn drop(&mut self) {
         self.worker_streams.unwatch(&self.state);
@@ -298,8 +322,23 @@ impl RemoteStream {
 
     /// Abandons an item that cannot be delivered. It is offered again after a delay.
     pub fn give_back(&self, claimed: &Claimed) {
+        self.abandon(claimed.kind(), claimed.token(), AbandonDelay::Backoff);
+    }
+
+    /// Queues items again that have not reached the worker, in the same order.
+    pub fn put_back(&self, kind: WorkKind, tokens: &[String]) {
+        for token in tokens.iter().rev() {
+            self.abandon(kind, token, AbandonDelay::None);
+        }
+    }
+
+    fn abandon(&self, kind: WorkKind, token: &str, delay: AbandonDelay) {
         for partition in self.worker_streams.partitions().iter() {
-            partition.take_back(claimed);
+            let tokens = &partition.shared.tokens;
+            if let Some(lease) = tokens.lease(partition.id(), self.state.spec.hub, kind, token) {
+                partition.abandon(lease, delay);
+                return;
+            }
         }
     }
 }
@@ -343,15 +382,6 @@ impl Partition {
             .shared
             .with_leader(|leader, _, _| Ok(leader.dispatcher.has_refused(kind, stream)));
         refused.unwrap_or(false)
-    }
-
-    fn take_back(&self, claimed: &Claimed) {
-        let (key, kind) = (claimed.key(), claimed.kind());
-        let tokens = &self.shared.tokens;
-        let lease = tokens.lease(self.id(), key.hub, kind, claimed.token());
-        if let Some(lease) = lease {
-            self.abandon(lease, AbandonDelay::Backoff);
-        }
     }
 }
 

@@ -12,7 +12,7 @@ use futures::Stream;
 use tokio::time::Sleep;
 
 use super::{RemotePoller, WorkerStreams};
-use crate::dispatch::{Claimed, Introduction, StreamSpec, StreamState, WorkKind};
+use crate::dispatch::{Claimed, EncodedItem, Introduction, StreamSpec, StreamState, WorkKind};
 use crate::partition::Partition;
 
 /// How long a stream pauses after it has left items to other streams. That is long enough for each of them to poll, and
@@ -104,6 +104,9 @@ impl WorkerStream {
                 Poll::Pending
             };
         }
+        if let Some(item) = self.take_pushed() {
+            return Poll::Ready(Some(Claimed::Encoded(item)));
+        }
         if let Some(pause) = &mut self.pause {
             if pause.as_mut().poll(cx).is_pending() {
                 return Poll::Pending;
@@ -130,6 +133,15 @@ impl WorkerStream {
         self.claimed
             .pop_front()
             .map_or(Poll::Pending, |claimed| Poll::Ready(Some(claimed)))
+    }
+
+    /// Takes the items that other nodes have pushed, and returns the first.
+    fn take_pushed(&mut self) -> Option<EncodedItem> {
+        let (poller, has_pushed) = (self.outlook.as_mut()?, &self.state.has_pushed);
+        if has_pushed.swap(false, Ordering::SeqCst) && poller.take_pushed() {
+            has_pushed.store(true, Ordering::SeqCst);
+        }
+        self.state.inbox.take()
     }
 
     /// Claims this stream's share of the ready items in every partition. Returns whether it left items to other

@@ -18,7 +18,7 @@ use longhaul_types::{NodeId, PartitionCount, PartitionId};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use super::registry::{Outgoing, Registry, Takeover, Ticket, Unsubscribe};
+use super::registry::{Outgoing, Registry, Return, Takeover, Ticket, Unsubscribe};
 use super::wire::{self, Ask, Claim, Given, Leased, Notice};
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
@@ -70,15 +70,22 @@ impl Client {
         self.0.rpc.get().and_then(WeakRpcEndpoint::upgrade)
     }
 
-    /// Wakes further streams for work that those woken first have not claimed. Never returns.
+    /// Wakes further streams for work that those woken first have not claimed, and returns the pushed items that they have not
+    /// taken. Never returns.
     pub(super) fn remind_streams(&self) -> impl Future<Output = ()> + use<> {
         let (reminder, shared) = (self.0.registry.lock().reminder(), Arc::downgrade(&self.0));
-        let wake = move |factor| {
-            shared
-                .upgrade()
-                .is_some_and(|it| it.registry.lock().wake_more(factor))
-        };
+        let wake = move |factor| shared.upgrade().is_some_and(|it| Self(it).remind(factor));
         async move { reminder.run(wake).await }
+    }
+
+    /// Returns whether another round is needed.
+    fn remind(&self, factor: usize) -> bool {
+        let mut registry = self.0.registry.lock();
+        let late = registry.return_late();
+        let more = registry.wake_more(factor) || registry.has_pushed();
+        drop(registry);
+        self.give_back(late);
+        more
     }
 
     fn look(&self, stream: u64, waits_min: [Duration; 3]) {
@@ -94,6 +101,7 @@ impl Client {
             ticket,
             introduction,
             streams,
+            gives_credit,
         } = claim;
         let request = wire::encode_ask(Ask::Claim(Claim {
             profile: ticket.profile,
@@ -101,6 +109,7 @@ impl Client {
             stream: ticket.stream,
             slots: ticket.slots,
             streams,
+            gives_credit,
         }));
         let answered = channel.call(request).await;
         let given = answered.and_then(|answer| {
@@ -131,14 +140,25 @@ impl Client {
 
     fn unsubscribe(&self, messages: impl IntoIterator<Item = Unsubscribe<RpcChannel>>) {
         for (channel, gone) in messages {
-            let request = wire::encode_ask(Ask::Gone(gone));
-            self.0.runtime.spawn(async move {
-                if let Err(error) = channel.call(request).await {
-                    // The leader also ends the leases when the link is lost.
-                    tracing::debug!(%error, "could not report that a stream has ended");
-                }
-            });
+            self.tell(channel, Ask::Gone(gone));
         }
+    }
+
+    fn give_back(&self, messages: impl IntoIterator<Item = Return<RpcChannel>>) {
+        for (channel, returned) in messages {
+            self.tell(channel, Ask::Returned(returned));
+        }
+    }
+
+    /// Sends a request that ends leases, without waiting for the response.
+    fn tell(&self, channel: RpcChannel, ask: Ask) {
+        let request = wire::encode_ask(ask);
+        self.0.runtime.spawn(async move {
+            if let Err(error) = channel.call(request).await {
+                // The leader also ends the leases when the link is lost.
+                tracing::debug!(%error, "could not report that leases have ended");
+            }
+        });
     }
 }
 
@@ -215,8 +235,11 @@ impl Client {
         tokio::time::timeout(LINK_TIMEOUT, linked).await.ok()
     }
 
-    /// Waits for the responses to all open claims, because an earlier leader may have leased items to them.
+    /// Waits for the responses to all open claims, because an earlier leader may have leased items to them. Items that it has
+    /// pushed go back.
     async fn wait_for_open_claims(&self) {
+        let pushed = self.0.registry.lock().pause_pushes();
+        self.give_back(pushed);
         let last = self.0.registry.lock().last_claim();
         let back = async {
             while self.0.registry.lock().is_on_its_way(last) {
@@ -291,6 +314,10 @@ impl RemotePoller for StreamPoller {
             self.client.look(self.stream, waits_min);
         }
     }
+
+    fn take_pushed(&mut self) -> bool {
+        self.client.0.registry.lock().take_pushed(self.stream)
+    }
 }
 
 impl Drop for StreamPoller {
@@ -315,6 +342,7 @@ impl ConnectionEvents for Client {
                 kind,
                 look,
             }) => registry.ready(node, profile, kind, look),
+            Ok(Notice::Pushed(pushed)) => self.give_back(registry.pushed(node, pushed)),
             Ok(Notice::Freed(streams)) => {
                 registry.freed(node, &streams);
                 let ended = streams.into_values().flat_map(|freed| freed.ended);

@@ -6,6 +6,8 @@
 //! link is lost. This notice may be processed before the response with the item. The number of received items is then
 //! negative for a moment, but never by more than the number of reserved slots.
 
+mod pushes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +17,8 @@ use longhaul_partition::{LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLea
 use longhaul_types::NodeId;
 use tokio::time::Instant;
 
+use self::pushes::Pushes;
+pub(super) use self::pushes::Return;
 use super::availability::Availability;
 use super::wire::{ByKind, Freed, Given, Gone, LeasedByStream, Profile};
 
@@ -35,6 +39,7 @@ pub(super) struct Registry<L> {
     /// Numbers of the claims without a response.
     claims: BTreeSet<u64>,
     reminder: Reminder,
+    pushes: Pushes,
 }
 
 /// A node with which there is a link.
@@ -61,6 +66,11 @@ struct ProfileEntry {
     idle: Arc<AtomicBool>,
     /// The stream that was woken last.
     last_woken: ByKind<u64>,
+    /// The stream that got the last pushed item.
+    last_pushed: ByKind<Option<u64>>,
+    /// That stream, while it leaves the next claim to one that was woken. Otherwise it would get all items, because it polls
+    /// after each of them.
+    passing: ByKind<Option<u64>>,
 }
 
 /// The slots that a stream uses for one node; see the [module](self).
@@ -70,6 +80,8 @@ struct SlotReservations {
     reserved: Option<ByKind<u32>>,
     /// Number of received items whose leases have not ended.
     held: ByKind<i64>,
+    /// Number of pushed items that have got no slot, and whose leases have not ended.
+    without_slot: ByKind<u32>,
 }
 
 /// A claim to send.
@@ -80,6 +92,7 @@ pub(super) struct Outgoing<L> {
     pub(super) introduction: Option<Profile>,
     /// Number of the profile's streams that have a free slot.
     pub(super) streams: ByKind<u32>,
+    pub(super) gives_credit: bool,
 }
 
 /// Identifies an open claim.
@@ -117,6 +130,7 @@ impl<L> Default for Registry<L> {
             last_claim: 0,
             claims: BTreeSet::new(),
             reminder: Reminder::default(),
+            pushes: Pushes::default(),
         }
     }
 }
@@ -136,6 +150,8 @@ impl<L: Clone> Registry<L> {
             streams: BTreeSet::new(),
             idle: Arc::default(),
             last_woken: [0; 3],
+            last_pushed: [None; 3],
+            passing: [None; 3],
         });
         entry.streams.insert(handle.id());
         let idle = entry.idle.clone();
@@ -154,6 +170,7 @@ impl<L: Clone> Registry<L> {
             return Vec::new();
         };
         stream.handle.end_leases();
+        self.pushes.forget(|stream, _| stream == id);
         let last = self.leave(stream.profile, id);
         let mut messages = Vec::new();
         for node in self.nodes.values_mut() {
@@ -213,6 +230,10 @@ impl<L: Clone> Registry<L> {
         let Some(entry) = self.profiles.get(&stream.profile) else {
             return Vec::new();
         };
+        let waits_min = WorkKind::ALL.map(|kind| match entry.passing[kind as usize] == Some(id) {
+            true => Duration::MAX,
+            false => waits_min[kind as usize],
+        });
         let now = Instant::now();
         let nodes = self.nodes.iter_mut();
         let offers = nodes.map(|(id, node)| (*id, node.offers(stream, waits_min, now), node));
@@ -247,6 +268,7 @@ impl<L: Clone> Registry<L> {
                 channel: node.channel.clone(),
                 introduction: unregistered.then(|| entry.profile.clone()),
                 streams,
+                gives_credit: self.pushes.are_accepted(now),
                 ticket: Ticket {
                     number: self.last_claim,
                     node: node_id,
@@ -282,6 +304,9 @@ impl<L: Clone> Registry<L> {
             }
             None => Some(node.unsubscribe(ticket, &self.profiles)),
         };
+        if let Some(entry) = self.profiles.get_mut(&ticket.profile) {
+            entry.passing = [None; 3];
+        }
         self.settle(ticket.profile);
         message
     }
@@ -299,6 +324,8 @@ impl<L: Clone> Registry<L> {
             .get(&ticket.stream)
             .map(SlotReservations::slots);
         let message = node.unsubscribe(ticket, &self.profiles);
+        self.pushes
+            .forget(|stream, node| (stream, node) == (ticket.stream, ticket.node));
         if let (Some(slots), Some(stream)) = (slots, self.streams.get(&ticket.stream)) {
             release(&stream.handle, slots);
         }
@@ -333,6 +360,7 @@ impl<L: Clone> Registry<L> {
         let Some(lost) = self.nodes.remove(&node) else {
             return;
         };
+        self.pushes.forget(|_, of| of == node);
         self.settle_all();
         for (id, reservation) in lost.reservations {
             if let Some(stream) = self.streams.get(&id) {
@@ -345,9 +373,20 @@ impl<L: Clone> Registry<L> {
     pub(super) fn ready(&mut self, node: NodeId, profile: u64, kind: WorkKind, look: PollSeq) {
         let node = self.nodes.get_mut(&node);
         let availability = node.and_then(|node| node.availabilities.get_mut(&profile));
-        if let Some(availability) = availability {
-            availability.told(kind, look);
-            self.settle(profile);
+        let (Some(availability), Some(entry)) = (availability, self.profiles.get(&profile)) else {
+            return;
+        };
+        availability.told(kind, look);
+        let before = entry.last_woken[kind as usize];
+        self.settle(profile);
+        if let Some(entry) = self.profiles.get_mut(&profile)
+            && let woken = entry.last_woken[kind as usize]
+            && let Some(pushed) = entry.last_pushed[kind as usize].take()
+            && woken != before
+            && woken != pushed
+        {
+            entry.passing[kind as usize] = Some(pushed);
+            self.reminder.arm();
         }
     }
 
@@ -461,6 +500,9 @@ impl<L: Clone> Registry<L> {
 
     /// Wakes further streams for the work that no stream has claimed. Returns whether more may be waiting.
     pub(super) fn wake_more(&mut self, factor: usize) -> bool {
+        for entry in self.profiles.values_mut() {
+            entry.passing = [None; 3];
+        }
         let mut more = false;
         for profile in Vec::from_iter(self.profiles.keys().copied()) {
             more |= self.wake(profile, factor);
@@ -610,7 +652,9 @@ impl SlotReservations {
     fn freed(&mut self, slots: ByKind<u32>) -> ByKind<u32> {
         let taken = self.slots();
         WorkKind::ALL.map(|kind| {
-            let freed = slots[kind as usize].min(taken[kind as usize]);
+            let without_slot = slots[kind as usize].min(self.without_slot[kind as usize]);
+            self.without_slot[kind as usize] -= without_slot;
+            let freed = (slots[kind as usize] - without_slot).min(taken[kind as usize]);
             self.held[kind as usize] -= i64::from(freed);
             freed
         })

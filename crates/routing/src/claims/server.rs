@@ -1,5 +1,8 @@
 //! Handles the claims of other nodes for work items of partitions that this node leads.
 
+mod credit;
+mod notices;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,18 +12,19 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_partition::{
-    ClaimResult, Claimed, EncodedItem, PollSeq, RemoteStream, StreamLease, StreamSpec, WorkKind,
-    WorkListener, WorkSubscription, WorkerStreams,
+    ClaimResult, Claimed, EncodedItem, RemoteStream, StreamLease, StreamSpec, WorkKind,
+    WorkSubscription, WorkerStreams,
 };
 use longhaul_peer::{RpcCaller, RpcCallerId};
 use longhaul_types::PartitionId;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
+use self::credit::Credits;
+use self::notices::{Notices, Notifier};
 use super::Encoder;
 use super::wire::{
-    self, Ask, Claim, Freed, Given, Gone, Leased, LeasedByStream, Looked, Notice, Profile,
+    self, Ask, Claim, Given, Gone, Leased, LeasedByStream, Looked, Profile, Returned,
 };
 
 /// No further item is added to a response that has reached this size, in bytes.
@@ -43,7 +47,7 @@ struct Shared {
     worker_streams: WorkerStreams,
     encoder: Arc<dyn Encoder>,
     callers: Mutex<BTreeMap<RpcCallerId, Arc<Node>>>,
-    freed: Arc<FreedSlots>,
+    notices: Arc<Notices>,
     _telling: JoinSet<()>,
 }
 
@@ -58,77 +62,24 @@ struct Node {
 
 /// A profile of a node, and its subscription to notices of work.
 struct SubscribedProfile {
+    caller: RpcCaller,
     profile: Profile,
     subscription: WorkSubscription,
-}
-
-/// Sends notices of work to a node, for one of its profiles.
-struct Notifier {
-    caller: RpcCaller,
-    profile: u64,
-}
-
-impl WorkListener for Notifier {
-    fn ready(&self, kind: WorkKind, look: PollSeq) {
-        let profile = self.profile;
-        self.caller.notify(wire::encode_notice(Notice::Ready {
-            profile,
-            kind,
-            look,
-        }));
-    }
-}
-
-/// Slots of other nodes' streams that are free again, until a notice about them is sent.
-#[derive(Default)]
-struct FreedSlots {
-    waiting: Mutex<BTreeMap<RpcCallerId, (RpcCaller, ByStream)>>,
-    more: Notify,
-}
-
-type ByStream = BTreeMap<u64, Freed>;
-
-impl FreedSlots {
-    fn add(&self, caller: &RpcCaller, stream: u64, kind: WorkKind, ended: Option<u64>) {
-        let mut waiting = self.waiting.lock();
-        let (_, streams) = waiting
-            .entry(caller.id)
-            .or_insert_with(|| (caller.clone(), BTreeMap::new()));
-        let freed = streams.entry(stream).or_default();
-        freed.slots[kind as usize] += 1;
-        // Nodes only track the leases of activities.
-        freed
-            .ended
-            .extend(ended.filter(|_| kind == WorkKind::Activity));
-        drop(waiting);
-        self.more.notify_one();
-    }
-
-    /// Sends notices about free slots, one to each node with all that have become free since the last one. Never
-    /// returns.
-    async fn tell(self: Arc<Self>) {
-        loop {
-            self.more.notified().await;
-            let waiting = std::mem::take(&mut *self.waiting.lock());
-            for (caller, streams) in waiting.into_values() {
-                caller.notify(wire::encode_notice(Notice::Freed(streams)));
-            }
-        }
-    }
+    credits: Arc<Credits>,
 }
 
 impl Server {
     /// Must be called within a tokio runtime.
     pub(super) fn start(worker_streams: WorkerStreams, encoder: Arc<dyn Encoder>) -> Self {
-        let freed: Arc<FreedSlots> = Arc::default();
+        let notices: Arc<Notices> = Arc::default();
         let mut telling = JoinSet::new();
-        telling.spawn(freed.clone().tell());
+        telling.spawn(notices.clone().send(encoder.clone()));
         telling.spawn(worker_streams.clone().share_what_is_left());
         Self(Arc::new(Shared {
             worker_streams,
             encoder,
             callers: Mutex::default(),
-            freed,
+            notices,
             _telling: telling,
         }))
     }
@@ -140,6 +91,10 @@ impl Server {
                 Ok(Ask::Claim(claim)) => server.claim(caller, claim),
                 Ok(Ask::Gone(gone)) => {
                     server.gone(caller.id, &gone);
+                    Bytes::new()
+                }
+                Ok(Ask::Returned(returned)) => {
+                    server.take_back(caller.id, &returned);
                     Bytes::new()
                 }
                 Ok(Ask::Leased(leased)) => {
@@ -163,7 +118,7 @@ impl Server {
     pub(super) fn caller_lost(&self, id: RpcCallerId) {
         let lost = self.0.callers.lock().remove(&id);
         drop(lost);
-        self.0.freed.waiting.lock().remove(&id);
+        self.0.notices.forget(id);
     }
 
     /// Returns the number of profiles of other nodes that are subscribed.
@@ -183,12 +138,27 @@ impl Server {
             return Bytes::new();
         };
         let remote_stream = self.remote_stream(&node, claim.stream, &subscribed.profile);
-        wire::encode_given(give(
+        let given = give(
             &*self.0.encoder,
             &remote_stream,
             &subscribed.subscription,
             &claim,
-        ))
+        );
+        subscribed.credits.renew(&remote_stream, &claim, &given);
+        wire::encode_given(given)
+    }
+
+    /// Ends the credit of a stream that has returned pushed items, and offers them again.
+    fn take_back(&self, id: RpcCallerId, returned: &Returned) {
+        let node = self.0.callers.lock().get(&id).cloned();
+        let Some(node) = node else { return };
+        for profile in node.profiles.lock().values() {
+            profile.credits.revoke(returned.stream);
+        }
+        let stream = node.streams.lock().get(&returned.stream).cloned();
+        if let Some(stream) = stream {
+            stream.put_back(returned.kind, &returned.tokens);
+        }
     }
 
     fn node(&self, caller: RpcCaller) -> Arc<Node> {
@@ -261,18 +231,27 @@ impl Server {
             return Some(subscribed.clone());
         }
         let profile = claim.introduction.clone()?;
-        let caller = node.caller.clone();
-        let notifier = Notifier {
-            caller,
-            profile: number,
-        };
-        let worker_streams = &self.0.worker_streams;
-        let filters = profile.filters.clone();
-        let subscription =
-            worker_streams.watch(profile.hub, filters, profile.capabilities, notifier);
-        let subscribed = Arc::new(SubscribedProfile {
-            profile,
-            subscription,
+        let subscribed = Arc::new_cyclic(|subscribed| {
+            let credits: Arc<Credits> = Arc::default();
+            let notifier = Notifier {
+                caller: node.caller.clone(),
+                number,
+                profile: subscribed.clone(),
+                credits: credits.clone(),
+                notices: self.0.notices.clone(),
+            };
+            let (worker_streams, filters) = (&self.0.worker_streams, profile.filters.clone());
+            SubscribedProfile {
+                caller: node.caller.clone(),
+                subscription: worker_streams.watch(
+                    profile.hub,
+                    filters,
+                    profile.capabilities,
+                    notifier,
+                ),
+                profile,
+                credits,
+            }
         });
         profiles.insert(number, subscribed.clone());
         Some(subscribed)
@@ -289,8 +268,8 @@ impl Server {
                 filters: profile.filters.clone(),
                 capabilities: profile.capabilities,
             };
-            let (freed, caller) = (self.0.freed.clone(), node.caller.clone());
-            let freed = move |kind, ended| freed.add(&caller, stream, kind, ended);
+            let (notices, caller) = (self.0.notices.clone(), node.caller.clone());
+            let freed = move |kind, ended| notices.add_freed(&caller, stream, kind, ended);
             let of = (node.caller.id.node, stream);
             Arc::new(self.0.worker_streams.open_remote_stream(of, spec, freed))
         });

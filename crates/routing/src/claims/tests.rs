@@ -4,6 +4,7 @@
 mod chance;
 mod fairness;
 mod leaders;
+mod pushes;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -32,6 +33,9 @@ use crate::testing::{Counting, HUB, TokioClock, create, key, log, raise, until};
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 const THREE: NodeId = NodeId(3);
+
+/// Size of the items of the instance `large`.
+const LARGE_BYTES: usize = 1 << 20;
 
 /// Nodes that claim from each other.
 struct World {
@@ -80,6 +84,7 @@ impl Encoder for Plain {
     fn encode(&self, claimed: &Claimed) -> Result<Bytes, String> {
         match claimed.key().id.as_str() {
             "impossible" => Err("it cannot be built".to_owned()),
+            "large" => Ok("x".repeat(LARGE_BYTES).into()),
             id => Ok(format!("{} of {id}", claimed.kind().name()).into()),
         }
     }

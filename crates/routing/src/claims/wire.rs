@@ -1,6 +1,7 @@
 //! Encodes claims, their responses, and notices.
 
 mod leased;
+mod pushed;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,6 +20,8 @@ use super::KIND;
 pub(super) use leased::{
     Leased, LeasedByStream, decode_ended, decode_request, encode_ended, encode_request,
 };
+
+pub(super) use pushed::{Pushed, Returned};
 
 /// Something for each [`WorkKind`].
 pub(super) type ByKind<T> = [T; 3];
@@ -49,6 +52,7 @@ pub(super) enum Ask {
     Leased(Leased),
     /// The calling node stops. Contains the leases that no other node may know.
     Stopping(Vec<StreamLease>),
+    Returned(Returned),
 }
 
 /// A request for work for one stream.
@@ -60,6 +64,8 @@ pub(super) struct Claim {
     pub(super) slots: ByKind<u32>,
     /// Number of the profile's streams that have a free slot.
     pub(super) streams: ByKind<u32>,
+    /// Whether the leader may push items for slots that stay empty.
+    pub(super) gives_credit: bool,
 }
 
 /// Streams and profiles that have ended.
@@ -103,6 +109,7 @@ pub(super) enum Notice {
     },
     /// Slots that are free again, by stream.
     Freed(BTreeMap<u64, Freed>),
+    Pushed(Pushed),
 }
 
 /// The free slots of a stream, and the leases that have ended.
@@ -134,8 +141,10 @@ pub(super) fn encode_ask(ask: Ask) -> Bytes {
             stream: claim.stream,
             slots: claim.slots.to_vec(),
             streams: claim.streams.to_vec(),
+            gives_credit: claim.gives_credit,
         }),
         Ask::Gone(Gone { streams, profiles }) => Wire::Gone(proto::Gone { streams, profiles }),
+        Ask::Returned(returned) => Wire::Returned(returned.into()),
         Ask::Leased(leased) => Wire::Leased(leased::to_wire(leased)),
         Ask::Stopping(leases) => Wire::Stopping(proto::Stopping {
             leases: leased::reconnecting_to_wire(&leases),
@@ -163,8 +172,10 @@ pub(super) fn decode_ask(bytes: Bytes) -> Result<Ask, Malformed> {
                     true => [1; 3],
                     false => by_kind(&claim.streams)?,
                 },
+                gives_credit: claim.gives_credit,
             }),
             Wire::Gone(proto::Gone { streams, profiles }) => Ask::Gone(Gone { streams, profiles }),
+            Wire::Returned(returned) => Ask::Returned(returned.try_into()?),
             Wire::Leased(leased) => Ask::Leased(leased::from_wire(leased)?),
             Wire::Stopping(proto::Stopping { leases }) => {
                 Ask::Stopping(leased::reconnecting_from_wire(leases)?)
@@ -175,12 +186,7 @@ pub(super) fn decode_ask(bytes: Bytes) -> Result<Ask, Malformed> {
 
 /// Encodes the response to a claim.
 pub(super) fn encode_given(given: Given) -> Bytes {
-    let items = given.items.into_iter().map(|item| proto::ClaimedItem {
-        kind: item.kind as u32,
-        completion_token: item.token,
-        instance_id: item.key.id.as_str().to_owned(),
-        work_item: item.bytes,
-    });
+    let items = given.items.into_iter().map(item_to_wire);
     let kinds = WorkKind::ALL.into_iter().zip(given.kinds);
     let kinds = kinds.filter_map(|(kind, looked)| {
         let Looked {
@@ -220,12 +226,7 @@ pub(super) fn decode_given(
         ..Given::default()
     };
     for item in claimed.items {
-        given.items.push(EncodedItem {
-            kind: kind_of(item.kind)?,
-            token: item.completion_token,
-            key: InstanceKey::new(hub, InstanceId::trusted(item.instance_id)),
-            bytes: item.work_item,
-        });
+        given.items.push(item_from_wire(item, hub)?);
     }
     for looked in claimed.kinds {
         let kind = kind_of(looked.kind)?;
@@ -272,6 +273,7 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
             kind: kind as u32,
             look: look.0,
         }),
+        Notice::Pushed(pushed) => Wire::Pushed(pushed.into()),
         Notice::Freed(streams) => {
             let streams =
                 streams
@@ -299,6 +301,7 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
             kind: kind_of(ready.kind)?,
             look: PollSeq(ready.look),
         },
+        Wire::Pushed(pushed) => Notice::Pushed(pushed.try_into()?),
         Wire::Freed(freed) => {
             let streams = freed.streams.into_iter();
             let streams = streams.map(|freed| {
@@ -308,6 +311,24 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
             });
             Notice::Freed(streams.collect::<Result<_, Malformed>>()?)
         }
+    })
+}
+
+fn item_to_wire(item: EncodedItem) -> proto::ClaimedItem {
+    proto::ClaimedItem {
+        kind: item.kind as u32,
+        completion_token: item.token,
+        instance_id: item.key.id.as_str().to_owned(),
+        work_item: item.bytes,
+    }
+}
+
+fn item_from_wire(item: proto::ClaimedItem, hub: HubId) -> Result<EncodedItem, Malformed> {
+    Ok(EncodedItem {
+        kind: kind_of(item.kind)?,
+        token: item.completion_token,
+        key: InstanceKey::new(hub, InstanceId::trusted(item.instance_id)),
+        bytes: item.work_item,
     })
 }
 

@@ -266,6 +266,10 @@ impl RemoteWork for Handed {
 }
 
 impl RemotePoller for Noted {
+    fn take_pushed(&mut self) -> bool {
+        false
+    }
+
     fn look(&mut self, _waits_min: [Duration; 3]) {
         self.polls.lock().push(self.stream.id());
         self.stream.reserve(TURN, self.reserves);

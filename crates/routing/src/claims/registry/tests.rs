@@ -25,6 +25,10 @@ struct Idle;
 
 impl RemotePoller for Idle {
     fn look(&mut self, _waits_min: ByKind<Duration>) {}
+
+    fn take_pushed(&mut self) -> bool {
+        false
+    }
 }
 
 impl RemoteWork for Caught {

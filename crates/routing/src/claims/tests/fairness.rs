@@ -80,10 +80,11 @@ async fn idle_workers_share_a_burst_of_another_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_item_causes_as_many_polls_with_a_hundred_streams_as_with_one() {
-    for home in [ONE, TWO] {
+async fn an_item_causes_as_many_polls_with_a_hundred_streams_as_with_few() {
+    // A single stream gives another node more credit, and polls less often than two.
+    for (home, few) in [(ONE, 1), (TWO, 2)] {
         let mut polls = Vec::new();
-        for count in [1, 100] {
+        for count in [few, 100] {
             let world = World::start(&[ONE, TWO]).await;
             let streams: Vec<_> = (0..count)
                 .map(|_| serve(world.node(ONE).stream(50)))

@@ -42,16 +42,20 @@ fn ask() -> impl Strategy<Value = Ask> {
         option::of(profile()),
         any::<u64>(),
         any::<[ByKind<u32>; 2]>(),
+        any::<bool>(),
     );
-    let claim = claim.prop_map(|(profile, introduction, stream, [slots, streams])| {
-        Ask::Claim(Claim {
-            profile,
-            introduction,
-            stream,
-            slots,
-            streams,
-        })
-    });
+    let claim = claim.prop_map(
+        |(profile, introduction, stream, [slots, streams], gives_credit)| {
+            Ask::Claim(Claim {
+                profile,
+                introduction,
+                stream,
+                slots,
+                streams,
+                gives_credit,
+            })
+        },
+    );
     let numbers = || collection::vec(any::<u64>(), 0..4);
     let gone = (numbers(), numbers());
     let gone = gone.prop_map(|(streams, profiles)| Ask::Gone(Gone { streams, profiles }));
@@ -78,7 +82,21 @@ fn ask() -> impl Strategy<Value = Ask> {
             reconnecting: Vec::new(),
         })
     });
-    prop_oneof![claim, gone, leased, Just(Ask::Stopping(Vec::new()))]
+    let returned = (any::<u64>(), kind(), collection::vec(".{0,8}", 0..3));
+    let returned = returned.prop_map(|(stream, kind, tokens)| {
+        Ask::Returned(Returned {
+            stream,
+            kind,
+            tokens,
+        })
+    });
+    prop_oneof![
+        claim,
+        gone,
+        leased,
+        returned,
+        Just(Ask::Stopping(Vec::new()))
+    ]
 }
 
 fn kind() -> impl Strategy<Value = WorkKind> {
@@ -111,7 +129,18 @@ fn notice() -> impl Strategy<Value = Notice> {
     let freed = (any::<ByKind<u32>>(), collection::vec(any::<u64>(), 0..4));
     let freed = freed.prop_map(|(slots, ended)| Freed { slots, ended });
     let freed = collection::btree_map(any::<u64>(), freed, 0..4);
-    prop_oneof![ready, freed.prop_map(Notice::Freed)]
+    let pushed = (any::<u64>(), kind(), items(), any::<u32>());
+    let pushed = pushed.prop_map(|(stream, kind, mut items, unsent)| {
+        items.retain(|item| item.kind == kind);
+        Notice::Pushed(Pushed {
+            stream,
+            hub: HUB,
+            kind,
+            items,
+            unsent,
+        })
+    });
+    prop_oneof![ready, pushed, freed.prop_map(Notice::Freed)]
 }
 
 fn looked(look: u64, more: bool, unsent: u32) -> Looked {

@@ -1,0 +1,179 @@
+//! Keeps the items that leaders have pushed until their stream takes them.
+//!
+//! An item takes a slot when it arrives. But only the stream itself can tell that it is within its limit and that its client
+//! reads. An item goes back if there is no slot for it, or if the stream has not taken it after two rounds of the reminder.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use longhaul_partition::{EncodedItem, WorkKind};
+use longhaul_types::NodeId;
+use tokio::time::Instant;
+
+use super::{Registry, Stream};
+use crate::claims::wire::{Pushed, Returned};
+
+/// For how long pushed items are returned after a change of leaders. The new leader would not know their leases.
+const TAKEOVER_PAUSE: Duration = Duration::from_secs(1);
+
+/// A message for a node about items that go back.
+pub(in crate::claims) type Return<L> = (L, Returned);
+
+#[derive(Default)]
+pub(super) struct Pushes {
+    /// By stream. No list is empty.
+    waiting: BTreeMap<u64, Vec<Waiting>>,
+    paused_until: Option<Instant>,
+}
+
+struct Waiting {
+    node: NodeId,
+    item: EncodedItem,
+    /// Whether it was waiting in the last round of the reminder.
+    is_late: bool,
+}
+
+impl Pushes {
+    pub(super) fn are_accepted(&self, now: Instant) -> bool {
+        self.paused_until.is_none_or(|until| until <= now)
+    }
+
+    /// Drops the items of these streams and nodes, whose leases end anyway.
+    pub(super) fn forget(&mut self, has_ended: impl Fn(u64, NodeId) -> bool) {
+        self.remove(|stream, it| has_ended(stream, it.node));
+    }
+
+    fn remove(&mut self, mut goes: impl FnMut(u64, &mut Waiting) -> bool) -> Vec<(u64, Waiting)> {
+        let mut removed = Vec::new();
+        self.waiting.retain(|stream, items| {
+            let gone = items.extract_if(.., |it| goes(*stream, it));
+            removed.extend(gone.map(|it| (*stream, it)));
+            !items.is_empty()
+        });
+        removed
+    }
+}
+
+impl<L: Clone> Registry<L> {
+    /// Handles a notice with items. Returns a message to send if some of them go back.
+    pub(in crate::claims) fn pushed(&mut self, from: NodeId, pushed: Pushed) -> Option<Return<L>> {
+        let Pushed {
+            stream,
+            kind,
+            mut items,
+            unsent,
+            ..
+        } = pushed;
+        let mut nodes = self.nodes.values();
+        let is_claiming = nodes.any(|it| {
+            it.reservations
+                .get(&stream)
+                .is_some_and(|it| it.reserved.is_some())
+        });
+        // Without these, the node has been told to end all leases of the stream, or is about to be.
+        let node = self.nodes.get_mut(&from)?;
+        let Stream { handle, profile } = self.streams.get(&stream)?;
+        let reservation = node.reservations.get_mut(&stream)?;
+        let room = match (self.pushes.are_accepted(Instant::now()), is_claiming) {
+            (false, _) => 0,
+            // The slots that are reserved for a claim may stay empty.
+            (true, true) => items.len(),
+            (true, false) => items.len().min(handle.free(kind) as usize),
+        };
+        let tokens: Vec<String> = items.drain(room..).map(|item| item.token).collect();
+        let count = |items: usize| u32::try_from(items).unwrap_or(u32::MAX);
+        reservation.without_slot[kind as usize] += unsent + count(tokens.len());
+        if room > 0 {
+            reservation.held[kind as usize] += i64::from(count(room));
+            handle.reserve(kind, count(room));
+            let waiting = items.into_iter().map(|item| Waiting {
+                node: from,
+                item,
+                is_late: false,
+            });
+            self.pushes
+                .waiting
+                .entry(stream)
+                .or_default()
+                .extend(waiting);
+            handle.announce_push();
+            if let Some(entry) = self.profiles.get_mut(profile) {
+                entry.last_pushed[kind as usize] = Some(stream);
+                entry.last_woken[kind as usize] = stream;
+            }
+            self.reminder.arm();
+        }
+        (!tokens.is_empty()).then(|| {
+            (
+                node.channel.clone(),
+                Returned {
+                    stream,
+                    kind,
+                    tokens,
+                },
+            )
+        })
+    }
+
+    /// Hands a stream the pushed items that are within its limits. Returns whether some are left.
+    pub(in crate::claims) fn take_pushed(&mut self, id: u64) -> bool {
+        let (Some(mut waiting), Some(stream)) =
+            (self.pushes.waiting.remove(&id), self.streams.get(&id))
+        else {
+            return false;
+        };
+        let mut room = WorkKind::ALL.map(|kind| {
+            let items = waiting.iter().filter(|it| it.item.kind == kind).count();
+            items.saturating_sub(stream.handle.excess(kind) as usize)
+        });
+        let fitting = waiting.extract_if(.., |it| {
+            let room = &mut room[it.item.kind as usize];
+            let fits = *room > 0;
+            *room -= usize::from(fits);
+            fits
+        });
+        let items: Vec<EncodedItem> = fitting.map(|it| it.item).collect();
+        if !items.is_empty() {
+            stream.handle.lease(&items);
+            stream.handle.hand(items);
+        }
+        let are_left = !waiting.is_empty();
+        if are_left {
+            self.pushes.waiting.insert(id, waiting);
+        }
+        are_left
+    }
+
+    /// Returns whether pushed items wait for their streams.
+    pub(in crate::claims) fn has_pushed(&self) -> bool {
+        !self.pushes.waiting.is_empty()
+    }
+
+    /// Gives up the pushed items that were waiting at the last call already. Returns the messages to send.
+    pub(in crate::claims) fn return_late(&mut self) -> Vec<Return<L>> {
+        self.give_up(|it| std::mem::replace(&mut it.is_late, true))
+    }
+
+    /// Gives up all pushed items, and those that arrive soon, because a partition has a new leader. Returns the messages to send.
+    pub(in crate::claims) fn pause_pushes(&mut self) -> Vec<Return<L>> {
+        self.pushes.paused_until = Some(Instant::now() + TAKEOVER_PAUSE);
+        self.give_up(|_| true)
+    }
+
+    /// Their slots become free when the leaders report that the leases have ended.
+    fn give_up(&mut self, mut goes: impl FnMut(&mut Waiting) -> bool) -> Vec<Return<L>> {
+        let removed = self.pushes.remove(|_, it| goes(it)).into_iter();
+        let messages = removed.filter_map(|(stream, Waiting { node, item, .. })| {
+            let (kind, tokens) = (item.kind, vec![item.token]);
+            Some((
+                self.nodes.get(&node)?.channel.clone(),
+                Returned {
+                    stream,
+                    kind,
+                    tokens,
+                },
+            ))
+        });
+        messages.collect()
+    }
+}

@@ -1,0 +1,98 @@
+//! Sends what a leader tells other nodes without a request: that slots are free, that work is ready, and the work itself.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use longhaul_partition::{PollSeq, WorkKind, WorkListener};
+use longhaul_peer::{RpcCaller, RpcCallerId};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::SubscribedProfile;
+use super::credit::Credits;
+use crate::claims::Encoder;
+use crate::claims::wire::{self, Freed, Notice};
+
+/// Notices that wait for [`Notices::send`]. One task sends both kinds, so that the end of a lease never overtakes its item.
+#[derive(Default)]
+pub(super) struct Notices {
+    waiting: Mutex<Waiting>,
+    more: Notify,
+}
+
+#[derive(Default)]
+struct Waiting {
+    /// Slots that are free again, by node and stream.
+    freed: BTreeMap<RpcCallerId, (RpcCaller, BTreeMap<u64, Freed>)>,
+    /// Profiles that have credit for work that has become ready.
+    pushes: Vec<(Weak<SubscribedProfile>, WorkKind)>,
+}
+
+impl Notices {
+    pub(super) fn add_freed(
+        &self,
+        caller: &RpcCaller,
+        stream: u64,
+        kind: WorkKind,
+        ended: Option<u64>,
+    ) {
+        let mut waiting = self.waiting.lock();
+        let (_, streams) = waiting
+            .freed
+            .entry(caller.id)
+            .or_insert_with(|| (caller.clone(), BTreeMap::new()));
+        let freed = streams.entry(stream).or_default();
+        freed.slots[kind as usize] += 1;
+        // Nodes only track the leases of activities.
+        freed
+            .ended
+            .extend(ended.filter(|_| kind == WorkKind::Activity));
+        drop(waiting);
+        self.more.notify_one();
+    }
+
+    pub(super) fn forget(&self, caller: RpcCallerId) {
+        self.waiting.lock().freed.remove(&caller);
+    }
+
+    /// Sends each node one notice with all slots that have become free since the last one, and pushes items. Never returns.
+    pub(super) async fn send(self: Arc<Self>, encoder: Arc<dyn Encoder>) {
+        loop {
+            self.more.notified().await;
+            let Waiting { freed, pushes } = std::mem::take(&mut *self.waiting.lock());
+            for (caller, streams) in freed.into_values() {
+                caller.notify(wire::encode_notice(Notice::Freed(streams)));
+            }
+            for (profile, kind) in pushes {
+                if let Some(profile) = profile.upgrade() {
+                    profile.push(&*encoder, kind);
+                }
+            }
+        }
+    }
+}
+
+/// Follows the work that becomes ready for one profile of a node.
+pub(super) struct Notifier {
+    pub(super) caller: RpcCaller,
+    pub(super) number: u64,
+    /// Not upgraded by the listener, because dropping a profile needs the locks under which that is called.
+    pub(super) profile: Weak<SubscribedProfile>,
+    pub(super) credits: Arc<Credits>,
+    pub(super) notices: Arc<Notices>,
+}
+
+impl WorkListener for Notifier {
+    fn ready(&self, kind: WorkKind, look: PollSeq) {
+        if self.credits.has(kind) {
+            let push = (self.profile.clone(), kind);
+            self.notices.waiting.lock().pushes.push(push);
+            return self.notices.more.notify_one();
+        }
+        self.caller.notify(wire::encode_notice(Notice::Ready {
+            profile: self.number,
+            kind,
+            look,
+        }));
+    }
+}

@@ -1,0 +1,109 @@
+//! Tests of items that a leader pushes to a node that waits for work.
+
+use super::*;
+
+/// Lets the nodes exchange their messages, without a round of the reminder.
+async fn exchange() {
+    // tidy: the clock is paused.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_stream_gets_eight_items_without_a_claim() {
+    let world = World::start(&[ONE, TWO]).await;
+    let mut stream = world.node(ONE).stream(100);
+    nothing(&mut stream).await;
+    let before = world.asked();
+    let mut requests = Vec::new();
+    for number in 0..10 {
+        world.node(TWO).create(&number.to_string()).await;
+        assert_eq!(
+            text(&next(&mut stream).await),
+            format!("orchestration of {number}")
+        );
+        requests.push(world.asked() - before);
+        assert!(
+            timeout(Duration::from_millis(1), stream.next())
+                .await
+                .is_err()
+        );
+    }
+    assert_eq!(requests, [0, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
+    assert_eq!(world.node(ONE).out(), 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_item_goes_back_if_its_slot_was_filled_meanwhile() {
+    for first in [ONE, THREE] {
+        let world = World::start(&[ONE, TWO, THREE]).await;
+        let mut stream = world.node(ONE).stream(1);
+        nothing(&mut stream).await;
+        world.node(first).create("a").await;
+        let turn = next(&mut stream).await;
+        world.node(TWO).create("b").await;
+        exchange().await;
+        assert_eq!(world.node(TWO).partition().figures().queued, 1);
+        assert_eq!(world.node(ONE).out(), 1);
+        world.node(first).answer_turn(&turn).await;
+        let items = [next(&mut stream).await, next(&mut stream).await];
+        let mut items = items.map(|it| (it.key().id.as_str().to_owned(), it.kind().name()));
+        items.sort();
+        assert_eq!(
+            items,
+            [
+                ("a".to_owned(), "activity"),
+                ("b".to_owned(), "orchestration")
+            ]
+        );
+        until(|| world.node(ONE).out() == 2).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_item_goes_back_if_the_client_does_not_read() {
+    let world = World::start(&[ONE, TWO]).await;
+    let mut stuck = world.node(ONE).stream(5);
+    nothing(&mut stuck).await;
+    world.node(TWO).create("a").await;
+    exchange().await;
+    assert_eq!(world.node(ONE).out(), 1, "pushed");
+    let mut reading = world.node(TWO).stream(5);
+    let claimed = timeout(Duration::from_millis(50), reading.next()).await;
+    assert_eq!(claimed.expect("in time").expect("open").key(), &key("a"));
+    until(|| world.node(ONE).out() == 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_item_is_claimed() {
+    let world = World::start(&[ONE, TWO]).await;
+    let mut stream = world.node(ONE).stream(5);
+    nothing(&mut stream).await;
+    let before = world.asked();
+    world.node(TWO).create("large").await;
+    assert_eq!(text(&next(&mut stream).await).len(), LARGE_BYTES);
+    assert_eq!(world.asked() - before, 1);
+    exchange().await;
+    assert_eq!(world.node(ONE).out(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_that_was_pushed_is_delivered_after_leases_were_reported() {
+    for is_pushed_before in [true, false] {
+        let world = World::start(&[ONE, TWO]).await;
+        let mut stream = world.node(ONE).stream(5);
+        nothing(&mut stream).await;
+        let before = world.asked();
+        if is_pushed_before {
+            world.node(TWO).create("a").await;
+            exchange().await;
+        }
+        let claims = &world.node(ONE).handler.claims;
+        claims.client.tell_leases(THREE, PartitionId(0)).await;
+        if !is_pushed_before {
+            world.node(TWO).create("a").await;
+        }
+        next(&mut stream).await;
+        assert!(world.asked() - before >= 2, "returned, and claimed");
+        until(|| world.node(ONE).out() == 1).await;
+    }
+}
