@@ -23,6 +23,8 @@ pub(super) struct Sections {
     forced: BTreeMap<u64, String>,
     /// Calls that replace an instance and have no response yet.
     replacing: BTreeMap<u64, String>,
+    /// Instances for which a termination was requested. If no worker ends them, the server does, and releases their locks.
+    terminated: BTreeSet<String>,
     views: BTreeMap<String, Option<EntityView>>,
 }
 
@@ -32,7 +34,7 @@ impl Sections {
         // long.
         self.owners
             .retain(|_, before| before.0 != owner.0 || before == owner);
-        if self.replacing.values().any(|it| *it == owner.0) {
+        if self.replacing.values().any(|it| *it == owner.0) || self.terminated.contains(&owner.0) {
             return Ok(());
         }
         for entry in new {
@@ -79,8 +81,8 @@ impl Sections {
         self.forced.retain(|_, instance| !left.contains(instance));
     }
 
-    /// Forgets the locks of an instance that is being replaced.
-    fn replaced(&mut self, instance: &str) {
+    /// Forgets the locks of an instance that is being replaced or terminated.
+    fn forget(&mut self, instance: &str) {
         self.owners.retain(|_, (owner, _)| owner != instance);
         self.forced.retain(|_, it| it != instance);
     }
@@ -135,8 +137,12 @@ impl Invariant for Sections {
                 {
                     self.forced.insert(*call, instance.clone());
                 }
+                Request::Terminate { instance, .. } => {
+                    self.forget(instance);
+                    self.terminated.insert(instance.clone());
+                }
                 Request::Start { instance, .. } => {
-                    self.replaced(instance);
+                    self.forget(instance);
                     self.replacing.insert(*call, instance.clone());
                 }
                 _ => {}
