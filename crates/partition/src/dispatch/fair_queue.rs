@@ -28,7 +28,7 @@ use super::Capabilities;
 use super::suspicion::Suspicion;
 
 /// The first work of up to this many new instances is no backlog. It waits in order with all other work.
-const BACKLOG_MIN: usize = 64;
+const BACKLOG_MIN: usize = 8;
 
 /// Number of other items that are taken before the next one of a backlog.
 const BEFORE_BACKLOG: u32 = 9;
