@@ -166,6 +166,7 @@ fn components(world: &World, process: ProcessId, usual: Components) -> Component
     Components {
         partition: longhaul_partition::Config {
             entries_in_flight_max: plan.entries_in_flight_max,
+            risks_stale_early_turns: plan.risks_stale_early_turns,
             entry_commands_max: plan.entry_commands_max,
             queue_bytes_max: plan.queue_bytes_max,
             durable_checkpoint_bytes: plan.durable_checkpoint_bytes,

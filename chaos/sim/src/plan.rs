@@ -55,6 +55,8 @@ pub struct Plan {
     pub retention: Duration,
     /// Whether turns are handed out before their messages are committed.
     pub early_turns: bool,
+    /// Whether that is done although their answers may become stale.
+    pub risks_stale_early_turns: bool,
 }
 
 /// The script of one client. The client continues it whenever the node is up.
@@ -224,7 +226,7 @@ impl Plan {
             ]),
             durable_checkpoint_bytes: rng.pick(&[2 << 10, 16 << 10, 1 << 20]),
             resident_bytes_max: rng.pick(&[0, 4 << 10, 1 << 20]),
-            entries_in_flight_max: rng.pick(&[1, 2, 4]),
+            entries_in_flight_max: rng.pick(&[1, 2, 16]),
             entry_commands_max: rng.pick(&[1, 4, 512]),
             queue_bytes_max: rng.pick(&[600, 64 << 20, 64 << 20]),
             sync_millis: rng.pick(&[1, 4, 40]),
@@ -234,6 +236,7 @@ impl Plan {
             entities,
             retention: rng.millis(0, 20_000),
             early_turns: rng.percent(80),
+            risks_stale_early_turns: rng.percent(50),
         }
     }
 }

@@ -65,6 +65,8 @@ pub enum Sabotage {
     LocalRead,
     /// Only the last action of a turn is committed.
     TornTurn,
+    /// The answer to an early turn is applied although the inbox begins with another message.
+    UncheckedEarlyTurn,
     /// Messages between partitions are delivered twice, under new numbers.
     SentAgain,
     /// Messages between partitions are acknowledged and dropped.

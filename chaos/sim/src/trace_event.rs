@@ -74,6 +74,8 @@ pub enum TraceEvent {
         instance: String,
         /// The execution.
         execution: String,
+        /// The time of its OrchestratorStarted.
+        started_at: Timestamp,
         /// Committed events.
         past: Vec<Entry>,
         /// New events.
@@ -325,6 +327,8 @@ pub enum Setback {
     Repeated,
     /// Its completion arrives after the lease has ended.
     Stale,
+    /// It answers an early turn, but another message was committed first.
+    EarlyTurnDropped,
     /// Its completion has no known outcome.
     NoOutcome,
     /// It drops a batch without a response.
@@ -543,6 +547,7 @@ impl fmt::Display for TraceEvent {
                 execution,
                 past,
                 new,
+                ..
             } => write!(
                 f,
                 "TurnOut {delivery} {instance} {execution} past {} new {}",

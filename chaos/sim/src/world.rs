@@ -418,6 +418,7 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         TraceEvent::Setback(Setback::BatchForgotten) => "batch lost",
         TraceEvent::Setback(Setback::BatchInPart) => "batch partly done",
         TraceEvent::Setback(Setback::BatchFailed) => "batch not run",
+        TraceEvent::Setback(Setback::EarlyTurnDropped) => "early turn dropped",
         TraceEvent::Setback(Setback::BatchStale) => "batch stale",
         TraceEvent::Setback(Setback::HandedOutLate) => "item handed out late",
         TraceEvent::InjectedFault(mishap) => return Some(coverage_of_mishap(mishap)),

@@ -148,3 +148,14 @@ fn retention_that_does_not_wait() {
         &["retention deletes what is old enough"],
     );
 }
+
+#[test]
+fn an_early_turn_that_is_applied_to_another_message() {
+    // Only one seed in twenty has a stale early turn.
+    expect_caught(
+        run,
+        0..10 * SEEDS,
+        Sabotage::UncheckedEarlyTurn,
+        &["a turn consumes the message that its worker got"],
+    );
+}

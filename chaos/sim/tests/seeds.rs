@@ -17,7 +17,7 @@ const REMEMBERED: [u64; 2] = [
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
-const MUST_HAPPEN: [&str; 32] = [
+const MUST_HAPPEN: [&str; 33] = [
     "stopped",
     "killed",
     "power lost",
@@ -29,6 +29,7 @@ const MUST_HAPPEN: [&str; 32] = [
     "item forgotten",
     "answer repeated",
     "answer stale",
+    "early turn dropped",
     "answer without outcome",
     "call without outcome",
     "call refused",

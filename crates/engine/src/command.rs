@@ -8,6 +8,7 @@ use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionId, Timestamp};
 
 use crate::FeatureLevel;
 use crate::blobs::BlobChange;
+use crate::early::Digest;
 use crate::entity::CriticalSection;
 use crate::instance::{Dialect, InboxMessage, Status, Tags};
 use crate::key::InstanceKey;
@@ -318,6 +319,8 @@ pub struct CompleteTurn {
     /// Further data from a client that has computed the turn itself; `None` if the leader computed it from a worker's
     /// actions.
     pub computed: Option<Box<Computed>>,
+    /// The message with which the turn began, if that was not committed yet: see [`crate::early`].
+    pub early: Option<Digest>,
 }
 
 /// Further data of a turn that a client has computed itself.

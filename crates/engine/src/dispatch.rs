@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use longhaul_types::{ExecutionId, Timestamp, limits};
 
-use crate::early::takes_early_turns;
+use crate::early::{Digest, takes_early_turns};
 use crate::effects::Effect;
 use crate::history::read::{Stored, read, termination_output};
 use crate::history::{Frames, event, frame};
@@ -133,6 +133,8 @@ pub struct TurnContext {
     pub history_events: u64,
     /// The first termination among the messages handed out.
     pub termination: Option<Termination>,
+    /// The message that was handed out, if it was not committed yet.
+    pub early: Option<Digest>,
 }
 
 /// A termination among the messages of a turn.
@@ -162,10 +164,10 @@ pub fn take_turn(
     now: impl Into<Now>,
     history_streaming: bool,
 ) -> Result<Option<Turn>, TableFault> {
-    take_early_turn(tables, key, now, history_streaming, &[])
+    take_early_turn(tables, key, now, history_streaming, None)
 }
 
-/// Does the same as [`take_turn`], but if the inbox is empty, the turn consists of the messages `early`, which are not
+/// Does the same as [`take_turn`], but if the inbox is empty, the turn consists of the message `early`, which is not
 /// committed yet: see [`crate::early`].
 ///
 /// # Errors
@@ -175,7 +177,7 @@ pub fn take_early_turn(
     key: &InstanceKey,
     now: impl Into<Now>,
     history_streaming: bool,
-    early: &[InboxMessage],
+    early: Option<&InboxMessage>,
 ) -> Result<Option<Turn>, TableFault> {
     let Some(next) = next_turn(tables, key, now.into(), early, Grouping::Any)? else {
         return Ok(None);
@@ -211,7 +213,7 @@ pub fn turn_longer_than(
     if history_bytes + limits::WORK_ITEM_BYTES_MAX as u64 / 2 <= bytes_max.into() {
         return Ok(None);
     }
-    let Some(Next { turn, .. }) = next_turn(tables, key, now.into(), &[], Grouping::Any)? else {
+    let Some(Next { turn, .. }) = next_turn(tables, key, now.into(), None, Grouping::Any)? else {
         return Ok(None);
     };
     let new: usize = turn.new.iter().map(Bytes::len).sum();
@@ -232,7 +234,7 @@ pub fn take_turn_to_compute(
     now: impl Into<Now>,
     history_streaming: bool,
 ) -> Result<Option<Turn>, TableFault> {
-    let Some(next) = next_turn(tables, key, now.into(), &[], Grouping::NoEventAfterResult)? else {
+    let Some(next) = next_turn(tables, key, now.into(), None, Grouping::NoEventAfterResult)? else {
         return Ok(None);
     };
     let Next {
@@ -271,18 +273,17 @@ fn next_turn(
     tables: &mut dyn Tables,
     key: &InstanceKey,
     now: Now,
-    early: &[InboxMessage],
+    early: Option<&InboxMessage>,
     grouping: Grouping,
 ) -> Result<Option<Next>, TableFault> {
     let now = now.not_before(tables.partition().clock);
     let Some(instance) = tables.instance(key)? else {
         return Ok(None);
     };
-    let begins_early = !early.is_empty() && takes_early_turns(instance);
-    if !begins_early && !turn_ready(instance, now.real()) {
+    let early = early.filter(|_| takes_early_turns(instance));
+    if early.is_none() && !turn_ready(instance, now.real()) {
         return Ok(None);
     }
-    let early = if begins_early { early } else { &[] };
     let now = now.of_instance(instance.turn_started_at);
     let mut context = TurnContext {
         key: key.clone(),
@@ -299,6 +300,7 @@ fn next_turn(
         history_bytes: instance.history.bytes,
         history_events: instance.history.events,
         termination: None,
+        early: early.map(Digest::of),
     };
     let (trace, parent_trace) = (instance.trace.clone(), instance.parent_trace.clone());
     let (rewound, dialect) = (instance.rewound, instance.dialect);
@@ -321,10 +323,9 @@ fn next_turn(
         ControlFlow::Continue(())
     };
     match early {
-        [] => queue::visit(tables, key, hand_out)?,
-        // The inbox is empty.
-        early => {
-            let _ = early.iter().try_for_each(&mut hand_out);
+        None => queue::visit(tables, key, hand_out)?,
+        Some(message) => {
+            let _ = hand_out(message);
         }
     }
     let turn = Turn {

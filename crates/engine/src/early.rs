@@ -1,49 +1,44 @@
-//! Turns that begin with messages that are not committed yet. Replaying an orchestrator has no effects, so a worker can
-//! do that while the log stores the messages. Nothing that the worker decides may be used before they are committed.
-
-use std::ops::ControlFlow;
+//! Turns that begin with a message that is not committed yet.
+//!
+//! Replaying an orchestrator has no effects, so a worker can do that before the log has stored the message. Its answer is
+//! proposed behind the message, and carries the message's [`Digest`]. If the inbox does not begin with that message when the
+//! answer is applied, the answer is stale. [`may_reach`] predicts this, so that such turns are not handed out.
 
 use longhaul_types::limits;
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::command::Command;
-use crate::instance::{Activity, Dialect, InboxKind, InboxMessage, Instance, Status};
+use crate::command::{Command, Outgoing};
+use crate::feature_level::FeatureLevel;
+use crate::instance::{Activity, Dialect, InboxMessage, Instance, Status};
 use crate::key::InstanceKey;
-use crate::lists::{map, queue};
-use crate::requests::RequestId;
+use crate::lists::map;
 use crate::tables::{TableFault, Tables};
 
-/// A message that is about to reach an instance.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Expected<'a> {
-    /// The instance.
-    pub key: &'a InstanceKey,
-    /// The message.
-    pub message: InboxMessage,
-    /// Its cause, of which only the first message arrives.
-    pub cause: Option<Cause>,
-}
-
-/// The cause of a message that clients and workers may report repeatedly.
+/// Identifies a message by its event, which includes the time at which it arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
-    /// The end of an activity, by its number.
-    Activity(u64),
-    /// A client's request.
-    Request(RequestId),
+pub struct Digest(pub u64);
+
+impl Digest {
+    /// Returns the digest of a message.
+    #[must_use]
+    pub fn of(message: &InboxMessage) -> Self {
+        Self(xxh3_64(&message.event))
+    }
 }
 
-/// Returns the message that the command will put into an inbox, if the instance takes early turns.
-///
-/// This is an expectation: commands that are committed before this one may change what it does. So it has to be compared
-/// with the inbox afterwards, see [`came_true`].
+/// Returns the message that the command is expected to put into an inbox, if that instance takes early turns.
 ///
 /// # Errors
 /// [`TableFault`] if the instance cannot be read.
 pub fn expected_message<'a>(
     tables: &mut dyn Tables,
     command: &'a Command,
-) -> Result<Option<Expected<'a>>, TableFault> {
-    let (key, message, cause) = match command {
+) -> Result<Option<(&'a InstanceKey, InboxMessage)>, TableFault> {
+    // Replicas of earlier releases would apply an answer without comparing its digest.
+    if tables.partition().level < FeatureLevel::V0_3 {
+        return Ok(None);
+    }
+    let (key, message) = match command {
         Command::CompleteActivity {
             key,
             execution,
@@ -54,37 +49,22 @@ pub fn expected_message<'a>(
             let Some(activity) = activity.filter(|it| it.execution == *execution) else {
                 return Ok(None);
             };
-            let message = InboxMessage::result(activity.awaited_by, event.clone());
-            (key, message, Some(Cause::Activity(*seq)))
+            (
+                key,
+                InboxMessage::result(activity.awaited_by, event.clone()),
+            )
         }
-        Command::RaiseEvent { key, event } => {
-            let message = InboxMessage {
-                kind: InboxKind::Other,
-                execution: None,
-                event: event.clone(),
-            };
-            (key, message, None)
-        }
-        Command::Once { request, command } => {
-            if tables.partition().requests.contains(*request) {
-                return Ok(None);
-            }
-            let expected = expected_message(tables, command)?;
-            let cause = Some(Cause::Request(*request));
-            return Ok(expected.map(|expected| Expected { cause, ..expected }));
+        Command::RaiseEvent { key, event } => (key, InboxMessage::event(event.clone())),
+        Command::Once { request, command } if !tables.partition().requests.contains(*request) => {
+            return expected_message(tables, command);
         }
         _ => return Ok(None),
     };
-    let instance = tables.instance(key)?;
-    let receives = instance.is_some_and(|instance| {
+    let receives = tables.instance(key)?.is_some_and(|instance| {
         let execution = message.execution.as_ref();
         takes_early_turns(instance) && execution.is_none_or(|it| *it == instance.execution)
     });
-    Ok(receives.then_some(Expected {
-        key,
-        message,
-        cause,
-    }))
+    Ok(receives.then_some((key, message)))
 }
 
 /// Returns whether the instance only waits for messages, and its next turn may begin before they are committed.
@@ -101,26 +81,48 @@ pub fn takes_early_turns(instance: &Instance) -> bool {
         && instance.history.bytes <= limits::INLINE_HISTORY_BYTES_MAX as u64
 }
 
-/// Returns whether the inbox of the instance begins with exactly these messages, so that a turn that was handed out with
-/// them is the one that would be handed out now.
-///
-/// # Errors
-/// [`TableFault`] if the instance cannot be read.
-pub fn came_true(
-    tables: &mut dyn Tables,
-    key: &InstanceKey,
-    expected: &[InboxMessage],
-) -> Result<bool, TableFault> {
-    let is_running = tables
-        .instance(key)?
-        .is_some_and(|it| it.status == Status::Running);
-    let mut rest = expected;
-    queue::visit(tables, key, |message: &InboxMessage| match rest {
-        [next, later @ ..] if next == message => {
-            rest = later;
-            ControlFlow::Continue(())
+/// Returns whether applying the command may send a message to this instance, or end it. It may return true for a command
+/// that does not.
+#[must_use]
+pub fn may_reach(command: &Command, key: &InstanceKey, instance: &Instance) -> bool {
+    // Ends of children, terminations of parents and granted locks follow from commands that name other instances.
+    let is_linked =
+        instance.parent.is_some() || !instance.children.is_empty() || !instance.locks.is_empty();
+    match command {
+        Command::Once { command, .. } => may_reach(command, key, instance),
+        Command::RaiseEvent { key: named, .. }
+        | Command::CompleteActivity { key: named, .. }
+        | Command::Suspend { key: named, .. }
+        | Command::Resume { key: named, .. } => named == key,
+        Command::FireTimers(timers) => timers.iter().any(|it| it.key == *key),
+        Command::CreateInstance(create) => is_linked || create.key == *key,
+        Command::Terminate { key: named, .. }
+        | Command::ForceTerminate { key: named, .. }
+        | Command::Restart { key: named, .. }
+        | Command::Rewind { key: named, .. }
+        | Command::RewindFrom { key: named, .. } => is_linked || named == key,
+        Command::EndTerminating(keys) => is_linked || keys.contains(key),
+        Command::Send(message) => is_linked || message.target == *key,
+        Command::Deliver { messages, .. } => {
+            is_linked || messages.iter().any(|it| it.target == *key)
         }
-        _ => ControlFlow::Break(()),
-    })?;
-    Ok(is_running && rest.is_empty())
+        Command::CompleteTurn(turn) => {
+            let names = |outgoing: &Outgoing| match outgoing {
+                Outgoing::Child { key: named, .. } => named == key,
+                Outgoing::Message(message) => message.target == *key,
+                Outgoing::Lock(_) | Outgoing::Unlock { .. } | Outgoing::Parent(_) => false,
+            };
+            is_linked || turn.key == *key || turn.messages.iter().any(names)
+        }
+        // An instance does not record which entities it has called.
+        Command::CompleteBatch(_)
+        | Command::ExpireEntities(_)
+        | Command::Purge { .. }
+        | Command::Remove { .. } => true,
+        Command::SignalEntity { .. }
+        | Command::ReleaseOperations(_)
+        | Command::AckOutbox { .. }
+        | Command::RaiseFeatureLevel(_)
+        | Command::Blobs { .. } => false,
+    }
 }

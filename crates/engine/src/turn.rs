@@ -85,6 +85,7 @@ pub fn decide(
         own_inbox: decision.own_inbox,
         ending: decision.ending,
         computed: None,
+        early: context.early,
     }
 }
 

@@ -196,6 +196,7 @@ mod tests {
                 history_bytes: 0,
                 history_events: 0,
                 termination: None,
+                early: None,
             },
             past: Past::Streamed,
             new: Vec::new(),

@@ -136,15 +136,10 @@ impl Partition {
         compute: impl FnOnce(&TurnContext, Now) -> Result<CompleteTurn, NoBeginning>,
     ) -> Result<ComputedOutcome, ProposeError> {
         let begun = self.begin(answering, Dispatcher::begin_turn).await?;
-        let (call, BegunTurn { context, after, .. }, guard) = match begun {
+        let (call, BegunTurn { context, .. }, guard) = match begun {
             Begun::Leased(call, begun, guard) => (call, begun, guard),
             Begun::Over(outcome) => return Ok(outcome),
         };
-        if !self.messages_are_committed(after).await? {
-            return Err(ProposeError::NotApplied(
-                "the instance has received other messages than the worker",
-            ));
-        }
         let now = self.shared.now();
         let turn = match compute(&context, now) {
             Ok(turn) => turn,

@@ -50,8 +50,10 @@ pub struct Config {
     /// Messages between instances are always accepted, because they are committed together with the sender's turn, and
     /// would be lost otherwise.
     pub pending_events_max: usize,
-    /// Whether a turn may be handed out before the messages that it begins with are committed.
+    /// Whether a turn may be handed out before the message that it begins with is committed.
     pub early_turns: bool,
+    /// Whether that is done although an earlier command may reach the instance first. Tests set it to get stale answers.
+    pub risks_stale_early_turns: bool,
     /// How often in a row a work item may be lost with its stream before it is delayed.
     pub losses_before_delay: u32,
     /// How often in a row a work item may be lost or abandoned before it is parked; zero for no limit.
@@ -76,7 +78,7 @@ impl Config {
 impl Default for Config {
     fn default() -> Self {
         Self {
-            entries_in_flight_max: 2,
+            entries_in_flight_max: 16,
             entry_commands_max: 512,
             entry_bytes_max: 1 << 20,
             queue_bytes_max: 64 << 20,
@@ -94,6 +96,7 @@ impl Default for Config {
             history_bytes_max: limits::HISTORY_BYTES_DEFAULT,
             pending_events_max: limits::PENDING_EVENTS_DEFAULT,
             early_turns: true,
+            risks_stale_early_turns: false,
             losses_before_delay: 3,
             park_after: 20,
             park_retry: Duration::from_secs(15 * 60),

@@ -52,7 +52,8 @@ impl Partition {
         };
         let (hub, command) = (batch.key.hub, Command::CompleteBatch(batch));
         self.commit_completion(hub, WorkKind::Entity, command, lease.guard)
-            .await
+            .await?;
+        Ok(())
     }
 
     fn give_back(&self, lease: BatchLease, delay: AbandonDelay) -> Result<(), ProposeError> {

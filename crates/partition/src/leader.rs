@@ -265,34 +265,6 @@ impl Leader {
         Ok(())
     }
 
-    /// Offers the turns that begin with messages of an entry that is about to be proposed.
-    pub(crate) fn offer_early(
-        &mut self,
-        tables: &mut dyn Tables,
-        entry: u64,
-        commands: &[Command],
-        notifications: &mut Notifications,
-    ) -> Result<(), TableFault> {
-        self.dispatcher.offer_early(tables, entry, commands)?;
-        notifications.work.extend(self.dispatcher.take_woken());
-        Ok(())
-    }
-
-    /// Follows the end of a proposed entry: confirms the turns that were offered early because of it, or takes them
-    /// back.
-    pub(crate) fn end_early(
-        &mut self,
-        tables: &mut dyn Tables,
-        entry: u64,
-        now: Now,
-        notifications: &mut Notifications,
-    ) -> Result<(), TableFault> {
-        for key in self.dispatcher.end_early(tables, entry)? {
-            self.reconsider(tables, &key, now, notifications)?;
-        }
-        Ok(())
-    }
-
     fn run(
         &mut self,
         tables: &mut dyn Tables,

@@ -24,7 +24,6 @@ mod dispatch;
 mod entities;
 mod errors;
 pub mod fuzzing;
-mod inbox_limit;
 mod inspection;
 mod jobs;
 mod leader;

@@ -160,9 +160,7 @@ impl Machine for PartitionMachine {
                 }
             }
             if let Some(leader) = leader.as_mut().filter(|_| mine) {
-                leader
-                    .end_early(tables, batch.number, batch.now, &mut notifications)
-                    .map_err(MachineFault::new)?;
+                leader.dispatcher.end_early(batch.number);
             }
             self.outcome = digest.finish(tables.partition());
             self.follow_time(tables.partition().clock);

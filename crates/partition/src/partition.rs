@@ -19,9 +19,8 @@ use crate::clock::{fresh_execution, fresh_number};
 use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
 use crate::dispatch::{
-    AbandonDelay, ActivityLease, ActivityOut, ClaimRequest, Claimed, Class, Dispatcher,
-    EarlyCommit, LeaderGone, LeaseId, Overlong, PartialTooLarge, Served, Share, StreamState,
-    TurnLease, WorkKind,
+    AbandonDelay, ActivityLease, ActivityOut, ClaimRequest, Claimed, Class, Dispatcher, LeaseId,
+    Overlong, PartialTooLarge, Served, Share, StreamState, TurnLease, WorkKind,
 };
 use crate::errors::{ProposeError, ReadError};
 use crate::waiters::WaitFor;
@@ -148,22 +147,23 @@ impl Partition {
         });
     }
 
-    /// Commits a completion, or finds that it came too late. Either way its lease ends.
+    /// Commits a completion, or finds that it came too late. Either way its lease ends. Returns whether it was applied.
     pub(crate) async fn commit_completion(
         &self,
         hub: HubId,
         kind: WorkKind,
         command: Command,
         guard: CompletionGuard,
-    ) -> Result<(), ProposeError> {
+    ) -> Result<bool, ProposeError> {
         // Waits for free space even if the disk is full, because the worker would otherwise run the item again.
-        if self.submit(command).await? == Reply::Stale {
+        let is_applied = self.submit(command).await? != Reply::Stale;
+        if is_applied {
+            guard.applied();
+        } else {
             self.count_stale(hub, kind);
             guard.stale();
-        } else {
-            guard.applied();
         }
-        Ok(())
+        Ok(is_applied)
     }
 
     pub(crate) fn not_leading(&self) -> ReadError {
@@ -287,7 +287,6 @@ impl Partition {
         Some(TurnLease {
             context: begun.context,
             earlier: begun.earlier,
-            after: begun.after,
             history: begun.history,
             id,
             guard: CompletionGuard::new(self.shared.clone(), id),
@@ -348,8 +347,8 @@ impl Partition {
         buffered.unwrap_or(Ok(()))
     }
 
-    /// Commits a worker's completion of a turn. Has no effect if it comes too late. Returns false if it was not
-    /// proposed, because it answers an early turn that has become void, or the worker has not received the history.
+    /// Commits a worker's completion of a turn. Has no effect if it comes too late. Returns false if it answers an
+    /// early turn that has become stale, or if the worker has not received the history.
     ///
     /// # Errors
     /// [`ProposeError`]: the lease stays, and the worker may send the same completion again.
@@ -372,35 +371,16 @@ impl Partition {
             fresh_execution(&*randomness)
         });
         let turn = self.within_limits(&lease.context, turn, now.at);
-        let hub = turn.key.hub;
-        if !self.messages_are_committed(lease.after).await? {
-            lease.guard.stale();
-            return Ok(false);
-        }
+        let (hub, is_early) = (turn.key.hub, turn.early.is_some());
         let command = Command::CompleteTurn(Box::new(turn));
-        self.commit_completion(hub, WorkKind::Orchestration, command, lease.guard)
+        let is_applied = self
+            .commit_completion(hub, WorkKind::Orchestration, command, lease.guard)
             .await?;
-        Ok(true)
-    }
-
-    /// Waits until it is known whether the messages of a turn were committed as its worker received them. Only turns
-    /// that were handed out early have to wait.
-    ///
-    /// # Errors
-    /// [`ProposeError::NotLeader`] if the leadership ends before.
-    pub(crate) async fn messages_are_committed(
-        &self,
-        after: Option<EarlyCommit>,
-    ) -> Result<bool, ProposeError> {
-        let Some(after) = after else { return Ok(true) };
-        let committed = after.committed_as_received().await;
-        if committed != Ok(true) {
+        let is_dropped = is_early && !is_applied;
+        if is_dropped {
             self.shared.early_turns_dropped.increment(1);
         }
-        committed.map_err(|LeaderGone| {
-            let leader = self.group.leadership().borrow().leader;
-            ProposeError::NotLeader { leader }
-        })
+        Ok(!is_dropped)
     }
 
     /// Returns the turn, or one that fails the orchestration if its history would become too long.

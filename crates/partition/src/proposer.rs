@@ -1,352 +1,290 @@
-//! Puts waiting commands into log entries. It never waits for more commands, and only few entries are in flight. So
-//! batches grow only while the log is busy.
+//! Puts waiting commands into log entries.
+//!
+//! ```text
+//!   queue ──admit──► open entry ──propose──► in flight ──► applied
+//!             └─► early turn ─► worker ─► its answer joins the open entry
+//! ```
+//!
+//! While all commands of the open entry have begun early turns, the entry is held for their answers. So a result and its turn
+//! need one commit.
 
-use std::collections::VecDeque;
+mod inbox_limit;
+mod pace;
+mod queue;
+
+use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use longhaul_engine::command::{Batch, StateChange};
-use longhaul_engine::message::{ChildEnd, Message, MessageBody};
+use longhaul_engine::command::Batch;
 use longhaul_engine::{Command, Tables};
-use longhaul_replication::Group;
+use longhaul_replication::{Group, ProposeError as Failure};
+use longhaul_storage::PartitionTables;
 use longhaul_storage::records::encode_batch;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
 
+use self::inbox_limit::InboxLimit;
+use self::pace::{Load, Pace, QUIET_COMMANDS_MAX};
+pub(crate) use self::queue::Queue;
+use self::queue::refuse;
 use crate::core::{Caller, Core, Shared};
 use crate::errors::ProposeError;
-use crate::inbox_limit::InboxLimit;
 use crate::leader::Notifications;
 
-/// Approximate size of a command or message in an entry without its payloads, in bytes.
-const REST: usize = 200;
-
-const REFUSED: &str = "longhaul_commands_refused_total";
-
-/// Commands waiting for an entry.
-pub(crate) struct Queue {
-    waiting: Mutex<Waiting>,
-    grown: Notify,
-    closed: AtomicBool,
-    refused: metrics::Counter,
-}
-
+/// The entry to which commands are added.
 #[derive(Default)]
-struct Waiting {
-    commands: VecDeque<(Command, usize, Option<Caller>)>,
+struct OpenEntry {
+    commands: Vec<Command>,
+    /// One for each command.
+    callers: Vec<Option<Caller>>,
     bytes: usize,
+    /// Whether no further command fits.
+    is_full: bool,
+    held_until: Option<Instant>,
 }
 
-impl Queue {
-    pub(crate) fn new() -> Self {
-        Self {
-            waiting: Mutex::default(),
-            grown: Notify::new(),
-            closed: AtomicBool::new(false),
-            refused: metrics::counter!(REFUSED),
-        }
-    }
-
-    /// Queues a command. If too much is waiting already, refuses it if it starts new work.
-    pub(crate) fn push(
-        &self,
-        command: Command,
-        caller: Option<Caller>,
-        bytes_max: usize,
-    ) -> Result<(), ProposeError> {
-        if self.closed.load(Ordering::Acquire) {
-            return Err(ProposeError::NotApplied("the partition is stopping"));
-        }
-        let bytes = weight(&command);
-        let starts_work = starts_work(&command);
-        let mut waiting = self.waiting.lock();
-        if waiting.bytes + bytes > bytes_max && starts_work && waiting.bytes > 0 {
-            self.refused.increment(1);
-            return Err(ProposeError::Overloaded);
-        }
-        waiting.bytes += bytes;
-        waiting.commands.push_back((command, bytes, caller));
-        drop(waiting);
-        self.grown.notify_one();
-        Ok(())
-    }
-
-    fn is_empty(&self) -> bool {
-        self.waiting.lock().commands.is_empty()
-    }
-
-    fn take(&self, commands_max: usize, bytes_max: usize) -> (Vec<Command>, Vec<Option<Caller>>) {
-        let mut waiting = self.waiting.lock();
-        let count = waiting.commands.len().min(commands_max);
-        let mut taken = (Vec::with_capacity(count), Vec::with_capacity(count));
-        let mut bytes = 0;
-        while taken.0.len() < commands_max && bytes < bytes_max {
-            let Some((command, size, caller)) = waiting.commands.pop_front() else {
-                break;
-            };
-            bytes += size;
-            taken.0.push(command);
-            taken.1.push(caller);
-        }
-        waiting.bytes -= bytes;
-        taken
-    }
-
-    /// Refuses all further commands, and those that are waiting.
-    pub(crate) fn close(&self) {
-        self.closed.store(true, Ordering::Release);
-        let waiting = std::mem::take(&mut *self.waiting.lock());
-        for (_, _, caller) in waiting.commands {
-            refuse(
-                caller,
-                ProposeError::NotApplied("the partition is stopping"),
-            );
-        }
-        self.grown.notify_one();
-    }
+/// An entry that was proposed and has no outcome yet.
+struct Proposed {
+    commands: Vec<Command>,
+    bytes: usize,
+    at: Instant,
 }
 
-fn starts_work(command: &Command) -> bool {
-    match command {
-        Command::Once { command, .. } => starts_work(command),
-        Command::CreateInstance(_) | Command::SignalEntity { .. } => true,
-        _ => false,
-    }
-}
-
-/// Returns the approximate size of a command in an entry: its payloads, and a fixed amount for the rest.
-fn weight(command: &Command) -> usize {
-    let payloads = match command {
-        Command::CreateInstance(create) => create.creation.input.as_ref().map_or(0, Bytes::len),
-        Command::RaiseEvent { event, .. } | Command::CompleteActivity { event, .. } => event.len(),
-        Command::Suspend { reason, .. } | Command::Resume { reason, .. } => {
-            reason.as_ref().map_or(0, Bytes::len)
-        }
-        Command::Terminate { output, .. } => output.as_ref().map_or(0, Bytes::len),
-        // Twice, because the inputs of children are in the facts and in the messages.
-        Command::CompleteTurn(turn) => 2 * turn.facts.len(),
-        Command::FireTimers(timers) => timers.len() * REST,
-        Command::Send(message) => message_weight(message),
-        Command::Deliver { messages, .. } => messages.iter().map(message_weight).sum(),
-        Command::Rewind { reason, .. }
-        | Command::RewindFrom { reason, .. }
-        | Command::ForceTerminate { reason, .. } => reason.as_ref().map_or(0, Bytes::len),
-        Command::SignalEntity { event, .. } => event.len(),
-        Command::CompleteBatch(batch) => {
-            let state = match &batch.state {
-                StateChange::Set(Some(state)) => state.len(),
-                StateChange::Set(None) | StateChange::Keep => 0,
-            };
-            let answers: usize = batch.answers.iter().map(Bytes::len).sum();
-            state + answers + batch.messages.iter().map(message_weight).sum::<usize>()
-        }
-        Command::Purge { targets } => targets.len() * REST,
-        Command::Remove { keys }
-        | Command::ExpireEntities(keys)
-        | Command::EndTerminating(keys) => keys.len() * REST,
-        Command::ReleaseOperations(operations) => operations.len() * REST,
-        Command::Once { command, .. } => weight(command),
-        Command::AckOutbox { .. }
-        | Command::Restart { .. }
-        | Command::RaiseFeatureLevel(_)
-        | Command::Blobs { .. } => 0,
-    };
-    REST + payloads
-}
-
-fn message_weight(message: &Message) -> usize {
-    let payload = match &message.body {
-        MessageBody::Start(creation) => creation.input.as_ref().map_or(0, Bytes::len),
-        MessageBody::Event(event) => event.len(),
-        MessageBody::ChildEnded {
-            end: ChildEnd::Completed(result),
-            ..
-        } => result.as_ref().map_or(0, Bytes::len),
-        MessageBody::ChildEnded {
-            end: ChildEnd::Failed(failure),
-            ..
-        } => failure.len(),
-        MessageBody::Terminate { output, .. } => output.as_ref().map_or(0, Bytes::len),
-        MessageBody::Rewind(child) => child.creation.input.as_ref().map_or(0, Bytes::len),
-        MessageBody::Operation { operation, .. } => operation.event.len(),
-        MessageBody::Answer { event, .. } => event.len(),
-        MessageBody::Lock(_) | MessageBody::Unlock { .. } | MessageBody::LockGranted(_) => 0,
-    };
-    REST + payload
-}
-
-fn refuse(caller: Option<Caller>, error: ProposeError) {
-    if let Some(caller) = caller {
-        // The caller may have gone.
-        drop(caller.send(Err(error)));
-    }
+struct Proposer {
+    shared: Arc<Shared>,
+    group: Group,
+    /// Number of the open entry.
+    number: u64,
+    open: OpenEntry,
+    /// By number.
+    in_flight: BTreeMap<u64, Proposed>,
+    inbox_limit: InboxLimit,
+    pace: Pace,
+    /// Commands between the queue and the open entry. Kept for its memory.
+    taken: Vec<(Command, Option<Caller>)>,
 }
 
 /// Proposes commands until the queue is closed and every proposal has an outcome.
 pub(crate) async fn run(shared: Arc<Shared>, group: Group) {
-    let mut in_flight = FuturesUnordered::new();
-    let mut unapplied = InboxLimit::default();
-    let mut number = 0;
+    let mut proposer = Proposer {
+        shared: shared.clone(),
+        group,
+        number: 1,
+        open: OpenEntry::default(),
+        in_flight: BTreeMap::new(),
+        inbox_limit: InboxLimit::default(),
+        pace: Pace::new(Instant::now()),
+        taken: Vec::new(),
+    };
+    let mut outcomes = FuturesUnordered::new();
+    // One timer for all entries, because moving it to a later time wakes no thread.
+    let mut alarm = pin!(sleep_until(Instant::now()));
     loop {
-        while in_flight.len() < shared.config.entries_in_flight_max && !shared.queue.is_empty() {
-            let (commands, callers) = shared
-                .queue
-                .take(commands_max(&shared), shared.config.entry_bytes_max);
-            if commands.is_empty() {
-                break;
+        let now = Instant::now();
+        proposer.admit(now);
+        let due = proposer.due();
+        match due {
+            Some(due) if due <= now => {
+                outcomes.extend(proposer.propose(now));
+                continue;
             }
-            number += 1;
-            let entry = Entry {
-                number,
-                commands,
-                callers,
-            };
-            in_flight.extend(propose(&shared, &group, entry, &mut unapplied));
+            Some(due) if due != alarm.deadline() => alarm.as_mut().reset(due),
+            None if outcomes.is_empty() && shared.queue.is_closed() => return,
+            Some(_) | None => {}
         }
-        if shared.queue.closed.load(Ordering::Acquire) && in_flight.is_empty() {
-            return;
-        }
+        // Otherwise a new command changes nothing before an entry has ended.
+        let admits = due.is_some() || proposer.open.commands.is_empty();
         tokio::select! {
             biased;
-            Some((number, outcome)) = in_flight.next() => finish(&shared, number, outcome),
-            () = shared.queue.grown.notified() => {}
+            Some((number, outcome)) = outcomes.next() => proposer.finish(number, outcome),
+            () = shared.queue.grown.notified(), if admits => {}
+            () = &mut alarm, if due.is_some() => {}
         }
     }
 }
 
-/// Returns how many commands may go into one entry. The changes of an entry are written to storage as a whole, and a
-/// small command changes the whole record of a large instance. So an entry has fewer commands if instances are large.
-fn commands_max(shared: &Shared) -> usize {
-    let tables = shared.core.lock().tables.statistics();
-    let instance_bytes = tables.resident_bytes / tables.resident_instances.max(1);
-    let unwritten_max = usize::try_from(shared.config.unwritten_bytes_max).unwrap_or(usize::MAX);
-    let fitting = unwritten_max / instance_bytes.max(1);
-    fitting.clamp(1, shared.config.entry_commands_max)
-}
-
-type Proposed = (u64, Result<(), longhaul_replication::ProposeError>);
-
-/// Commands that are proposed as one log entry.
-struct Entry {
-    number: u64,
-    commands: Vec<Command>,
-    /// One for each command.
-    callers: Vec<Option<Caller>>,
-}
-
-fn propose(
-    shared: &Shared,
-    group: &Group,
-    entry: Entry,
-    unapplied: &mut InboxLimit,
-) -> Option<impl Future<Output = Proposed> + use<>> {
-    let mut refused = Vec::new();
-    let mut notifications = Notifications::default();
-    let (term, number, commands) = {
+impl Proposer {
+    /// Moves commands from the queue to the open entry, and offers their early turns.
+    fn admit(&mut self, now: Instant) {
+        if self.open.is_full || self.shared.queue.is_empty() {
+            return;
+        }
+        let shared = self.shared.clone();
+        let (config, mut taken) = (&shared.config, std::mem::take(&mut self.taken));
+        let (mut refused, mut notifications) = (Vec::new(), Notifications::default());
         let mut core = shared.core.lock();
+        let commands_max = self.commands_max(&core.tables);
+        let room = commands_max.saturating_sub(self.open.commands.len());
+        let bytes_max = config.entry_bytes_max - self.open.bytes;
+        self.open.bytes += shared.queue.take(room, bytes_max, &mut taken);
+        let is_under_way = |number| number == self.number || core.calls.contains_key(&number);
+        self.inbox_limit.retain(is_under_way);
+        for (command, caller) in taken.drain(..) {
+            match self.check(&mut core, &command) {
+                Ok(is_early) => self.add(command, caller, is_early, now),
+                Err(error) => refused.push((caller, error)),
+            }
+        }
+        if let Some(leader) = &mut core.leader {
+            notifications.work = leader.dispatcher.take_woken();
+        }
+        drop(core);
+        self.taken = taken;
+        if self.open.commands.is_empty() {
+            self.open.bytes = 0;
+        }
+        self.open.is_full =
+            self.open.commands.len() >= commands_max || self.open.bytes >= config.entry_bytes_max;
+        shared.wake(notifications);
+        if !shared.queue.is_empty() {
+            shared.queue.grown.notify_one();
+        }
+        for (caller, error) in refused {
+            refuse(caller, error);
+        }
+    }
+
+    /// Returns how many commands may go into one entry. The changes of an entry are written to storage as a whole, and a
+    /// small command changes the whole record of a large instance. So an entry has fewer commands if instances are large.
+    fn commands_max(&self, tables: &PartitionTables) -> usize {
+        let (tables, config) = (tables.statistics(), &self.shared.config);
+        let instance_bytes = tables.resident_bytes / tables.resident_instances.max(1);
+        let unwritten_max = usize::try_from(config.unwritten_bytes_max).unwrap_or(usize::MAX);
+        (unwritten_max / instance_bytes.max(1)).clamp(1, config.entry_commands_max)
+    }
+
+    /// Checks that a command may be added to the open entry, and offers its early turn. Returns whether it has one.
+    fn check(&mut self, core: &mut Core, command: &Command) -> Result<bool, ProposeError> {
+        let Core { tables, leader, .. } = core;
+        let Some(leader) = leader else {
+            return Err(self.not_leader());
+        };
+        let config = &self.shared.config;
+        self.inbox_limit
+            .admit(tables, self.number, command, config.pending_events_max)?;
+        // In a busy partition, early turns cost more CPU time than they save.
+        if !config.early_turns || self.load().commands >= QUIET_COMMANDS_MAX {
+            return Ok(false);
+        }
+        let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
+        let before = in_flight.chain(&self.open.commands);
+        let before = before.filter(|_| !config.risks_stale_early_turns);
+        let offered = leader
+            .dispatcher
+            .offer_early(tables, (self.number, command), before);
+        Ok(offered.unwrap_or_else(|fault| {
+            (self.shared.on_fault)(self.shared.id, fault);
+            false
+        }))
+    }
+
+    fn add(&mut self, command: Command, caller: Option<Caller>, is_early: bool, now: Instant) {
+        if is_early && self.open.commands.is_empty() {
+            self.open.held_until = self.pace.hold(now);
+        } else if !is_early && self.open.held_until.take().is_some() {
+            self.pace.hold_succeeded();
+        }
+        self.open.commands.push(command);
+        self.open.callers.push(caller);
+    }
+
+    fn load(&self) -> Load {
+        let in_flight = self.in_flight.values().map(|entry| entry.commands.len());
+        Load {
+            entries: self.in_flight.len(),
+            commands: in_flight.sum::<usize>() + self.open.commands.len(),
+        }
+    }
+
+    /// Returns when the open entry is to be proposed; `None` if it is empty, or if another entry has to end first.
+    fn due(&self) -> Option<Instant> {
+        let config = &self.shared.config;
+        let bytes: usize = self.in_flight.values().map(|entry| entry.bytes).sum();
+        let has_room = self.in_flight.len() < config.entries_in_flight_max
+            && (self.in_flight.len() == 1 || bytes < 2 * config.entry_bytes_max);
+        if self.open.commands.is_empty() || !has_room {
+            return None;
+        }
+        let next = self.pace.next_entry(self.load(), self.group.sync_time())?;
+        let waits = !self.open.is_full && !self.shared.queue.is_closed();
+        let held_until = self.open.held_until.filter(|_| waits);
+        Some(held_until.map_or(next, |until| until.max(next)))
+    }
+
+    /// Proposes the open entry. Returns its outcome with its number, unless it is refused at once.
+    fn propose(
+        &mut self,
+        now: Instant,
+    ) -> Option<impl Future<Output = (u64, Result<(), Failure>)> + use<>> {
+        let (mut entry, number) = (std::mem::take(&mut self.open), self.number);
+        self.number += 1;
+        if entry.held_until.is_some_and(|until| until <= now) {
+            self.pace.hold_timed_out();
+        }
+        let mut core = self.shared.core.lock();
         let Some(term) = core.leader.as_ref().map(|leader| leader.term) else {
             drop(core);
-            let leader = group.leadership().borrow().leader;
             for caller in entry.callers {
-                refuse(caller, ProposeError::NotLeader { leader });
+                refuse(caller, self.not_leader());
             }
             return None;
         };
-        let max = shared.config.pending_events_max;
-        let mut entry = fitting(&mut core, entry, unapplied, max, &mut refused);
-        let level = *shared.allowed_level.lock();
+        let level = *self.shared.allowed_level.lock();
         if core.tables.partition().level < level {
             entry.commands.insert(0, Command::RaiseFeatureLevel(level));
             entry.callers.insert(0, None);
         }
-        if shared.config.early_turns {
-            offer_early(shared, &mut core, &entry, &mut notifications);
-        }
-        if !entry.commands.is_empty() {
-            core.calls.insert(entry.number, entry.callers);
-        }
-        (term, entry.number, entry.commands)
-    };
-    for (caller, error) in refused {
-        refuse(caller, error);
+        core.calls.insert(number, entry.callers);
+        drop(core);
+        let batch = Batch {
+            now: self.shared.now(),
+            proposer: self.shared.proposer,
+            number,
+            commands: entry.commands,
+        };
+        let proposal = self.group.propose(term, encode_batch(&batch));
+        let proposed = Proposed {
+            commands: batch.commands,
+            bytes: entry.bytes,
+            at: now,
+        };
+        self.in_flight.insert(number, proposed);
+        self.pace.proposed(now);
+        Some(async move { (number, proposal.await.map(drop)) })
     }
-    if commands.is_empty() {
-        return None;
-    }
-    let batch = Batch {
-        now: shared.now(),
-        proposer: shared.proposer,
-        number,
-        commands,
-    };
-    let proposal = group.propose(term, encode_batch(&batch));
-    shared.wake(notifications);
-    Some(async move { (number, proposal.await.map(drop)) })
-}
 
-/// Offers the turns that begin with messages of this entry.
-fn offer_early(shared: &Shared, core: &mut Core, entry: &Entry, notifications: &mut Notifications) {
-    let Core { tables, leader, .. } = core;
-    let Some(leader) = leader else { return };
-    let offered = leader.offer_early(tables, entry.number, &entry.commands, notifications);
-    if let Err(fault) = offered {
-        (shared.on_fault)(shared.id, fault);
+    fn not_leader(&self) -> ProposeError {
+        let leader = self.group.leadership().borrow().leader;
+        ProposeError::NotLeader { leader }
     }
-}
 
-/// Returns the entry without the commands that would exceed an instance's limit of pending events. Adds those to
-/// `refused`.
-fn fitting(
-    core: &mut Core,
-    entry: Entry,
-    unapplied: &mut InboxLimit,
-    max: usize,
-    refused: &mut Vec<(Option<Caller>, ProposeError)>,
-) -> Entry {
-    unapplied.retain(|number| core.calls.contains_key(&number));
-    let mut fitting = Entry {
-        number: entry.number,
-        commands: Vec::with_capacity(entry.commands.len()),
-        callers: Vec::with_capacity(entry.callers.len()),
-    };
-    for (command, caller) in entry.commands.into_iter().zip(entry.callers) {
-        match unapplied.admit(&mut core.tables, entry.number, &command, max) {
-            Ok(()) => {
-                fitting.commands.push(command);
-                fitting.callers.push(caller);
+    /// Replies to the callers of an entry that was not applied. The others got their replies when the entry was applied.
+    fn finish(&mut self, number: u64, outcome: Result<(), Failure>) {
+        if let Some(entry) = self.in_flight.remove(&number) {
+            self.pace.committed(entry.at.elapsed());
+        }
+        let callers = {
+            let mut core = self.shared.core.lock();
+            if let Some(leader) = &mut core.leader {
+                leader.dispatcher.end_early(number);
             }
-            Err(error) => refused.push((caller, error)),
+            core.calls.remove(&number)
+        };
+        let error = match outcome {
+            Ok(()) => return,
+            Err(Failure::NotLeader { leader }) => ProposeError::NotLeader { leader },
+            Err(Failure::RetryHere) => {
+                ProposeError::NotApplied("the partition cannot accept commands at the moment")
+            }
+            Err(Failure::Stopped(_)) => ProposeError::NotApplied("the partition has stopped"),
+            Err(Failure::Unknown) => {
+                ProposeError::Unknown("leadership was lost while the command was being committed")
+            }
+        };
+        for caller in callers.into_iter().flatten() {
+            refuse(caller, error.clone());
         }
-    }
-    fitting
-}
-
-/// Replies to the callers of an entry that was not applied. The others got their replies when the entry was applied.
-fn finish(shared: &Shared, number: u64, outcome: Result<(), longhaul_replication::ProposeError>) {
-    use longhaul_replication::ProposeError as Failure;
-    let callers = shared.core.lock().calls.remove(&number);
-    if outcome == Err(Failure::RetryHere) {
-        // After any other error, the leadership ends, and the turns with it.
-        let now = shared.now();
-        shared.with_leader(|leader, tables, notifications| {
-            leader.end_early(tables, number, now, notifications)
-        });
-    }
-    let error = match outcome {
-        Ok(()) => return,
-        Err(Failure::NotLeader { leader }) => ProposeError::NotLeader { leader },
-        Err(Failure::RetryHere) => {
-            ProposeError::NotApplied("the partition cannot accept commands at the moment")
-        }
-        Err(Failure::Stopped(_)) => ProposeError::NotApplied("the partition has stopped"),
-        Err(Failure::Unknown) => {
-            ProposeError::Unknown("leadership was lost while the command was being committed")
-        }
-    };
-    for caller in callers.into_iter().flatten() {
-        refuse(caller, error.clone());
     }
 }

@@ -535,6 +535,12 @@ impl Group {
         applied.is_some_and(|it| it.index >= missed)
     }
 
+    /// Estimates how long a sync of this node's log takes.
+    #[must_use]
+    pub fn sync_time(&self) -> Duration {
+        self.0.log.sync_time()
+    }
+
     /// Stops the replica. When this returns, its machine has been dropped and it writes nothing more.
     pub async fn stop(&self) {
         self.0.stop.send_replace(true);

@@ -4,6 +4,8 @@
 //! be read as soon as they are enqueued. Only a vote is waited for, because no other node may learn of it before it is
 //! durable.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::{
     fmt::Debug,
     future, io,
@@ -50,6 +52,21 @@ pub(crate) struct LogStore {
     solo: SingleVoter,
     matched: MatchIndexes,
     faults: Faults,
+    sync_time: SyncTime,
+}
+
+/// The shortest of the recent times from an append until it was durable, in microseconds. It follows a shorter time at once
+/// and a longer one slowly, because an append may also have waited for an earlier sync, or for the CPU.
+#[derive(Clone, Default)]
+struct SyncTime(Arc<AtomicU64>);
+
+impl SyncTime {
+    fn record(&self, took: Duration) {
+        let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        let before = self.0.load(Ordering::Relaxed);
+        self.0
+            .store(took.min(before + before / 8 + 100), Ordering::Relaxed);
+    }
 }
 
 impl LogStore {
@@ -64,7 +81,13 @@ impl LogStore {
             solo,
             matched,
             faults,
+            sync_time: SyncTime::default(),
         }
+    }
+
+    /// Estimates how long a sync of the log takes.
+    pub(crate) fn sync_time(&self) -> Duration {
+        Duration::from_micros(self.sync_time.0.load(Ordering::Relaxed))
     }
 
     /// Waits until everything enqueued so far is durable.
@@ -301,7 +324,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         });
         let entries = entries.collect();
         let faults = self.faults.clone();
+        let (sync_time, began) = (self.sync_time.clone(), Instant::now());
         let done = move |result: Result<(), WalFault>| {
+            sync_time.record(began.elapsed());
             callback.io_completed(result.map_err(|fault| faults.report_log(fault.into())));
         };
         self.log.append(entries, Box::new(done));

@@ -111,7 +111,7 @@ const SECTIONS: &[(&str, &[Metric])] = &[
         counter("longhaul_work_items_returned_total", &["hub", "kind", "reason"],
             "Work items that were not completed: `abandoned` by their worker, or `lost` with it."),
         counter("longhaul_early_turns_dropped_total", &[],
-            "Turns that a worker has run in vain, because it got them before their messages were committed, and these have changed."),
+            "Turns that a worker has run in vain, because it got them before their message was committed, and the instance has changed meanwhile."),
         counter("longhaul_stale_completions_total", &["hub", "kind"],
             "Completions that had no effect, because the work item was leased to another worker or completed already."),
         histogram("longhaul_work_item_dispatch_latency_seconds", &["hub", "kind"],

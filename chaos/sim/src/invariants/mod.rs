@@ -18,6 +18,7 @@ mod replicas;
 mod retention;
 mod sections;
 mod timers;
+mod turn_messages;
 mod turns;
 
 use longhaul_types::Timestamp;
@@ -46,6 +47,7 @@ pub fn all(plan: &Plan) -> Vec<Box<dyn Invariant>> {
         Box::new(prefixes::Prefixes::default()),
         Box::new(grammar::Grammar),
         Box::new(turns::Turns::default()),
+        Box::new(turn_messages::TurnMessages::default()),
         Box::new(activities::Activities::default()),
         Box::new(timers::Timers::default()),
         Box::new(events::Events::new(plan)),

@@ -144,6 +144,7 @@ impl Item {
                 delivery,
                 instance: turn.instance,
                 execution: turn.execution,
+                started_at: turn.started_at,
                 past: turn.past,
                 new: turn.new,
             },
@@ -327,7 +328,14 @@ async fn judge_turn(
     if world.sabotage() == Sabotage::TornTurn && whole.actions.len() > 1 {
         whole.actions.truncate(1);
     }
-    partition.complete_turn(turn, whole).await
+    if world.sabotage() == Sabotage::UncheckedEarlyTurn {
+        turn.forget_early_message();
+    }
+    let is_accepted = partition.complete_turn(turn, whole).await?;
+    if !is_accepted {
+        world.note(TraceEvent::Setback(Setback::EarlyTurnDropped));
+    }
+    Ok(is_accepted)
 }
 
 /// Completes an activity. Returns whether the result was accepted.

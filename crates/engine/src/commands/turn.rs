@@ -9,6 +9,7 @@ use super::ending::{self, End, Parent, Recursion};
 use super::{blobs, locks, terminate, timers};
 use crate::FeatureLevel;
 use crate::command::{ActivityDraft, CompleteTurn, Computed, Ending, Outgoing, TimerDraft};
+use crate::early::Digest;
 use crate::effects::{Effect, Reply};
 use crate::history::{History, event, frame, framed_len};
 use crate::instance::{
@@ -31,7 +32,10 @@ pub(crate) fn complete(
     let wanted = !instance.status.is_terminal()
         && instance.execution == turn.execution
         && instance.turns == turn.turn
-        && instance.inbox.len() >= turn.consumed as usize;
+        && instance.inbox.len() >= turn.consumed as usize
+        && turn
+            .early
+            .is_none_or(|early| instance.inbox.front().map(Digest::of) == Some(early));
     if !wanted {
         return Ok(Reply::Stale);
     }

@@ -182,6 +182,7 @@ pub fn from_computed(
         messages: decision.messages,
         own_inbox: decision.own_inbox,
         ending,
+        early: context.early,
         computed: Some(Box::new(Computed {
             status: lives_on,
             history_bytes: u32::try_from(history_bytes).expect("a message is below 4 GiB"),

@@ -76,6 +76,7 @@ impl Parts {
                 history_bytes: past.iter().map(|run| run.len() as u64).sum(),
                 history_events: 0,
                 termination: None,
+                early: None,
             },
             past: if streamed {
                 Past::Streamed

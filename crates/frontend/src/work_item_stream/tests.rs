@@ -114,6 +114,7 @@ fn turn() -> Claimed {
             history_bytes: 0,
             history_events: 0,
             termination: None,
+            early: None,
         },
         past: Past::Inline(vec![]),
         new: vec![],

@@ -34,7 +34,6 @@ use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::Answer;
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
-use super::early_turns::{EarlyCommit, EarlyTurns};
 use super::fair_queue::{Class, FairQueue};
 use super::history_fetch::HistoryFetch;
 use super::lease::{ActivityOut, Body, Lease};
@@ -44,6 +43,7 @@ use super::tracker::{ItemState, ItemTracker};
 use super::{DispatchStats, Item, LeaseId, ReadyCounts, StreamState, Tokens, WorkKind};
 
 pub(crate) use claim::{ClaimRequest, Served};
+use early::EarlyMessage;
 pub(crate) use extended_sessions::{Asked, Continued};
 pub use inspect::{Backlog, ItemLocation, ItemStatus, StreamAddress};
 pub(crate) use redelivery::Overlong;
@@ -69,7 +69,8 @@ pub(crate) struct Dispatcher {
     released: Vec<InstanceKey>,
     /// Delayed items by ticket.
     delays: HashMap<u64, Delay>,
-    early: EarlyTurns,
+    /// Messages that begin early turns and are not applied yet.
+    early: HashMap<InstanceKey, EarlyMessage>,
     /// Task hubs with workers that do not echo completion tokens.
     without_tokens: HashSet<HubId>,
     /// Turns that were too long for the worker that claimed them, since the last [`Dispatcher::take_overlong`].
@@ -140,8 +141,6 @@ pub(crate) struct BegunTurn {
     pub(crate) context: Arc<TurnContext>,
     /// The earlier parts of the completion, merged into one.
     pub(crate) earlier: Option<Answer>,
-    /// The completion may be proposed only after this.
-    pub(crate) after: Option<EarlyCommit>,
     pub(crate) history: HistoryFetch,
 }
 
@@ -178,7 +177,7 @@ impl Dispatcher {
             woken: Vec::new(),
             released: Vec::new(),
             delays: HashMap::default(),
-            early: EarlyTurns::default(),
+            early: HashMap::default(),
             without_tokens: HashSet::default(),
             overlong: Overlong::default(),
             now: Timestamp::EPOCH,
@@ -356,12 +355,7 @@ impl Dispatcher {
             history => history,
         };
         lease.committing += 1;
-        let after = match lease.void {
-            true => Some(EarlyCommit::void()),
-            false => self.early.commit_of(&context.key),
-        };
         Some(BegunTurn {
-            after,
             context,
             earlier,
             history,

@@ -13,7 +13,6 @@ use longhaul_types::{ExecutionId, Timestamp, limits};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::early_turns::EarlyCommit;
 use super::fair_queue::Class;
 use super::history_fetch::HistoryFetch;
 use super::{EncodedItem, Item, StreamState, WorkKind};
@@ -52,11 +51,17 @@ pub struct TurnLease {
     pub(crate) context: Arc<TurnContext>,
     /// The earlier parts of this completion, merged into one.
     pub earlier: Option<Answer>,
-    /// The completion may be proposed only after this.
-    pub(crate) after: Option<EarlyCommit>,
     pub(crate) history: HistoryFetch,
     pub(crate) id: LeaseId,
     pub(crate) guard: CompletionGuard,
+}
+
+impl TurnLease {
+    /// Lets the answer to an early turn be applied without comparing its message. For tests that plant this bug.
+    #[doc(hidden)]
+    pub fn forget_early_message(&mut self) {
+        Arc::make_mut(&mut self.context).early = None;
+    }
 }
 
 /// A leased activity whose completion has begun. If it is dropped without an outcome, the lease stays.
@@ -188,9 +193,6 @@ pub(crate) struct Lease {
     pub(crate) reconnects_until: Option<Instant>,
     /// Number of completions that are being committed.
     pub(crate) committing: u32,
-    /// Whether it is the lease of an early turn whose messages were not committed as the worker received them. Its
-    /// answer has no effect.
-    pub(crate) void: bool,
     pub(crate) since: Timestamp,
     pub(crate) history: HistoryFetch,
     /// Whether other streams may take the item, too, because its worker is slow. The queue entry has the lease's number as its
@@ -221,7 +223,6 @@ impl Lease {
             stream: None,
             reconnects_until: None,
             committing: 0,
-            void: false,
             history: HistoryFetch::default(),
             is_offered: false,
             since,

@@ -2,7 +2,6 @@
 //! replicated: only the leader has it.
 
 mod dispatcher;
-mod early_turns;
 mod fair_queue;
 mod filters;
 mod fingerprint;
@@ -25,7 +24,6 @@ pub(crate) use dispatcher::{
     Settled, Takeover,
 };
 pub use dispatcher::{Backlog, ItemLocation, ItemStatus, RECONNECT_MAX, StreamAddress};
-pub(crate) use early_turns::{EarlyCommit, LeaderGone};
 pub(crate) use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use lease::{

@@ -3,6 +3,7 @@
 use longhaul_engine::command::{
     ActivityDraft, CompleteTurn, Computed, Ending, Outgoing, Succession, TimerDraft,
 };
+use longhaul_engine::early::Digest;
 use longhaul_engine::message::ChildEnd;
 use longhaul_proto::storage::v1 as wire;
 use wire::complete_turn as t;
@@ -31,6 +32,7 @@ pub(super) fn to_wire(turn: &CompleteTurn) -> wire::CompleteTurn {
         own_inbox: turn.own_inbox.iter().map(inbox_message_to_wire).collect(),
         ending: turn.ending.as_ref().map(ending_to_wire),
         computed: turn.computed.as_deref().map(computed_to_wire),
+        early_digest: turn.early.map(|digest| digest.0),
     }
 }
 
@@ -51,6 +53,7 @@ pub(super) fn from_wire(turn: wire::CompleteTurn) -> Result<CompleteTurn, Corrup
         own_inbox: all(turn.own_inbox, inbox_message)?,
         ending: turn.ending.map(ending).transpose()?,
         computed: turn.computed.map(computed).transpose()?.map(Box::new),
+        early: turn.early_digest.map(Digest),
     })
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use longhaul_engine::command::DueTimer;
+use longhaul_engine::early::{may_reach, takes_early_turns};
 use longhaul_engine::history::event;
 use longhaul_engine::mem::MemTables;
 use longhaul_engine::message::Message;
@@ -78,7 +79,15 @@ impl Engine {
     /// Applies a command and records the messages that it sent.
     pub(super) fn apply(&mut self, partition: usize, command: Command) -> EngineReply {
         let tables = &mut self.partitions[partition];
-        let outcome = apply(tables, self.now, command).expect("memory does not fail");
+        let waiting = tables.instances.iter();
+        let waiting =
+            waiting.filter(|(key, it)| takes_early_turns(it) && !may_reach(&command, key, it));
+        let unreached: Vec<InstanceKey> = waiting.map(|(key, _)| key.clone()).collect();
+        let outcome = apply(tables, self.now, command.clone()).expect("memory does not fail");
+        for key in unreached {
+            let still_waits = tables.instances.get(&key).is_some_and(takes_early_turns);
+            assert!(still_waits, "{key:?} was reached by {command:?}");
+        }
         for ((target, number), message) in &tables.outbox {
             let road = (partition, usize::from(target.0));
             let sent = self.sent.entry(road).or_default();

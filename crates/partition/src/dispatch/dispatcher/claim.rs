@@ -141,7 +141,7 @@ impl Dispatcher {
                 id.nonce = fingerprint.unwrap_or(id.nonce);
                 self.tokens.issue(self.partition, kind, item.key(), id)
             };
-            let early = self.early.messages(item.key());
+            let early = self.early.get(item.key()).map(|it| &it.message);
             let Some((body, claimed)) = take(tables, &item, early, now, capabilities, token)?
             else {
                 self.tracker.remove(&item);

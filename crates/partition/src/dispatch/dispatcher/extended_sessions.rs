@@ -144,7 +144,7 @@ impl Dispatcher {
         }
         let item = lease.item.clone();
         let next = match &item {
-            Item::Turn(key) => take_turn(tables, key, &[], now, worker)?.map(|turn| {
+            Item::Turn(key) => take_turn(tables, key, None, now, worker)?.map(|turn| {
                 let body = Body::Turn(Arc::new(turn.context.clone()));
                 (body, Continued::Turn(Box::new(turn)))
             }),

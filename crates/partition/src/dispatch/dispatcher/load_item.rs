@@ -11,12 +11,12 @@ use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 use crate::dispatch::lease::{ActivityOut, Body};
 use crate::dispatch::{Capabilities, Claimed, Item, LeaseId, fingerprint};
 
-/// Returns the turn of an instance in the form that this worker needs, or `None` if there is none. `early` are the
-/// messages of its early turn. Clients that compute turns get no early ones.
+/// Returns the turn of an instance in the form that this worker needs, or `None` if there is none. `early` is the
+/// message of its early turn. Clients that compute turns get no early ones.
 pub(super) fn take_turn(
     tables: &mut dyn Tables,
     key: &InstanceKey,
-    early: &[InboxMessage],
+    early: Option<&InboxMessage>,
     now: Now,
     worker: Capabilities,
 ) -> Result<Option<Turn>, TableFault> {
@@ -47,7 +47,7 @@ pub(super) fn overlong(
 pub(super) fn take(
     tables: &mut dyn Tables,
     item: &Item,
-    early: &[InboxMessage],
+    early: Option<&InboxMessage>,
     now: Now,
     worker: Capabilities,
     token: impl FnOnce(Option<u64>) -> String,

@@ -1,4 +1,4 @@
-//! Tests of turns that are handed out before the messages that they begin with are committed.
+//! Tests of turns that are handed out before the message that they begin with is committed.
 
 use futures::future::{BoxFuture, join};
 use metrics_exporter_prometheus::PrometheusBuilder;
@@ -110,7 +110,84 @@ async fn without_the_setting_a_turn_waits_for_the_commit() {
     waiting.next().await.expect("the turn");
 }
 
-/// Proposes to suspend the instance, and then the result of its activity, whose early turn is therefore void.
+/// Settings with which early turns are handed out although their answers will be stale.
+fn risky() -> Config {
+    Config {
+        risks_stale_early_turns: true,
+        ..Config::default()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_and_its_turn_are_one_entry() {
+    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    waiting.node.stall(false);
+    let partition = waiting.partition.clone();
+    let before = partition.group.last_written();
+    let completed = begun(partition.complete_activity(activity, result()).boxed());
+    let turn = waiting.next().await.expect("the turn is early");
+    answered(&partition, turn).await.expect("committed");
+    completed.await.expect("committed");
+    assert_eq!(waiting.later_events().await, 3);
+    assert_eq!(partition.group.last_written() - before, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_is_committed_although_its_turn_gets_no_answer() {
+    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    waiting.node.stall(false);
+    let partition = waiting.partition.clone();
+    let completed = begun(partition.complete_activity(activity, result()).boxed());
+    let turn = waiting.next().await.expect("the turn is early");
+    let completed = tokio::time::timeout(Duration::from_millis(25), completed).await;
+    completed.expect("after the hold").expect("committed");
+    assert!(answered(&partition, turn).await.expect("committed"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_waits_for_the_commit_if_an_earlier_command_may_reach_the_instance() {
+    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    let partition = waiting.partition.clone();
+    let completed = overtaken(&partition, activity).await;
+    assert_eq!(waiting.next().await, None);
+    waiting.node.stall(false);
+    completed.await.expect("committed");
+    let turn = waiting.next().await.expect("the turn");
+    assert!(answered(&partition, turn).await.expect("committed"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_waits_for_the_commit_while_replicas_may_run_an_earlier_release() {
+    let config = Config {
+        level: longhaul_engine::FeatureLevel::V0_2,
+        ..Config::default()
+    };
+    let (mut waiting, activity) = Waiting::for_activity(config).await;
+    let partition = waiting.partition.clone();
+    let _completed = begun(partition.complete_activity(activity, result()).boxed());
+    assert_eq!(waiting.next().await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_reach_the_log_while_it_syncs_earlier_ones() {
+    let (waiting, _) = Waiting::for_activity(Config::default()).await;
+    let partition = &waiting.partition;
+    let before = partition.group.last_written();
+    for number in 0..10 {
+        drop(begun(
+            partition
+                .propose(creation_for(&number.to_string(), None))
+                .boxed(),
+        ));
+        // tidy: the clock is paused
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    assert_eq!(partition.shared.core.lock().calls.len(), 10);
+    waiting.node.stall(false);
+    until(|| partition.group.last_written() - before == 10).await;
+}
+
+/// Proposes to suspend the instance, and then the result of its activity, whose early turn is therefore stale.
 async fn overtaken(partition: &Partition, activity: ActivityLease) -> Committing<'_, ()> {
     let suspended = Command::Suspend {
         key: key("a"),
@@ -131,7 +208,7 @@ async fn an_answer_is_dropped_if_the_turn_now_begins_with_another_message() {
         let sample = format!("\nlonghaul_early_turns_dropped_total {count}\n");
         recorder.handle().render().contains(&sample)
     };
-    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    let (mut waiting, activity) = Waiting::for_activity(risky()).await;
     let partition = waiting.partition.clone();
     let completed = overtaken(&partition, activity).await;
     let turn = waiting.next().await.expect("the turn is early");
@@ -150,7 +227,7 @@ async fn an_answer_is_dropped_if_the_turn_now_begins_with_another_message() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_answer_without_a_token_is_not_taken_for_that_of_the_next_turn() {
-    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    let (mut waiting, activity) = Waiting::for_activity(risky()).await;
     let partition = waiting.partition.clone();
     let completed = overtaken(&partition, activity).await;
     waiting.next().await.expect("the turn is early");
@@ -189,7 +266,10 @@ async fn an_answer_fails_if_the_leader_ends_before_the_commit() {
     let retired = waiting.node.partitions.retire(PartitionId(0));
     let (answered, completed, ()) = futures::join!(answered, completed, retired);
     assert!(
-        matches!(answered, Err(ProposeError::NotLeader { .. })),
+        matches!(
+            answered,
+            Err(ProposeError::NotApplied(_) | ProposeError::Unknown(_))
+        ),
         "{answered:?}"
     );
     completed.expect_err("nothing was committed");

@@ -53,6 +53,7 @@ fn turn(ending: Option<Ending>) -> Command {
         own_inbox: inbox(),
         ending,
         computed: None,
+        early: None,
     }))
 }
 
@@ -80,6 +81,7 @@ fn locking_turn() -> Command {
         own_inbox: Vec::new(),
         ending: None,
         computed: None,
+        early: None,
     }))
 }
 
@@ -403,6 +405,7 @@ pub(crate) fn batch() -> Batch {
             own_inbox: Vec::new(),
             ending: None,
             computed: None,
+            early: None,
         })),
         _ => Command::CompleteActivity {
             key: key("order-0123456789abcdef"),

@@ -9,6 +9,7 @@ use longhaul_engine::command::{
     DueOperation, DueTimer, Ending, Outgoing, PurgeTarget, ReusePolicy, StateChange, Succession,
     TimerDraft,
 };
+use longhaul_engine::early::Digest;
 
 use super::*;
 
@@ -119,10 +120,11 @@ prop_compose! {
         messages in vec(any_outgoing(), 0..3),
         own_inbox in vec(any_inbox_message(), 0..3),
         (ending, computed) in (option::of(any_ending()), option::of(any_computed())),
+        early in option::of(any::<u64>().prop_map(Digest)),
     ) -> CompleteTurn {
         CompleteTurn {
             key, execution, turn, consumed, started_at, facts, fact_count, custom_status, trace,
-            activities, timers, messages, own_inbox, ending, computed,
+            activities, timers, messages, own_inbox, ending, computed, early,
         }
     }
 }

@@ -77,15 +77,18 @@ fn stored(
             .map(|it| it.inbox.counts().events as usize),
         Command::SignalEntity {
             key, request_id, ..
-        } => tables
-            .entity(key)?
-            .filter(|it| it.queue.len() + it.owner_lane.len() + it.scheduled.len() >= enough)
-            .filter(|it| {
-                !it.recent
-                    .iter()
-                    .any(|known| known.request_id == *request_id)
-            })
-            .map(|it| it.backlog() + it.scheduled.len()),
+        } => match tables.entity(key)? {
+            // The signals that are under way may be its first.
+            None => Some(0),
+            entity => entity
+                .filter(|it| it.queue.len() + it.owner_lane.len() + it.scheduled.len() >= enough)
+                .filter(|it| {
+                    !it.recent
+                        .iter()
+                        .any(|known| known.request_id == *request_id)
+                })
+                .map(|it| it.backlog() + it.scheduled.len()),
+        },
         _ => None,
     })
 }

@@ -1,0 +1,141 @@
+//! Decides when the open entry is proposed.
+//!
+//! An entry that is proposed late misses a sync that it could have had. But each entry costs CPU time, however few commands it
+//! has. So a command gets an entry at once unless the partition is busy, and a busy partition proposes a few entries for each
+//! sync.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A partition is busy if it has more unapplied commands than this.
+pub(super) const QUIET_COMMANDS_MAX: usize = 16;
+
+/// Number of entries that even a busy partition may have in flight: one that is being synced, and one for the next sync.
+const BUSY_ENTRIES: usize = 2;
+
+/// Number of entries that a busy partition proposes during one slow sync.
+const ENTRIES_PER_SYNC: u32 = 4;
+
+/// The resolution of timers.
+const TICK: Duration = Duration::from_millis(1);
+
+/// Maximum time for which an entry waits for the answers to its early turns. Its callers wait, too.
+const HOLD_MAX: Duration = Duration::from_millis(20);
+
+/// After holds that have timed out, at most two to the power of this many entries are proposed without one.
+const MISSES_MAX: u32 = 8;
+
+/// The entries and commands of a partition that are not applied yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Load {
+    /// Number of entries in flight.
+    pub(super) entries: usize,
+    /// Number of commands, including those of the open entry.
+    pub(super) commands: usize,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Pace {
+    proposed_at: Instant,
+    /// Time from the proposal of the last entry that was applied until then.
+    commit_time: Duration,
+    /// Number of holds in a row that have timed out.
+    misses: u32,
+    /// Number of further entries that are not held.
+    skips: u32,
+}
+
+impl Pace {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            proposed_at: now,
+            commit_time: Duration::ZERO,
+            misses: 0,
+            skips: 0,
+        }
+    }
+
+    /// Returns from when a further entry may be proposed; `None` if one of those in flight has to end first.
+    pub(super) fn next_entry(&self, load: Load, sync_time: Duration) -> Option<Instant> {
+        if load.entries < BUSY_ENTRIES || load.commands <= QUIET_COMMANDS_MAX {
+            return Some(self.proposed_at);
+        }
+        let gap = sync_time / ENTRIES_PER_SYNC;
+        (gap >= TICK / 2).then(|| self.proposed_at + gap)
+    }
+
+    /// Returns until when a new entry waits for the answers to its early turns; `None` if workers have been too slow for that.
+    ///
+    /// An answer that takes longer than two commits is committed no later if the entry does not wait for it.
+    pub(super) fn hold(&mut self, now: Instant) -> Option<Instant> {
+        let is_skipped = self.skips > 0;
+        self.skips = self.skips.saturating_sub(1);
+        (!is_skipped).then(|| now + (2 * self.commit_time).clamp(TICK, HOLD_MAX))
+    }
+
+    /// Records that another command has arrived during a hold.
+    pub(super) fn hold_succeeded(&mut self) {
+        self.misses = 0;
+    }
+
+    /// Records that no other command has arrived during a hold.
+    pub(super) fn hold_timed_out(&mut self) {
+        self.skips = (1 << self.misses) - 1;
+        self.misses = (self.misses + 1).min(MISSES_MAX);
+    }
+
+    pub(super) fn proposed(&mut self, now: Instant) {
+        self.proposed_at = now;
+    }
+
+    pub(super) fn committed(&mut self, after: Duration) {
+        self.commit_time = after;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_partition_proposes_further_entries_only_during_slow_syncs() {
+        let now = Instant::now();
+        let next = |entries, commands, sync_micros| {
+            let next = Pace::new(now).next_entry(
+                Load { entries, commands },
+                Duration::from_micros(sync_micros),
+            );
+            next.map(|at| (at - now).as_micros())
+        };
+        assert_eq!(next(1, 500, 100), Some(0));
+        assert_eq!(next(15, 16, 100), Some(0));
+        assert_eq!(next(2, 17, 100), None);
+        assert_eq!(next(2, 17, 8_000), Some(2_000));
+    }
+
+    #[test]
+    fn a_hold_lasts_for_two_commits_within_limits() {
+        let now = Instant::now();
+        let mut pace = Pace::new(now);
+        for (commit, hold) in [(0, 1), (4, 8), (50, 20)] {
+            pace.committed(Duration::from_millis(commit));
+            assert_eq!(pace.hold(now), Some(now + Duration::from_millis(hold)));
+        }
+    }
+
+    #[test]
+    fn holds_become_rare_while_they_time_out() {
+        let now = Instant::now();
+        let mut pace = Pace::new(now);
+        let skipped_after_timeout = |pace: &mut Pace| {
+            pace.hold_timed_out();
+            (0..).take_while(|_| pace.hold(now).is_none()).count()
+        };
+        let skipped = [(); 10].map(|()| skipped_after_timeout(&mut pace));
+        assert_eq!(skipped, [0, 1, 3, 7, 15, 31, 63, 127, 255, 255]);
+        pace.hold_succeeded();
+        assert_eq!(skipped_after_timeout(&mut pace), 0);
+    }
+}
