@@ -82,7 +82,10 @@ fn main() -> Result {
     }
 
     let preencoded = existing_types(
-        builder.clone().build_client(false),
+        builder
+            .clone()
+            .build_client(false)
+            .codec_path("crate::codec::SmallBuffers"),
         &public,
         &[],
         &PREENCODED,

@@ -11,6 +11,7 @@
 //!
 //! This crate has no conversions. They are in the crates that use the messages.
 
+pub mod codec;
 pub mod raw;
 
 pub use longhaul_contract::{backend, sidecar};

@@ -19,7 +19,7 @@ pub(super) async fn call(
     request: Request<ActivityResponse>,
 ) -> Result<CompleteTaskResponse, Status> {
     let hub = service.hub(request.metadata()).await?;
-    let response = request.into_inner();
+    let response = Box::new(request.into_inner());
     if let Some((client, lease)) = find(service, hub, &response)? {
         let context = &service.completions;
         let here = |partition: Partition, response| async move {
@@ -53,8 +53,8 @@ pub(super) async fn complete(
     partition: &Partition,
     hub: HubId,
     lease: Option<LeaseId>,
-    response: ActivityResponse,
-) -> Result<Completed<ActivityResponse>, ProposeError> {
+    response: Box<ActivityResponse>,
+) -> Result<Completed<Box<ActivityResponse>>, ProposeError> {
     let lease = match lease {
         Some(id) => {
             let token = &response.completion_token;
@@ -69,7 +69,7 @@ pub(super) async fn complete(
     let Some(lease) = lease else {
         return Ok(Completed::NotLeased(response));
     };
-    let result = from_proto::activity_result(response, &context.limits_in(hub));
+    let result = from_proto::activity_result(*response, &context.limits_in(hub));
     partition.complete_activity(lease, result).await?;
     Ok(Completed::Yes)
 }

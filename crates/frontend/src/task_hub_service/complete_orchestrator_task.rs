@@ -27,7 +27,7 @@ pub(super) async fn call(
     request: Request<OrchestratorResponse>,
 ) -> Result<CompleteTaskResponse, Status> {
     let hub = service.hub(request.metadata()).await?;
-    let response = request.into_inner();
+    let response = Box::new(request.into_inner());
     if let Some((client, lease)) = find(service, hub, &response)? {
         let context = &service.completions;
         let here = |partition: Partition, response| async move {
@@ -63,8 +63,8 @@ pub(super) async fn complete(
     partition: &Partition,
     hub: HubId,
     lease: Option<LeaseId>,
-    response: OrchestratorResponse,
-) -> Result<Completed<OrchestratorResponse>, ProposeError> {
+    response: Box<OrchestratorResponse>,
+) -> Result<Completed<Box<OrchestratorResponse>>, ProposeError> {
     let lease = match (lease, part(&response)) {
         (Some(id), Part::LostHistory) => {
             return Ok(match partition.abandon(id, AbandonDelay::None) {
@@ -84,7 +84,7 @@ pub(super) async fn complete(
     let Some(mut lease) = lease else {
         return Ok(Completed::NotLeased(response));
     };
-    let last = answer(context, hub, response);
+    let last = answer(context, hub, *response);
     // Earlier parts stay buffered until the lease ends, because a worker whose call fails repeats only the last part.
     let whole = match lease.earlier.take() {
         Some(earlier) => after(earlier, last),
@@ -134,13 +134,13 @@ async fn buffer(
     hub: HubId,
     id: LeaseId,
     index: i32,
-    response: OrchestratorResponse,
-) -> Result<Completed<OrchestratorResponse>, ProposeError> {
+    response: Box<OrchestratorResponse>,
+) -> Result<Completed<Box<OrchestratorResponse>>, ProposeError> {
     if !partition.knows(id) {
         return Ok(Completed::NotLeased(response));
     }
     let bytes = response.encoded_len();
-    let part = answer(context, hub, response);
+    let part = answer(context, hub, *response);
     if let Err(too_large) = partition.buffer_partial(id, index, part, bytes)
         && let Some(lease) = partition.turn_lease(id)
     {

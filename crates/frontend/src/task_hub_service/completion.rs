@@ -66,7 +66,7 @@ impl CompletionContext {
         let is_known = |lease: Option<LeaseId>, token: &str| lease.is_some() || token.is_empty();
         match kind {
             CompletionKind::Turn => {
-                let response: OrchestratorResponse = decode(message)?;
+                let response: Box<OrchestratorResponse> = decode(message)?;
                 let lease = lease(&response.completion_token);
                 if is_known(lease, &response.completion_token) {
                     complete_orchestrator_task::complete(&self, &partition, hub, lease, response)
@@ -76,7 +76,7 @@ impl CompletionContext {
                 }
             }
             CompletionKind::Activity => {
-                let response: ActivityResponse = decode(message)?;
+                let response: Box<ActivityResponse> = decode(message)?;
                 let lease = lease(&response.completion_token);
                 if is_known(lease, &response.completion_token) {
                     complete_activity_task::complete(&self, &partition, hub, lease, response)
@@ -196,7 +196,8 @@ impl<M> Completed<M> {
     }
 }
 
-/// Completes a work item by `here` if the leader is on this node, or forwards the message to the leader.
+/// Completes a work item by `here` if the leader is on this node, or forwards the message to the leader. Large
+/// messages should be boxed, because each nested future has a copy of its arguments.
 pub(crate) async fn run<M, F>(
     client: &PartitionClient,
     hub: HubId,
@@ -205,18 +206,21 @@ pub(crate) async fn run<M, F>(
     here: impl FnOnce(Partition, M) -> F,
 ) -> Result<(), Status>
 where
-    M: Message + Clone,
+    M: Message,
     F: Future<Output = Result<Completed<M>, ProposeError>>,
 {
+    let encode = |message: &M| Bytes::from(message.encode_to_vec());
     let Some(partition) = client.here() else {
-        return forward(client, hub, kind, &message).await;
+        return forward(client, hub, kind, encode(&message)).await;
     };
     // Leases outlast leaders: if another node leads before this is committed, it takes the message.
-    let again = client.may_move().then(|| message.clone());
+    let again = client.may_move().then(|| encode(&message));
     let again = match here(partition.clone(), message).await {
         Ok(Completed::Yes) => return Ok(()),
         Ok(Completed::NotLeased(message)) => {
-            match partition.refuse_stale(hub, kind.work_kind()).await {
+            let message = encode(&message);
+            // Boxed, because it is rare and would enlarge the future of every call.
+            match Box::pin(partition.refuse_stale(hub, kind.work_kind())).await {
                 Ok(()) => return Ok(()),
                 Err(_) => message,
             }
@@ -231,7 +235,7 @@ where
             (error, _) => return Err(status::of_propose_error(&error.into(), Repeat::Harmless)),
         },
     };
-    forward(client, hub, kind, &again).await
+    forward(client, hub, kind, again).await
 }
 
 /// Sends a completion to the leader of the partition.
@@ -239,13 +243,9 @@ async fn forward(
     client: &PartitionClient,
     hub: HubId,
     kind: CompletionKind,
-    message: &impl Message,
+    message: Bytes,
 ) -> Result<(), Status> {
-    let completion = ForwardedCompletion {
-        hub,
-        kind,
-        message: message.encode_to_vec().into(),
-    };
+    let completion = ForwardedCompletion { hub, kind, message };
     let completed = client.complete(completion).await;
     completed
         .map(drop)

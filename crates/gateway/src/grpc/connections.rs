@@ -273,6 +273,7 @@ fn connections(limits: &Grpc) -> auto::Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
+        .auto_date_header(false)
         .keep_alive_interval(limits.keepalive_interval)
         // The longest time for any client. `liveness` closes the connections of lost clients earlier.
         .keep_alive_timeout(limits.busy_timeout.max(limits.keepalive_timeout))
