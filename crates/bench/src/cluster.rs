@@ -17,10 +17,7 @@ mod capacity;
 mod catch_up;
 mod hello5;
 mod idle;
-mod leaders;
 mod moves;
-mod nodes;
-mod progress;
 mod report;
 mod rounds;
 mod traffic;
@@ -36,9 +33,8 @@ use clap::{Args, ValueEnum};
 use super::{
     load::{positive_rate, threads_default},
     output::Output,
-    target::ScratchArgs,
+    target::{ScratchArgs, nodes::Nodes},
 };
-use nodes::Nodes;
 pub use report::Report;
 use rounds::Rounds;
 
@@ -68,6 +64,14 @@ pub struct ClusterArgs {
     /// Number of hello5 orchestrations started per second in the parts that measure latency
     #[arg(short, long, default_value = "200", value_name = "PER_SECOND", value_parser = positive_rate)]
     rate: f64,
+
+    /// Number of workers on each node
+    #[arg(long, default_value = "1")]
+    workers: NonZeroUsize,
+
+    /// Time that every message between two nodes takes longer, in each direction
+    #[arg(long, default_value = "0s", value_parser = humantime::parse_duration)]
+    link_delay: Duration,
 
     /// Interval between transfers of leadership in the part `moves`
     #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
@@ -121,7 +125,7 @@ impl ClusterArgs {
 
 pub(super) async fn run(args: ClusterArgs) -> anyhow::Result<ExitCode> {
     eprintln!("starting three nodes");
-    let mut cluster = Nodes::cluster(&args.scratch).await?;
+    let mut cluster = Nodes::cluster(&args.scratch, args.link_delay).await?;
     let mut report = Report::of(&args);
     // Measure this first, before any load whose background work would still use CPU.
     if args.asks_for(Part::Idle) {

@@ -7,6 +7,7 @@
 //! stored         many stored instances: throughput and cost compared with an empty node, with and without queries
 //! sequence       a long orchestration: cost of an activity compared with one in a short orchestration
 //! cluster        three nodes compared with one: throughput, cost, latency while leaders move or a node is down
+//! counts         what hello5 waits for and how work is shared: syncs, round trips, workers, fairness, backlog
 //! ```
 //!
 //! All of them use the public protocol over real sockets, so `run` can measure any server that implements it. If there
@@ -40,9 +41,10 @@
 //! | `orchestrations_to_empty_calls`, `actions_to_empty_calls` | rate per second, divided by the rate of empty calls |
 //!
 //! The JSON of the other benchmarks is that of [`idle::Report`], [`restart::Report`], [`stored::Report`],
-//! [`sequence::Report`] and [`cluster::Report`].
+//! [`sequence::Report`], [`cluster::Report`] and [`counts::Report`].
 
 pub mod cluster;
+pub mod counts;
 pub mod empty_call;
 pub mod idle;
 pub mod load;
@@ -80,6 +82,8 @@ enum Command {
     Sequence(sequence::SequenceArgs),
     /// Compare a cluster of three nodes with a single node
     Cluster(cluster::ClusterArgs),
+    /// Count the syncs and round trips of an orchestration, and how fairly work is shared
+    Counts(counts::CountsArgs),
     /// Serve an empty gRPC call, the unit of cost, until standard input is closed
     #[command(hide = true)]
     EmptyServer(empty_call::ServerArgs),
@@ -101,6 +105,7 @@ pub fn run(args: BenchArgs) -> anyhow::Result<ExitCode> {
             Command::Stored(args) => unless_interrupted(stored::run(args)).await,
             Command::Sequence(args) => unless_interrupted(sequence::run(args)).await,
             Command::Cluster(args) => unless_interrupted(cluster::run(args)).await,
+            Command::Counts(args) => unless_interrupted(counts::run(args)).await,
             Command::EmptyServer(args) => empty_call::serve(args).await,
         }
     });
@@ -121,6 +126,9 @@ impl Command {
             }
             Self::Cluster(args) => {
                 builder.worker_threads(args.threads().get());
+            }
+            Self::Counts(_) => {
+                builder.worker_threads(load::threads_default().get());
             }
             Self::Idle(_) | Self::Restart(_) | Self::Sequence(_) | Self::EmptyServer(_) => {}
         }

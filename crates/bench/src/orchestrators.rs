@@ -35,7 +35,7 @@ pub(super) const RELAY: &str = "bench-relay";
 /// The name of the entity.
 const COUNTER: &str = "bench-counter";
 /// The name of the activity, which returns its input.
-const ECHO: &str = "bench-echo";
+pub(super) const ECHO: &str = "bench-echo";
 
 /// Returns the orchestrators, the activity and the entity of all scenarios.
 pub(super) fn registry() -> Registry {

@@ -1,7 +1,11 @@
-//! The server to measure: one that is already running, or a scratch server that the benchmark starts.
+//! The server to measure: one that is already running, or scratch servers that the benchmark starts.
 
+pub(crate) mod leaders;
+pub(crate) mod nodes;
 mod own_hub;
+pub(crate) mod progress;
 mod scratch;
+mod slow_link;
 
 use std::{net::TcpStream, time::Duration};
 
@@ -24,7 +28,7 @@ const HELLO_MAX: Duration = Duration::from_secs(10);
 pub(super) struct TargetArgs {
     /// URL or connection string of a running server [default: http://localhost:8080 or, if nothing listens there, a
     /// scratch server: a temporary `longhaul dev` that the command starts and stops]
-    #[arg(short, long, conflicts_with = "spawn")]
+    #[arg(short, long, conflicts_with_all = ["spawn", "sync_delay"])]
     endpoint: Option<Endpoint>,
 
     /// Task hub [default: the one in the connection string, or one that is deleted at the end; with --no-worker and
@@ -61,7 +65,8 @@ impl Target {
     /// Connects to the server that the arguments select, or starts a scratch server.
     pub(super) async fn find(args: &TargetArgs) -> anyhow::Result<Self> {
         let endpoint = args.running_endpoint()?;
-        if args.spawn || (args.endpoint.is_none() && !is_listening(&endpoint)) {
+        let needs_own = args.spawn || args.scratch.sync_delay.is_some();
+        if needs_own || (args.endpoint.is_none() && !is_listening(&endpoint)) {
             let mut scratch = ScratchServer::create(&args.scratch)?;
             scratch.start().await?;
             let endpoint = args.in_task_hub(scratch.endpoint()?);

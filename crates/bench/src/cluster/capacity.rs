@@ -7,12 +7,14 @@ use serde::Serialize;
 
 use super::{
     ClusterArgs, hello5,
-    leaders::{self, Lead},
-    nodes::Nodes,
     rounds::{Order, Ratio, Round},
     traffic::Throughput,
 };
 use crate::output::{Rows, ratio};
+use crate::target::{
+    leaders::{self, Lead},
+    nodes::Nodes,
+};
 
 /// The measurements with one, two and three leading nodes.
 #[derive(Debug, Clone, Serialize)]

@@ -15,11 +15,13 @@ use tokio::time::sleep;
 
 use super::{
     ClusterArgs,
+    rounds::{Ratio, Round},
+    traffic::{Fared, Traffic},
+};
+use crate::target::{
     leaders::{self, Lead},
     nodes::{Nodes, last_name},
     progress::Progress,
-    rounds::{Ratio, Round},
-    traffic::{Fared, Traffic},
 };
 use crate::{
     output::{Rows, ratio, rounded},

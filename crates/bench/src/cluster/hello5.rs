@@ -4,10 +4,10 @@ use serde::Serialize;
 
 use super::{
     ClusterArgs,
-    nodes::Nodes,
     rounds::{Order, Ratio, Round},
     traffic::{Throughput, Traffic},
 };
+use crate::target::nodes::Nodes;
 use crate::{
     output::{Rows, ratio},
     target::ScratchServer,

@@ -9,10 +9,10 @@ use tokio::time::sleep;
 
 use super::{
     ClusterArgs,
-    nodes::Nodes,
     rounds::{Ratio, Round},
 };
 use crate::output::{Rows, rounded};
+use crate::target::nodes::Nodes;
 
 /// CPU usage without clients.
 #[derive(Debug, Clone, Serialize)]

@@ -10,12 +10,12 @@ use serde::Serialize;
 use tokio::time::{sleep, sleep_until};
 
 use super::{
-    ClusterArgs, leaders,
-    nodes::Nodes,
+    ClusterArgs,
     rounds::{Ratio, Round},
     traffic::{Fared, Traffic},
 };
 use crate::output::{Rows, rounded};
+use crate::target::{leaders, nodes::Nodes};
 
 /// The measurements of the same load without and with transfers of leadership.
 #[derive(Debug, Clone, Serialize)]

@@ -1,4 +1,4 @@
-//! Runs hello5 orchestrations with one client and one worker per node, as a load balancer would distribute them.
+//! Runs hello5 orchestrations with a client and workers on each node, as a load balancer would distribute them.
 
 use std::{num::NonZeroUsize, time::Duration};
 
@@ -62,13 +62,15 @@ impl<'a> Traffic<'a> {
             let endpoint = server.endpoint()?;
             let client = Client::connect_many(&endpoint, connections).await?;
             traffic.clients.push(client);
-            traffic.workers.push(Worker::start(
-                Client::connect(&endpoint).await?,
-                orchestrators::registry(),
-                // Each worker has enough slots for the whole load, because one of them may receive most of the work.
-                Slots::of_each(worker_slots_for(args.concurrency)),
-                History::Streamed,
-            ));
+            for _ in 0..args.workers.get() {
+                traffic.workers.push(Worker::start(
+                    Client::connect(&endpoint).await?,
+                    orchestrators::registry(),
+                    // Each worker has enough slots for the whole load, because one of them may receive most of the work.
+                    Slots::of_each(worker_slots_for(args.concurrency)),
+                    History::Streamed,
+                ));
+            }
         }
         Ok(traffic)
     }

@@ -42,6 +42,10 @@ pub(crate) struct ScratchArgs {
     /// Additional argument for the scratch server; may be repeated
     #[arg(long = "server-arg", value_name = "ARG", allow_hyphen_values = true)]
     server_args: Vec<String>,
+
+    /// Time that every sync of a scratch server's log takes longer, such as `1ms`
+    #[arg(long, value_parser = humantime::parse_duration)]
+    pub(crate) sync_delay: Option<Duration>,
 }
 
 /// The way to stop a server.
@@ -81,8 +85,14 @@ impl ScratchServer {
     /// Creates a scratch server like [`Self::create`], with additional environment variables that configure it.
     pub(crate) fn with_settings(
         args: &ScratchArgs,
-        settings: Vec<(&'static str, String)>,
+        mut settings: Vec<(&'static str, String)>,
     ) -> anyhow::Result<Self> {
+        if let Some(delay) = args.sync_delay {
+            settings.push((
+                "LONGHAUL_WAL__SYNC_DELAY",
+                format!("{}us", delay.as_micros()),
+            ));
+        }
         let parent = args.scratch_dir.clone().unwrap_or_else(std::env::temp_dir);
         let dir = tempfile::Builder::new()
             .prefix("longhaul-bench-")

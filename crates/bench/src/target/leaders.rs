@@ -19,7 +19,7 @@ const DONE_WITHIN: Duration = Duration::from_secs(60);
 
 /// The nodes that should lead partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Lead {
+pub(crate) enum Lead {
     /// Every node.
     All,
     /// This number of nodes, chosen so that they share the partitions as evenly as possible.
@@ -30,7 +30,7 @@ pub(super) enum Lead {
 
 /// Makes exactly these nodes lead partitions. Returns their names when every partition has its preferred leader and no
 /// replica is being moved.
-pub(super) async fn arrange(admin: &mut Connection, lead: Lead) -> anyhow::Result<Vec<String>> {
+pub(crate) async fn arrange(admin: &mut Connection, lead: Lead) -> anyhow::Result<Vec<String>> {
     let began = Instant::now();
     let leading = lead.nodes(&admin.cluster().await?);
     ensure!(!leading.is_empty(), "no node is left to lead");
@@ -67,7 +67,7 @@ pub(super) async fn arrange(admin: &mut Connection, lead: Lead) -> anyhow::Resul
 }
 
 /// Transfers the leadership of partition number `nth`, modulo the number of partitions, to the next node in its list.
-pub(super) async fn move_on(admin: &mut Connection, nth: usize) -> anyhow::Result<()> {
+pub(crate) async fn move_on(admin: &mut Connection, nth: usize) -> anyhow::Result<()> {
     let cluster = admin.cluster().await?;
     let partition = &cluster.partitions[nth % cluster.partitions.len()];
     let to = next(partition).with_context(|| format!("no other node can lead {partition:?}"))?;

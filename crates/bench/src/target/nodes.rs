@@ -1,11 +1,14 @@
 //! The servers that are compared: a cluster of three nodes, and a single node. Each node is a process.
 
+use std::time::Duration;
+
 use anyhow::Context;
 use futures::future::try_join_all;
 use longhaul_cli::operate::Connection;
 use longhaul_process::Process;
 
 use super::leaders::{self, Lead};
+use super::slow_link;
 use crate::target::{ScratchArgs, ScratchServer, Stop, free_ports};
 
 /// The number of partitions of the cluster and of the single node, the default of `longhaul server`.
@@ -14,26 +17,35 @@ const NODES: usize = 3;
 
 /// The running nodes of one cluster.
 #[derive(Debug)]
-pub(super) struct Nodes(Vec<ScratchServer>);
+pub(crate) struct Nodes(Vec<ScratchServer>);
 
 impl Nodes {
     /// Starts a single node.
-    pub(super) async fn single(args: &ScratchArgs) -> anyhow::Result<Self> {
+    pub(crate) async fn single(args: &ScratchArgs) -> anyhow::Result<Self> {
         let mut server = ScratchServer::with_settings(args, settings([]))?;
         server.start().await?;
         Ok(Self(vec![server]))
     }
 
     /// Starts three nodes and waits until they have formed a cluster in which every partition has its preferred leader.
-    pub(super) async fn cluster(args: &ScratchArgs) -> anyhow::Result<Self> {
+    /// Messages between them take `link_delay` longer.
+    pub(crate) async fn cluster(args: &ScratchArgs, link_delay: Duration) -> anyhow::Result<Self> {
         let ports: [u16; NODES] = free_ports()?;
-        let peers = ports.iter().enumerate();
+        let mut entrances = ports;
+        for port in entrances.iter_mut().filter(|_| !link_delay.is_zero()) {
+            *port = slow_link::open(*port, link_delay)?;
+        }
+        let peers = entrances.iter().enumerate();
         let peers = peers.map(|(nth, port)| format!("{}=127.0.0.1:{port}", name(nth)));
         let peers = peers.collect::<Vec<_>>().join(",");
-        let server = |nth| {
+        let server = |nth: usize| {
             let membership = [
                 ("LONGHAUL_CLUSTER__NAME", name(nth)),
                 ("LONGHAUL_CLUSTER__PEERS", peers.clone()),
+                (
+                    "LONGHAUL_LISTEN__PEERS",
+                    format!("127.0.0.1:{}", ports[nth]),
+                ),
             ];
             ScratchServer::with_settings(args, settings(membership))
         };
@@ -45,12 +57,12 @@ impl Nodes {
         Ok(nodes)
     }
 
-    pub(super) fn servers(&self) -> &[ScratchServer] {
+    pub(crate) fn servers(&self) -> &[ScratchServer] {
         &self.0
     }
 
     /// Returns the nodes with these names.
-    pub(super) fn named(&self, names: &[String]) -> Vec<&ScratchServer> {
+    pub(crate) fn named(&self, names: &[String]) -> Vec<&ScratchServer> {
         let servers = self.0.iter().enumerate();
         servers
             .filter(|(nth, _)| names.contains(&name(*nth)))
@@ -59,21 +71,21 @@ impl Nodes {
     }
 
     /// Returns the last node, so that the caller can stop and start it.
-    pub(super) fn last(&mut self) -> anyhow::Result<&mut ScratchServer> {
+    pub(crate) fn last(&mut self) -> anyhow::Result<&mut ScratchServer> {
         self.0.last_mut().context("there is no node")
     }
 
-    pub(super) fn processes(&self) -> Vec<Option<Process>> {
+    pub(crate) fn processes(&self) -> Vec<Option<Process>> {
         self.0.iter().map(ScratchServer::process).collect()
     }
 
     /// Opens a connection to the Admin service of the first node. Do not keep it open while idle nodes are measured.
-    pub(super) async fn admin(&self) -> anyhow::Result<Connection> {
+    pub(crate) async fn admin(&self) -> anyhow::Result<Connection> {
         let first = self.0.first().context("there is no node")?;
         Ok(Connection::open(&first.endpoint()?).await?)
     }
 
-    pub(super) async fn stop(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn stop(&mut self) -> anyhow::Result<()> {
         // Stop them concurrently, because a node without a majority cannot hand over its leadership and would wait for
         // it.
         let stops = self
@@ -86,12 +98,12 @@ impl Nodes {
 }
 
 /// Returns the name of the cluster's node number `nth`.
-pub(super) fn name(nth: usize) -> String {
+pub(crate) fn name(nth: usize) -> String {
     format!("n{}", nth + 1)
 }
 
 /// Returns the name of the node that [`Nodes::last`] returns.
-pub(super) fn last_name() -> String {
+pub(crate) fn last_name() -> String {
     name(NODES - 1)
 }
 

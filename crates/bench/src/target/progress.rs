@@ -14,11 +14,11 @@ const APPLIED: &str = "longhaul_partition_applied_index{";
 
 /// The last applied log index of each partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Progress(BTreeMap<u32, u64>);
+pub(crate) struct Progress(BTreeMap<u32, u64>);
 
 impl Progress {
     /// Returns, for each partition, the highest applied index of any of these nodes.
-    pub(super) async fn of(servers: &[ScratchServer]) -> anyhow::Result<Self> {
+    pub(crate) async fn of(servers: &[ScratchServer]) -> anyhow::Result<Self> {
         let mut furthest = Self::default();
         for server in servers {
             let page = metrics(server.dashboard_port()).await?;
@@ -44,19 +44,19 @@ impl Progress {
     }
 
     /// Returns the sum of the indexes of all partitions.
-    pub(super) fn entries(&self) -> u64 {
+    pub(crate) fn entries(&self) -> u64 {
         self.0.values().sum()
     }
 
     /// Keeps only the partitions in which `other` has a lower index.
-    pub(super) fn retain_missing(&mut self, other: &Self) {
+    pub(crate) fn retain_missing(&mut self, other: &Self) {
         self.0.retain(|partition, index| {
             let reached = other.0.get(partition);
             reached.is_none_or(|reached| *reached < *index)
         });
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
