@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints Python, shell, TypeScript, JavaScript and Go, checks the types of Python outside tests, and checks the licences and
+# Lints Python, shell, TypeScript, JavaScript, Go and benches/, checks the types of Python outside tests, and checks the licences and
 # sources of the crates. Files in older-files.txt are left out.
 # The last line printed is "N passed, M failed", with ", K skipped" if a tool is unavailable.
 set -euo pipefail
@@ -71,6 +71,12 @@ if type go >/dev/null; then
 else
     skip Go
 fi
+
+# The comparison with Restate is a workspace of its own.
+restate=(--manifest-path benches/restate/Cargo.toml)
+check "rustfmt of benches" cargo fmt --check "${restate[@]}"
+check "clippy of benches" cargo clippy --quiet --locked "${restate[@]}" --target-dir "${CARGO_TARGET_DIR:-target}/restate" -- --deny warnings
+check "C of benches" cc -fsyntax-only -Wall -Wextra -Werror benches/restate/slow_sync.c
 
 if deny="$(tests/conda-program.sh cargo-deny 0.19.0)"; then
     check "cargo deny" "$deny" --log-level error --locked check licenses bans sources

@@ -101,10 +101,10 @@ pub(super) const PHASES: &[Phase] = &[
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(3),
     suite("crash", Computes, "one node that is killed 50 times under load", &["tests/crash/run.sh", "--rounds", "50"]).needs(PYTHON).checks(21),
     phase(Rest, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(short_chaos)).after(&["build", "release"]).checks(4),
-    phase(Rest, "simulation", Computes, "more seeds, and planted bugs that must be caught", Call(simulation)).after(&["build"]).checks(41),
+    phase(Rest, "simulation", Computes, "more seeds, and planted bugs that must be caught", Call(simulation)).after(&["build"]).checks(42),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27),
     suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(74),
-    suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript and Go; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(6),
+    suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript and Go; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(9),
     phase(Rest, "rustdoc", Compiles, "the documentation of the crates, and its examples", Call(rustdoc)).after(&["build"]).checks(12),
 
     phase(Soak, "soak-simulation", Alone, "10,000 seeds of a node and of a cluster", Call(soak_simulation)).after(&["pages"]).checks(2),

@@ -1,0 +1,29 @@
+//! Restate's side of the comparison: a service with the work of `hello5`, and a client that puts load on it.
+//!
+//! ```text
+//! restate-bench serve ADDRESS
+//! restate-bench load URL IN_FLIGHT COUNT
+//! ```
+
+mod load;
+mod service;
+
+use anyhow::bail;
+use tokio::runtime::Builder;
+
+fn main() -> anyhow::Result<()> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    match args.as_slice() {
+        [command, address] if command == "serve" => {
+            let runtime = Builder::new_multi_thread().enable_all().build()?;
+            runtime.block_on(service::serve(address.parse()?));
+        }
+        [command, url, in_flight, count] if command == "load" => {
+            let runtime = Builder::new_current_thread().enable_all().build()?;
+            let load = load::run(url.parse()?, in_flight.parse()?, count.parse()?);
+            println!("{}", runtime.block_on(load)?);
+        }
+        _ => bail!("usage: restate-bench serve ADDRESS | load URL IN_FLIGHT COUNT"),
+    }
+    Ok(())
+}
