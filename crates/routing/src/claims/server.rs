@@ -27,6 +27,10 @@ use super::wire::{
     self, Ask, Claim, Given, Gone, Leased, LeasedByStream, Looked, Profile, Returned,
 };
 
+const CLAIMS: &str = "longhaul_claims_total";
+const NOTICES: &str = "longhaul_work_notices_total";
+const RETURNED: &str = "longhaul_pushed_items_returned_total";
+
 /// No further item is added to a response that has reached this size, in bytes.
 const ANSWER_BYTES: usize = 1 << 20;
 
@@ -144,6 +148,10 @@ impl Server {
             &subscribed.subscription,
             &claim,
         );
+        match given.items.is_empty() {
+            true => metrics::counter!(CLAIMS, "outcome" => "empty").increment(1),
+            false => metrics::counter!(CLAIMS, "outcome" => "items").increment(1),
+        }
         subscribed.credits.renew(&remote_stream, &claim, &given);
         wire::encode_given(given)
     }
@@ -152,6 +160,7 @@ impl Server {
     fn take_back(&self, id: RpcCallerId, returned: &Returned) {
         let node = self.0.callers.lock().get(&id).cloned();
         let Some(node) = node else { return };
+        metrics::counter!(RETURNED).increment(returned.tokens.len() as u64);
         for profile in node.profiles.lock().values() {
             profile.credits.revoke(returned.stream);
         }

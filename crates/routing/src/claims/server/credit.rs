@@ -10,7 +10,7 @@ use longhaul_partition::{RemoteStream, WorkKind};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{SubscribedProfile, encode};
+use super::{NOTICES, SubscribedProfile, encode};
 use crate::claims::Encoder;
 use crate::claims::wire::{self, ByKind, Claim, Given, Notice, Pushed};
 
@@ -101,6 +101,7 @@ impl SubscribedProfile {
             stream.put_back(kind, &tokens);
         }
         if leased > 0 {
+            metrics::counter!(NOTICES, "content" => "items").increment(1);
             self.caller
                 .notify(wire::encode_notice(Notice::Pushed(Pushed {
                     stream: credit.number,

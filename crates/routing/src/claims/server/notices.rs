@@ -8,8 +8,8 @@ use longhaul_peer::{RpcCaller, RpcCallerId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::SubscribedProfile;
 use super::credit::Credits;
+use super::{NOTICES, SubscribedProfile};
 use crate::claims::Encoder;
 use crate::claims::wire::{self, Freed, Notice};
 
@@ -89,6 +89,7 @@ impl WorkListener for Notifier {
             self.notices.waiting.lock().pushes.push(push);
             return self.notices.more.notify_one();
         }
+        metrics::counter!(NOTICES, "content" => "ready").increment(1);
         self.caller.notify(wire::encode_notice(Notice::Ready {
             profile: self.number,
             kind,

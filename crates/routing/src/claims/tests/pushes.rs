@@ -1,5 +1,7 @@
 //! Tests of items that a leader pushes to a node that waits for work.
 
+use metrics_exporter_prometheus::PrometheusBuilder;
+
 use super::*;
 
 /// Lets the nodes exchange their messages, without a round of the reminder.
@@ -105,5 +107,31 @@ async fn nothing_that_was_pushed_is_delivered_after_leases_were_reported() {
         next(&mut stream).await;
         assert!(world.asked() - before >= 2, "returned, and claimed");
         until(|| world.node(ONE).out() == 1).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn claims_notices_and_returned_items_are_counted() {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _recording = metrics::set_default_local_recorder(&recorder);
+    let world = World::start(&[ONE, TWO]).await;
+    let mut stream = world.node(ONE).stream(5);
+    nothing(&mut stream).await;
+    world.node(TWO).create("a").await;
+    until(|| world.node(ONE).out() == 1).await;
+    until(|| world.node(ONE).out() == 0).await;
+    next(&mut stream).await;
+    let page = recorder.handle().render();
+    for sample in [
+        r#"longhaul_claims_total{outcome="empty"} 1"#,
+        r#"longhaul_work_notices_total{content="items"} 1"#,
+        "longhaul_pushed_items_returned_total 1",
+        r#"longhaul_work_notices_total{content="ready"} 1"#,
+        r#"longhaul_claims_total{outcome="items"} 1"#,
+    ] {
+        assert!(
+            page.lines().any(|line| line == sample),
+            "{sample} in {page}"
+        );
     }
 }
