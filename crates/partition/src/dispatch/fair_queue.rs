@@ -28,7 +28,7 @@ use super::Capabilities;
 use super::suspicion::Suspicion;
 
 /// The first work of up to this many new instances is no backlog. It waits in order with all other work.
-const BACKLOG_MIN: usize = 8;
+const BACKLOG_MIN: usize = 64;
 
 /// Number of other items that are taken before the next one of a backlog.
 const BEFORE_BACKLOG: u32 = 9;
@@ -130,6 +130,8 @@ pub(crate) struct Taken<T> {
     pub(crate) item: T,
     /// For how long its flow, or its backlog, had waited for this turn.
     pub(crate) waited: Duration,
+    /// Whether it is part of a backlog, and was taken before its turn because nothing else waits.
+    pub(crate) is_ahead_of_turn: bool,
 }
 
 /// The flows of one class, at least one.
@@ -229,7 +231,8 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         let mut admitted = heads.filter(|(_, class)| admit(class));
         let first = admitted.next()?;
         let is_backlog = self.is_backlog(first);
-        let overtaking = match is_backlog && self.overtaken < BEFORE_BACKLOG {
+        let gives_way = is_backlog && self.overtaken < BEFORE_BACKLOG;
+        let overtaking = match gives_way {
             true => admitted.find(|head| !self.is_backlog(*head)),
             false => None,
         };
@@ -259,6 +262,7 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             class,
             item,
             waited: now.since(since),
+            is_ahead_of_turn: gives_way && !overtakes,
         })
     }
 

@@ -62,9 +62,19 @@ pub(crate) struct Share {
     pub(crate) free: u32,
     /// Number of streams that share the ready items, including this one.
     pub(crate) takers: u32,
+    /// Whether the claim ends when only a backlog is left, because running instances may wait in other partitions.
+    pub(crate) defers_backlog: bool,
 }
 
 impl Share {
+    pub(crate) fn new(free: u32, takers: u32) -> Self {
+        Self {
+            free,
+            takers,
+            defers_backlog: false,
+        }
+    }
+
     /// Returns how many of `ready` items the stream may take.
     pub(crate) fn of(self, ready: usize) -> u32 {
         let share = ready.div_ceil(self.takers as usize);

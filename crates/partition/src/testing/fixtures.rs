@@ -90,11 +90,21 @@ impl Randomness for Counting {
 
 impl Node {
     pub(crate) async fn start(config: Config) -> Self {
+        Self::with_partitions(config, 1).await
+    }
+
+    pub(crate) async fn with_partitions(config: Config, count: u16) -> Self {
         let (stalled, stalls) = watch::channel(false);
-        let count = PartitionCount::new(1).expect("a power of two");
-        let rows = MemStore::new().partition(PartitionId(0)).expect("memory");
-        let state = PartitionState::new(PartitionId(0), count);
-        let tables = PartitionTables::open(rows, state, usize::MAX).expect("memory");
+        let count = PartitionCount::new(count).expect("a power of two");
+        let replicas = count.all().map(|id| {
+            let rows = MemStore::new().partition(id).expect("memory");
+            let tables = PartitionTables::open(rows, PartitionState::new(id, count), usize::MAX);
+            let group = GroupId(1 + u32::from(id.0));
+            (
+                tables.expect("memory"),
+                log_of(group, &SimFiles::default(), 1, stalls.clone()),
+            )
+        });
         let clock = Arc::new(TokioClock::new());
         let setup = Setup {
             count,
@@ -118,10 +128,9 @@ impl Node {
             token_key: [5; 32],
             on_fault: Arc::new(|_, fault| panic!("{fault}")),
         };
-        let partitions =
-            start_single_node(setup, vec![(tables, log(&SimFiles::default(), 1, stalls))])
-                .await
-                .expect("starts");
+        let partitions = start_single_node(setup, replicas.collect())
+            .await
+            .expect("starts");
         Self {
             partitions,
             stalled,
@@ -204,6 +213,15 @@ pub(crate) fn key(id: &str) -> InstanceKey {
 pub(crate) fn log(
     files: &SimFiles,
     node_id: u64,
+    stalled: watch::Receiver<bool>,
+) -> longhaul_replication::GroupLog {
+    log_of(GroupId(1), files, node_id, stalled)
+}
+
+fn log_of(
+    group: GroupId,
+    files: &SimFiles,
+    node_id: u64,
     mut stalled: watch::Receiver<bool>,
 ) -> longhaul_replication::GroupLog {
     let work = Arc::new(Notify::new());
@@ -222,7 +240,7 @@ pub(crate) fn log(
     };
     let (wal, mut writer) = Wal::open_unthreaded(config, identity, Arc::new(files.clone()))
         .expect("the log can be opened after a crash");
-    let log = wal.group(GroupId(1));
+    let log = wal.group(group);
     tokio::spawn(async move {
         loop {
             // The time that a disk takes to sync.

@@ -32,18 +32,27 @@ impl WorkerStreams {
             ready.sort_by_key(|it| Reverse(waits.of_partition(it.id(), kind, now)));
         }
         let end = out.len() + slots as usize;
-        for partition in ready {
-            let free = u32::try_from(end.saturating_sub(out.len())).unwrap_or(slots);
-            if free == 0 {
-                break;
-            }
-            let takers = self.takers(stream, kind, partition.shared.ready.count(kind));
-            let here = partition.claim(stream, kind, Share { free, takers }, out);
-            let mut waits = stream.waits.lock();
-            waits.set_partition(partition.id(), kind, here.waited);
-            served.left_to_others |= here.left_to_others;
-            served.waited = served.waited.max(here.waited);
-            waits.set_node(kind, served.waited);
+        // Backlogs fill only the slots that the running instances of all partitions leave.
+        for defers_backlog in [ready.len() > 1, false] {
+            ready.retain(|partition| {
+                let free = u32::try_from(end.saturating_sub(out.len())).unwrap_or(slots);
+                if free == 0 {
+                    return false;
+                }
+                let takers = self.takers(stream, kind, partition.shared.ready.count(kind));
+                let share = Share {
+                    free,
+                    takers,
+                    defers_backlog,
+                };
+                let here = partition.claim(stream, kind, share, out);
+                let mut waits = stream.waits.lock();
+                waits.set_partition(partition.id(), kind, here.waited);
+                served.left_to_others |= here.left_to_others;
+                served.waited = served.waited.max(here.waited);
+                waits.set_node(kind, served.waited);
+                here.has_deferred_backlog
+            });
         }
         served
     }

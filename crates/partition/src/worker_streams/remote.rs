@@ -279,7 +279,7 @@ impl RemoteStream {
             u32::MAX,
             self.worker_streams.takers(&self.state, kind, ready),
         );
-        Share { free, takers }.of(ready)
+        Share::new(free, takers).of(ready)
     }
 
     /// Leases to this stream its share of the work that is ready here, at most `slots` items. The stream must be one of

@@ -34,6 +34,8 @@ pub(crate) struct Served {
     pub(crate) left_to_others: bool,
     /// For how long the last item had waited for its turn; zero if there was none.
     pub(crate) waited: Duration,
+    /// Whether it has ended because of [`Share::defers_backlog`].
+    pub(crate) has_deferred_backlog: bool,
 }
 
 impl Waiting {
@@ -86,6 +88,7 @@ impl Dispatcher {
                 class,
                 item: queued,
                 waited,
+                is_ahead_of_turn,
             }) = waiting.pop(stream.id, self.now, takes)
             else {
                 break;
@@ -173,6 +176,10 @@ impl Dispatcher {
             out.push_back(claimed);
             served.waited = waited;
             left -= 1;
+            if is_ahead_of_turn && share.defers_backlog && left > 0 {
+                served.has_deferred_backlog = true;
+                break;
+            }
         }
         served.left_to_others = left == 0 && limit < share.free && (limit as usize) < ready;
         Ok(served)

@@ -222,10 +222,7 @@ impl Fixture {
 
     fn claim(&mut self, stream: &WorkerStream, kind: WorkKind) -> Vec<Claimed> {
         let mut claimed = VecDeque::new();
-        let share = Share {
-            free: stream.state.free(kind),
-            takers: 1,
-        };
+        let share = Share::new(stream.state.free(kind), 1);
         let request = ClaimRequest {
             stream: &stream.state,
             kind,
@@ -532,7 +529,7 @@ fn losing_leadership_frees_every_slot() {
 
 #[test]
 fn a_stream_leaves_others_their_share() {
-    let share = |free, takers, ready| Share { free, takers }.of(ready);
+    let share = |free, takers, ready| Share::new(free, takers).of(ready);
     assert_eq!(share(100, 1, 20), 20);
     assert_eq!(share(100, 2, 20), 10);
     assert_eq!(share(3, 2, 20), 3);

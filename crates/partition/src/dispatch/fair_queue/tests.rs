@@ -174,9 +174,9 @@ fn a_backlog_gets_one_turn_in_ten_while_running_instances_wait() {
 
 #[test]
 fn a_few_new_instances_keep_their_place() {
-    let mut queue = first_work_and_other(8, 2);
-    let order = (1_000..1_008).chain(0..2);
-    assert_eq!(take(&mut queue, 10), Vec::from_iter(order));
+    let mut queue = first_work_and_other(64, 2);
+    let order = (1_000..1_064).chain(0..2);
+    assert_eq!(take(&mut queue, 66), Vec::from_iter(order));
 }
 
 #[test]

@@ -57,3 +57,48 @@ async fn running_instances_end_first_whether_turns_or_activities_are_scarce() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_gives_way_to_the_running_instances_of_other_partitions() {
+    for (of_backlog, of_running) in [(0, 1), (1, 0)] {
+        let node = Node::with_partitions(Config::default(), 2).await;
+        let [of_backlog, of_running] = [of_backlog, of_running]
+            .map(|id| node.partitions.hosted(PartitionId(id)).expect("hosted"));
+        let ids = |partition: &Partition| {
+            let (count, id) = (node.partitions.count(), partition.id());
+            let ids = (0..).map(|number: u32| number.to_string());
+            ids.filter(move |it| count.partition_of(HUB, &key(it).id) == id)
+        };
+        let mut stream = node.stream(1);
+        for id in ids(&of_running).take(9) {
+            of_running
+                .propose(creation_for(&id, None))
+                .await
+                .expect("committed");
+            let lease = of_running
+                .turn_lease(claim(&node, &mut stream).await)
+                .expect("leased");
+            of_running
+                .complete_turn(lease, Answer::default())
+                .await
+                .expect("committed");
+        }
+        drop(stream);
+        for id in ids(&of_backlog).take(100) {
+            of_backlog
+                .propose(creation_for(&id, None))
+                .await
+                .expect("committed");
+        }
+        for id in ids(&of_running).take(9) {
+            of_running.propose(raised(&id)).await.expect("committed");
+        }
+        let queued = || [&of_backlog, &of_running].map(|it| it.figures().queued);
+        let mut streams = vec![node.stream(10)];
+        claim(&node, &mut streams[0]).await;
+        assert_eq!(queued(), [99, 0]);
+        streams.push(node.stream(50));
+        claim(&node, &mut streams[1]).await;
+        assert_eq!(queued(), [49, 0], "it fills the slots that are left");
+    }
+}

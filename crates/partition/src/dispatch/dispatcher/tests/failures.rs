@@ -52,7 +52,7 @@ fn an_abandoned_item_goes_to_another_stream_first() {
     fixture.dispatcher.abandon(lease, false);
     let claim = |fixture: &mut Fixture, stream: &WorkerStream| {
         let mut claimed = VecDeque::new();
-        let (kind, share) = (WorkKind::Orchestration, Share { free: 1, takers: 2 });
+        let (kind, share) = (WorkKind::Orchestration, Share::new(1, 2));
         let request = ClaimRequest {
             stream: &stream.state,
             kind,
