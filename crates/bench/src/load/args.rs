@@ -105,7 +105,7 @@ pub struct RunArgs {
     pub(super) connections: Option<NonZeroUsize>,
 
     /// Number of workers, each with its own connections and slots
-    #[arg(long, default_value = "1")]
+    #[arg(long, default_value = "1", conflicts_with = "no_worker")]
     pub(super) workers: NonZeroUsize,
 
     /// Number of each worker's connections
@@ -297,6 +297,8 @@ mod tests {
                 "cannot be used with",
             ),
             ("run hello5 --orchestrations 0", "orchestrations"),
+            ("run hello5 --no-worker --workers 3", "cannot be used with"),
+            ("run hello5 --sync-delay 2s", "at most 1s"),
             (
                 "run hello5 --no-worker --worker-only",
                 "cannot be used with",

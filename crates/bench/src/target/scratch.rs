@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use longhaul_client::{Client, Endpoint};
 use longhaul_process::Process;
@@ -44,8 +44,18 @@ pub(crate) struct ScratchArgs {
     server_args: Vec<String>,
 
     /// Time that every sync of a scratch server's log takes longer, such as `1ms`
-    #[arg(long, value_parser = humantime::parse_duration)]
+    #[arg(long, value_parser = sync_delay)]
     pub(crate) sync_delay: Option<Duration>,
+}
+
+/// Parses a value within the range of the setting `wal.sync_delay`.
+fn sync_delay(text: &str) -> anyhow::Result<Duration> {
+    let delay = humantime::parse_duration(text)?;
+    ensure!(
+        delay <= Duration::from_secs(1),
+        "a sync may take at most 1s longer"
+    );
+    Ok(delay)
 }
 
 /// The way to stop a server.
