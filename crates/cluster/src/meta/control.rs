@@ -13,7 +13,7 @@ use longhaul_types::NodeId;
 use prost::Message;
 
 use super::{Inner, RequestId};
-use crate::catalog::{Command, Join, Reply};
+use crate::catalog::{Command, Join, Refusal, Reply};
 use crate::codec::{self, DecodeFault};
 use crate::controller::Contact;
 
@@ -86,7 +86,11 @@ impl Inner {
         Ok(match kind {
             request::Kind::Propose(entry) => {
                 let (request, command) = codec::entry(entry)?;
-                match self.propose_here(request, command).await {
+                let outcome = match self.removed_node(&command) {
+                    Some(node) => Ok((Reply::Refused(Refusal::NoMember(node)), 0)),
+                    None => self.propose_here(request, command).await,
+                };
+                match outcome {
                     Ok((reply, index)) => answer::Kind::Applied(proto::Applied {
                         reply: Some(codec::reply_message(&reply)),
                         index,
@@ -124,6 +128,17 @@ impl Inner {
                 outcome(transferred.await)
             }
         })
+    }
+
+    /// Returns the node that asks to join although it was removed. A removal is final, so any copy of the catalog can tell:
+    /// the removed node may be unable to find the leader.
+    fn removed_node(&self, command: &Command) -> Option<NodeId> {
+        let Command::Join(join) = command else {
+            return None;
+        };
+        let members = &self.current()?.members;
+        let node = members.by_directory(join.directory)?;
+        members.get(node).is_none().then_some(node)
     }
 
     /// Returns the term in which this node leads.

@@ -9,7 +9,8 @@ use longhaul_peer::Versions;
 use longhaul_types::NodeId;
 use tokio::time;
 
-use super::{FirstNodes, Inner, control::CHANGE_TIMEOUT};
+use super::control::{CHANGE_TIMEOUT, SILENCE};
+use super::{FirstNodes, Inner};
 use crate::catalog::{Command, Refusal, Reply};
 use crate::controller::Contact;
 
@@ -100,11 +101,11 @@ async fn removal(inner: &Inner) -> bool {
         let here = inner.current();
         let is_gone = here.is_some_and(|catalog| catalog.members.get(inner.me.node).is_none());
         // The leader keeps links with all members.
-        let is_missed = || async {
+        let is_known = || async {
             let status = inner.leader_status().await;
-            status.is_ok_and(|status| !status.contacts.contains_key(&inner.me.node))
+            status.is_ok_and(|status| status.contacts.contains_key(&inner.me.node))
         };
-        if !is_gone && !is_missed().await {
+        if !is_gone && is_known().await {
             continue;
         }
         let asked = inner.propose(Command::Join(inner.me.described.clone()));
@@ -182,7 +183,11 @@ impl Inner {
         let membership = self.group.membership();
         let votes = membership.voters.contains(&self.me.node);
         let mut nodes = membership.voters;
-        if votes {
+        // Voters that are all silent may have been replaced without this node.
+        let contacts = self.contacts();
+        let is_silent =
+            |node| matches!(contacts.get(node), Some(Contact::Down(since)) if *since >= SILENCE);
+        if votes || nodes.iter().all(is_silent) {
             nodes.extend(membership.learners.into_keys());
             if let Some(catalog) = self.current() {
                 nodes.extend(catalog.members.present().map(|(node, _)| node));
