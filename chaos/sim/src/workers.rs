@@ -288,7 +288,8 @@ impl Worker {
                 }
             };
             match said {
-                Ok(()) => return,
+                // As the frontend does.
+                Ok(()) => return self.router.worker_streams().leases().answered(lease),
                 Err(error) => self.try_again(&error).await,
             }
         }

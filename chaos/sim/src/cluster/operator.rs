@@ -6,6 +6,7 @@ use std::time::Duration;
 use longhaul_cluster::catalog::{Catalog, Command, MemberState, Plan};
 use longhaul_cluster::controller::Contact;
 
+use super::host::Host;
 use super::network::HostId;
 use super::simulation::Simulation;
 use crate::trace_event::{InjectedFault, TraceEvent};
@@ -87,7 +88,14 @@ impl Simulation {
             member.state.may_hold() && matches!(contacts.get(node), Some(Contact::Up(_)))
         });
         let mut spare = usable.count().saturating_sub(self.plan.replicas);
+        // A node that is not a member yet reaches the cluster only through the listed nodes.
+        let staying = self.staying();
+        let is_joining = |it: &Host| staying.contains(&it.id) && !it.has_been_up;
+        let needs_listed = self.hosts.iter().any(is_joining);
         for (host, &state) in &self.operator.states {
+            if state == MemberState::Leaving && needs_listed && host.0 <= self.plan.nodes {
+                continue;
+            }
             let node = catalog.members.named(&host.name());
             let differs = |node: &_| {
                 catalog

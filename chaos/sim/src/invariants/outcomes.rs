@@ -8,7 +8,7 @@ use longhaul_types::Timestamp;
 use super::Invariant;
 use crate::orchestrations;
 use crate::plan::{ClientOp, Plan};
-use crate::trace_event::{Request, TraceEvent, View};
+use crate::trace_event::{Answer, Request, TraceEvent, View};
 
 pub(super) struct Outcomes {
     /// Whether the script terminates the instance, by instance.
@@ -83,6 +83,15 @@ impl Invariant for Outcomes {
                 instance,
                 view: Some(view),
             } if view.status.is_terminal() => self.ended(instance, view),
+            // Only an instance that has ended can be purged.
+            TraceEvent::Answered {
+                request: Request::Purge { instance },
+                answer: Answer::Done,
+                ..
+            } => {
+                self.ended.insert(instance.clone());
+                Ok(())
+            }
             TraceEvent::Rest { .. } => {
                 match self.stories.keys().find(|it| !self.ended.contains(*it)) {
                     Some(missing) => Err(format!("{missing} has not been seen to end")),

@@ -25,16 +25,21 @@ pub(super) struct Sections {
     replacing: BTreeMap<u64, String>,
     /// Instances for which a termination was requested. If no worker ends them, the server does, and releases their locks.
     terminated: BTreeSet<String>,
+    /// Executions of those that were seen to have lost a lock. They must have ended, so they get no further turn.
+    released: BTreeSet<Execution>,
     views: BTreeMap<String, Option<EntityView>>,
 }
 
 impl Sections {
     fn granted(&mut self, owner: &Execution, new: &[Entry]) -> Result<(), String> {
+        if self.released.contains(owner) {
+            return Err(format!("{owner:?} has lost a lock, and still runs"));
+        }
         // Earlier executions of the instance hold no locks any more, even if one of their turns was in transit for
         // long.
         self.owners
             .retain(|_, before| before.0 != owner.0 || before == owner);
-        if self.replacing.values().any(|it| *it == owner.0) || self.terminated.contains(&owner.0) {
+        if self.replacing.values().any(|it| *it == owner.0) {
             return Ok(());
         }
         for entry in new {
@@ -42,13 +47,14 @@ impl Sections {
                 continue;
             };
             let wanted = self.wanted.get(&(owner.clone(), section.clone()));
-            let Some(entities) = wanted else {
+            let Some(entities) = wanted.cloned() else {
                 continue;
             };
             for entity in entities {
                 let before = self.owners.insert(entity.clone(), owner.clone());
-                if before.as_ref().is_some_and(|before| before != owner) {
-                    return Err(format!("{owner:?} has {entity}, and so has {before:?}"));
+                if let Some(before) = before.filter(|before| before != owner) {
+                    let text = format!("{owner:?} has {entity}, and so has {before:?}");
+                    self.lost_lock(before, text)?;
                 }
             }
         }
@@ -56,8 +62,8 @@ impl Sections {
     }
 
     /// Checks that an entity runs only operations of the lock's owner.
-    fn runs(&self, entity: &str, operations: &[Operation]) -> Result<(), String> {
-        let Some((owner, execution)) = self.owners.get(entity) else {
+    fn runs(&mut self, entity: &str, operations: &[Operation]) -> Result<(), String> {
+        let Some((owner, execution)) = self.owners.get(entity).cloned() else {
             return Ok(());
         };
         let foreign = operations.iter().find(|operation| {
@@ -65,11 +71,23 @@ impl Sections {
             sender != Some(owner.as_str())
         });
         match foreign {
-            Some(foreign) => Err(format!(
-                "{entity} is to run {foreign:?} and belongs to {owner} {execution}"
-            )),
+            Some(foreign) => {
+                let text =
+                    format!("{entity} is to run {foreign:?} and belongs to {owner} {execution}");
+                self.lost_lock((owner, execution), text)
+            }
             None => Ok(()),
         }
+    }
+
+    /// Fails with `text`, unless the server may have terminated the owner.
+    fn lost_lock(&mut self, owner: Execution, text: String) -> Result<(), String> {
+        if !self.terminated.contains(&owner.0) {
+            return Err(text);
+        }
+        self.leave(&owner, |_| true);
+        self.released.insert(owner);
+        Ok(())
     }
 
     fn leave(&mut self, owner: &Execution, which: impl Fn(&str) -> bool) {
@@ -81,8 +99,8 @@ impl Sections {
         self.forced.retain(|_, instance| !left.contains(instance));
     }
 
-    /// Forgets the locks of an instance that is being replaced or terminated.
-    fn forget(&mut self, instance: &str) {
+    /// Forgets the locks of an instance that is being replaced.
+    fn replaced(&mut self, instance: &str) {
         self.owners.retain(|_, (owner, _)| owner != instance);
         self.forced.retain(|_, it| it != instance);
     }
@@ -138,11 +156,10 @@ impl Invariant for Sections {
                     self.forced.insert(*call, instance.clone());
                 }
                 Request::Terminate { instance, .. } => {
-                    self.forget(instance);
                     self.terminated.insert(instance.clone());
                 }
                 Request::Start { instance, .. } => {
-                    self.forget(instance);
+                    self.replaced(instance);
                     self.replacing.insert(*call, instance.clone());
                 }
                 _ => {}
@@ -158,16 +175,17 @@ impl Invariant for Sections {
                 call,
                 answer: Answer::Done,
                 request: Request::Force { instance },
-            } if self.forced.contains_key(call) => {
+            } if self.forced.contains_key(call) && !self.terminated.contains(instance) => {
                 return Err(format!("{instance} was ended inside a critical section"));
             }
             TraceEvent::EntitySeen { entity, view } => {
                 self.views.insert(entity.clone(), view.clone());
                 let locked_by = view.as_ref().and_then(|view| view.locked_by.as_ref());
-                if let Some((owner, _)) = self.owners.get(entity)
-                    && locked_by != Some(owner)
+                if let Some(owner) = self.owners.get(entity).cloned()
+                    && locked_by != Some(&owner.0)
                 {
-                    return Err(format!("{entity} belongs to {owner} and is {view:?}"));
+                    let text = format!("{entity} belongs to {} and is {view:?}", owner.0);
+                    return self.lost_lock(owner, text);
                 }
             }
             TraceEvent::Rest { .. } => return self.at_rest(),
