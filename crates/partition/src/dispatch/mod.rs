@@ -44,7 +44,7 @@ pub(crate) use token::Tokens;
 pub use waits::Wait;
 
 /// The kinds of work item, each with its own limit per stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum WorkKind {
     /// A turn of an orchestration.
     Orchestration = 0,

@@ -266,10 +266,7 @@ async fn an_answer_fails_if_the_leader_ends_before_the_commit() {
     let retired = waiting.node.partitions.retire(PartitionId(0));
     let (answered, completed, ()) = futures::join!(answered, completed, retired);
     assert!(
-        matches!(
-            answered,
-            Err(ProposeError::NotApplied(_) | ProposeError::Unknown(_))
-        ),
+        matches!(answered, Err(ProposeError::NotApplied(_))),
         "{answered:?}"
     );
     completed.expect_err("nothing was committed");

@@ -162,18 +162,21 @@ impl<L: Clone> Registry<L> {
 
     /// Their slots become free when the leaders report that the leases have ended.
     fn give_up(&mut self, mut goes: impl FnMut(&mut Waiting) -> bool) -> Vec<Return<L>> {
-        let removed = self.pushes.remove(|_, it| goes(it)).into_iter();
-        let messages = removed.filter_map(|(stream, Waiting { node, item, .. })| {
-            let (kind, tokens) = (item.kind, vec![item.token]);
-            Some((
-                self.nodes.get(&node)?.channel.clone(),
-                Returned {
+        let mut tokens: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for (stream, Waiting { node, item, .. }) in self.pushes.remove(|_, it| goes(it)) {
+            let of = (node, stream, item.kind);
+            tokens.entry(of).or_default().push(item.token);
+        }
+        let messages = tokens
+            .into_iter()
+            .filter_map(|((node, stream, kind), tokens)| {
+                let returned = Returned {
                     stream,
                     kind,
                     tokens,
-                },
-            ))
-        });
+                };
+                Some((self.nodes.get(&node)?.channel.clone(), returned))
+            });
         messages.collect()
     }
 }

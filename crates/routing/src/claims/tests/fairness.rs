@@ -81,10 +81,9 @@ async fn idle_workers_share_a_burst_of_another_node() {
 
 #[tokio::test(start_paused = true)]
 async fn an_item_causes_as_many_polls_with_a_hundred_streams_as_with_few() {
-    // A single stream gives another node more credit, and polls less often than two.
-    for (home, few) in [(ONE, 1), (TWO, 2)] {
+    for home in [ONE, TWO] {
         let mut polls = Vec::new();
-        for count in [few, 100] {
+        for count in [1, 2, 100] {
             let world = World::start(&[ONE, TWO]).await;
             let streams: Vec<_> = (0..count)
                 .map(|_| serve(world.node(ONE).stream(50)))
@@ -104,7 +103,15 @@ async fn an_item_causes_as_many_polls_with_a_hundred_streams_as_with_few() {
             );
             polls.push(counted(&streams, 0).iter().sum::<usize>() - before);
         }
-        assert_eq!(polls[0], polls[1], "with work of node {home}");
+        assert_eq!(polls[1], polls[2], "with work of node {home}");
+        // A single stream gives another node more credit, and so has to claim less often.
+        match home {
+            ONE => assert_eq!(polls[0], polls[2]),
+            _ => assert!(
+                polls[0] <= polls[2] && polls[2] <= 2 * polls[0],
+                "{polls:?}"
+            ),
+        }
     }
 }
 
