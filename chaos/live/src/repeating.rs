@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
-use longhaul_client::{Client, Code};
+use longhaul_client::Client;
 use longhaul_proto::sidecar::{
     ActivityFilter, ActivityRequest, ActivityResponse, GetWorkItemsRequest, WorkItemFilters,
     work_item::Request,
@@ -107,7 +107,7 @@ async fn send(client: &Client, response: ActivityResponse) -> bool {
     match client.complete_activity(response).await {
         Ok(()) => true,
         // The node has ended or lost its leadership. The activity is delivered again.
-        Err(failure) if failure.is_transient() || failure.code == Code::Cancelled => false,
+        Err(failure) if failure.is_transient() => false,
         Err(failure) => {
             println!("{REFUSED}: {failure}");
             false

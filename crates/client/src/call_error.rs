@@ -59,7 +59,24 @@ impl CallError {
     pub fn is_transient(&self) -> bool {
         matches!(
             self.code,
-            Code::Unavailable | Code::Unknown | Code::DeadlineExceeded | Code::Internal
+            // The transport cancels the calls that it has not sent yet when a server closes the connection.
+            Code::Unavailable
+                | Code::Unknown
+                | Code::DeadlineExceeded
+                | Code::Internal
+                | Code::Cancelled
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_on_a_connection_that_closes_can_be_repeated() {
+        let error = |status| CallError::new("CompleteActivityTask", status);
+        assert!(error(Status::cancelled("operation was canceled")).is_transient());
+        assert!(!error(Status::permission_denied("no")).is_transient());
     }
 }
