@@ -4,6 +4,10 @@
 # Number of nodes: 1, or 3 and more. Two nodes would stop when either of them does, so they survive less than one.
 replicaCount: 3
 
+# Number of partitions of a new cluster: a power of two, at least 4 for each node that it will ever have. 0 stands for 32, or 4
+# for each node if that is more. A cluster that exists keeps its number.
+partitions: 0
+
 image:
   repository: longhaul
   # Defaults to the version of the chart.
@@ -144,6 +148,8 @@ restore:
   claimName: ""
   # The directory of one backup in the volume. By default, the newest one is restored.
   path: ""
+  # Number of partitions of the restored cluster. 0 keeps that of the backup.
+  partitions: 0
 
 # Prevents evictions of several nodes at a time, such as by `kubectl drain`.
 podDisruptionBudget:

@@ -276,6 +276,14 @@ impl Client {
         key_of(&self.story.instance)
     }
 
+    /// Starts the instance and waits for its end, without the reads of a script. Returns whether it has completed.
+    pub(crate) async fn run_once(mut self, input: &str) -> bool {
+        self.call_plainly(self.start_request(input, 0, None)).await;
+        let key = self.key();
+        let ended = self.router.client(&key).wait(&key, WaitFor::Ended).await;
+        ended.is_ok_and(|view| view.status == Status::Completed)
+    }
+
     async fn call_plainly(&mut self, request: Request) -> Answer {
         self.call(request, ReusePolicy::Default).await
     }

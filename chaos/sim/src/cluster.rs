@@ -10,6 +10,7 @@
 //! The nodes form their cluster, and its controller places the replicas. The nemesis injects faults, and has the operator
 //! add and remove nodes. Then the faults end, everything has to come to rest, and all replicas have to be equal.
 
+mod costs;
 mod host;
 mod nemesis;
 mod network;
@@ -22,5 +23,6 @@ mod process;
 mod quiescence;
 mod simulation;
 
+pub use costs::{Costs, costs};
 pub use plan::Trouble;
 pub use simulation::{has_trouble, run};

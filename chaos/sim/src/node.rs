@@ -1,5 +1,6 @@
 //! One process of a node: the node of a server, over a simulated disk, clock and source of randomness.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use longhaul_routing::Router;
 use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::task::JoinHandle;
 
 use crate::disk::ProcessDisk;
 use crate::plan::Plan;
@@ -168,6 +170,7 @@ fn components(world: &World, process: ProcessId, usual: Components) -> Component
             entries_in_flight_max: plan.entries_in_flight_max,
             risks_stale_early_turns: plan.risks_stale_early_turns,
             entry_commands_max: plan.entry_commands_max,
+            rebuild_page: plan.rebuild_page,
             queue_bytes_max: plan.queue_bytes_max,
             durable_checkpoint_bytes: plan.durable_checkpoint_bytes,
             // With one node, a caller that waits for a search blocks the simulation's only thread meanwhile (see
@@ -188,14 +191,7 @@ fn components(world: &World, process: ProcessId, usual: Components) -> Component
         worker_protocol: Box::new(move |partitions, _| {
             let transport = Arc::new(WorkerTransport::new(&world, process, partitions));
             if !world.plan().alone {
-                for id in partitions.count().all() {
-                    tokio::spawn(watch_leadership(
-                        world.clone(),
-                        process,
-                        partitions.clone(),
-                        id,
-                    ));
-                }
+                tokio::spawn(watch_replicas(world.clone(), process, partitions.clone()));
             }
             WorkerProtocol {
                 encoder: transport.clone(),
@@ -209,20 +205,23 @@ fn components(world: &World, process: ProcessId, usual: Components) -> Component
     }
 }
 
-/// Records each change of a replica's leadership, whenever the node has one.
-async fn watch_leadership(
-    world: World,
-    process: ProcessId,
-    partitions: Partitions,
-    id: PartitionId,
-) {
+/// Records each change of leadership of each replica that the node has or gets.
+async fn watch_replicas(world: World, process: ProcessId, partitions: Partitions) {
+    let mut watching: BTreeMap<PartitionId, JoinHandle<()>> = BTreeMap::new();
     loop {
-        if let Some(mut leadership) = partitions.hosted(id).map(|it| it.leadership()) {
-            leadership.mark_changed();
-            while leadership.changed().await.is_ok() {
-                let seen = *leadership.borrow_and_update();
-                world.observe(process, id, &seen);
-            }
+        watching.retain(|_, job| !job.is_finished());
+        for partition in partitions.all_hosted() {
+            watching.entry(partition.id()).or_insert_with(|| {
+                let (world, id, mut leadership) =
+                    (world.clone(), partition.id(), partition.leadership());
+                leadership.mark_changed();
+                tokio::spawn(async move {
+                    while leadership.changed().await.is_ok() {
+                        let seen = *leadership.borrow_and_update();
+                        world.observe(process, id, &seen);
+                    }
+                })
+            });
         }
         tokio::time::sleep(HOSTED_INTERVAL).await;
     }

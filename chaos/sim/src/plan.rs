@@ -57,6 +57,8 @@ pub struct Plan {
     pub early_turns: bool,
     /// Whether that is done although their answers may become stale.
     pub risks_stale_early_turns: bool,
+    /// Number of instances that a new leader reads at a time.
+    pub rebuild_page: usize,
 }
 
 /// The script of one client. The client continues it whenever the node is up.
@@ -237,6 +239,7 @@ impl Plan {
             retention: rng.millis(0, 20_000),
             early_turns: rng.percent(80),
             risks_stale_early_turns: rng.percent(50),
+            rebuild_page: rng.pick(&[1, 2, 512]),
         }
     }
 }

@@ -269,6 +269,8 @@ pub enum InjectedFault {
     Ends(u64, Ending),
     /// All machines lose power.
     Blackout,
+    /// A zone loses power, or is cut off.
+    ZoneFails(u64),
     /// A process is paused.
     Paused(u64),
     /// It is resumed.

@@ -356,6 +356,7 @@ fn coverage_of_mishap(mishap: &InjectedFault) -> &'static str {
         InjectedFault::Ends(_, Ending::Killed) => "killed",
         InjectedFault::Ends(_, Ending::PowerLost) => "power lost",
         InjectedFault::Blackout => "blackout",
+        InjectedFault::ZoneFails(_) => "zone failed",
         InjectedFault::Paused(_) => "paused",
         InjectedFault::Resumed(_) => "resumed",
         InjectedFault::Cut(ways) if ways.len() == 1 => "cut one way",

@@ -19,11 +19,12 @@ const REMEMBERED: [u64; 6] = [
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
-const MUST_HAPPEN: [&str; 42] = [
+const MUST_HAPPEN: [&str; 43] = [
     "stopped",
     "killed",
     "power lost",
     "blackout",
+    "zone failed",
     "disk failed",
     "paused",
     "resumed",

@@ -1,5 +1,7 @@
 //! Finds problems that need an operator's attention, from the state of the cluster and the reports of its nodes.
 
+mod replicas;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -34,6 +36,9 @@ pub(super) fn findings(
     findings.extend(observed.majority());
     findings.extend(observed.partitions());
     findings.extend(observed.down());
+    findings.extend(observed.behind());
+    findings.extend(observed.zones());
+    findings.extend(observed.few_partitions());
     findings.extend(observed.moves());
     findings.extend(observed.disks());
     findings.extend(observed.clocks());

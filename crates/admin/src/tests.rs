@@ -57,6 +57,7 @@ pub(super) fn of_nodes(count: u8) -> MadeUp {
         voters: replicas,
         changing: false,
         learners: [].into(),
+        behind: [].into(),
     };
     status.groups = [PartitionId(0), PartitionId(1)]
         .map(|partition| (partition, group.clone()))

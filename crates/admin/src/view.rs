@@ -88,6 +88,14 @@ impl ClusterView<'_> {
                 remove: change.remove.map(|node| node.0),
                 phase: phase_message(phase).into(),
             }),
+            behind: group
+                .into_iter()
+                .flat_map(|group| &group.behind)
+                .map(|(node, &snapshots)| wire::Behind {
+                    node: node.0,
+                    snapshots,
+                })
+                .collect(),
             learners: learners
                 .map(|(node, lag)| wire::Learner {
                     node: node.0,

@@ -27,7 +27,7 @@ use crate::target::{ScratchArgs, ScratchServer};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Number of a worker's slots of each kind.
-const SLOTS: NonZeroU32 = NonZeroU32::new(100).expect("not zero");
+pub(crate) const SLOTS: NonZeroU32 = NonZeroU32::new(100).expect("not zero");
 
 /// Arguments of `longhaul bench counts`.
 #[derive(Debug, Args)]
@@ -125,7 +125,7 @@ fn positive_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-async fn start_worker(
+pub(crate) async fn start_worker(
     server: &ScratchServer,
     registry: Registry,
     slots: Slots,
@@ -136,23 +136,31 @@ async fn start_worker(
 
 /// Runs `count` hello5 orchestrations, one after the other.
 async fn run_alone(server: &ScratchServer, count: u64) -> anyhow::Result<Figures> {
-    let client = Client::connect(&server.endpoint()?).await?;
+    run_hello5(std::slice::from_ref(server), NonZeroUsize::MIN, count).await
+}
+
+/// Runs `count` hello5 orchestrations through these servers in rotation. The figures have the CPU time of the first one.
+pub(crate) async fn run_hello5(
+    servers: &[ScratchServer],
+    at_a_time: NonZeroUsize,
+    count: u64,
+) -> anyhow::Result<Figures> {
+    let mut clients = Vec::new();
+    for server in servers {
+        clients.push(Client::connect(&server.endpoint()?).await?.into());
+    }
+    let process = servers.first().and_then(ScratchServer::process);
     let plan = Plan {
         count: 5,
         ..Plan::default()
     };
-    let run = Run::new(vec![client.into()], Scenario::Hello5, plan, 0, TIMEOUT);
+    let run = Run::new(clients, Scenario::Hello5, plan, 0, TIMEOUT);
     let load = Load {
         pace: Pace::counted(count),
-        runners: NonZeroUsize::MIN,
+        runners: at_a_time,
         drain_max: TIMEOUT,
     };
-    let readings = drive(
-        load,
-        || run.runner(),
-        || Usage::read(server.process(), None),
-    )
-    .await;
+    let readings = drive(load, || run.runner(), || Usage::read(process, None)).await;
     check(&Errors::of(&readings.counts))?;
     Ok(Figures::of(&readings))
 }

@@ -8,6 +8,7 @@
 //! sequence       a long orchestration: cost of an activity compared with one in a short orchestration
 //! cluster        three nodes compared with one: throughput, cost, latency while leaders move or a node is down
 //! counts         what hello5 waits for and how work is shared: syncs, round trips, workers, fairness, backlog
+//! scale          what hello5 costs in clusters of several sizes: frames, entries, syncs, wake-ups, CPU
 //! ```
 //!
 //! All of them use the public protocol over real sockets, so `run` can measure any server that implements it. If there
@@ -41,7 +42,7 @@
 //! | `orchestrations_to_empty_calls`, `actions_to_empty_calls` | rate per second, divided by the rate of empty calls |
 //!
 //! The JSON of the other benchmarks is that of [`idle::Report`], [`restart::Report`], [`stored::Report`],
-//! [`sequence::Report`], [`cluster::Report`] and [`counts::Report`].
+//! [`sequence::Report`], [`cluster::Report`], [`counts::Report`] and [`scale::Report`].
 
 pub mod cluster;
 pub mod counts;
@@ -51,6 +52,7 @@ pub mod load;
 mod orchestrators;
 mod output;
 pub mod restart;
+pub mod scale;
 pub mod sequence;
 pub mod stored;
 mod target;
@@ -84,6 +86,8 @@ enum Command {
     Cluster(cluster::ClusterArgs),
     /// Count the syncs and round trips of an orchestration, and how fairly work is shared
     Counts(counts::CountsArgs),
+    /// Count what an orchestration costs in clusters of several sizes on this machine
+    Scale(scale::ScaleArgs),
     /// Serve an empty gRPC call, the unit of cost, until standard input is closed
     #[command(hide = true)]
     EmptyServer(empty_call::ServerArgs),
@@ -106,6 +110,7 @@ pub fn run(args: BenchArgs) -> anyhow::Result<ExitCode> {
             Command::Sequence(args) => unless_interrupted(sequence::run(args)).await,
             Command::Cluster(args) => unless_interrupted(cluster::run(args)).await,
             Command::Counts(args) => unless_interrupted(counts::run(args)).await,
+            Command::Scale(args) => unless_interrupted(scale::run(args)).await,
             Command::EmptyServer(args) => empty_call::serve(args).await,
         }
     });
@@ -127,7 +132,7 @@ impl Command {
             Self::Cluster(args) => {
                 builder.worker_threads(args.threads().get());
             }
-            Self::Counts(_) => {
+            Self::Counts(_) | Self::Scale(_) => {
                 builder.worker_threads(load::threads_default().get());
             }
             Self::Idle(_) | Self::Restart(_) | Self::Sequence(_) | Self::EmptyServer(_) => {}

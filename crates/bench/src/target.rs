@@ -16,7 +16,7 @@ use longhaul_process::Process;
 use tokio::time::timeout;
 
 use own_hub::OwnHub;
-pub(super) use scratch::{ScratchArgs, ScratchServer, Stop, free_ports};
+pub(super) use scratch::{ScratchArgs, ScratchServer, Stop, free_port};
 
 use longhaul_cli::SignInArgs;
 

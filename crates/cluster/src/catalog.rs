@@ -200,7 +200,24 @@ pub enum Refusal {
     RevocationsFull,
 }
 
+/// The version of the protocol from which on controllers start from the present placement, and choose among the moves.
+const PLACES_FROM_PRESENT: u32 = 6;
+
 impl Catalog {
+    /// Returns whether a member may run release 0.2, whose controller moves all replicas to their places on the hash ring.
+    pub(crate) fn may_place_by_ring(&self) -> bool {
+        self.protocol < PLACES_FROM_PRESENT
+    }
+
+    /// Returns how many of [`Plan::next_moves`] all members accept.
+    pub(crate) fn move_choices(&self) -> usize {
+        if self.may_place_by_ring() {
+            1
+        } else {
+            usize::MAX
+        }
+    }
+
     /// Creates the catalog of a cluster without members.
     #[must_use]
     pub fn new(spec: ClusterSpec) -> Self {
@@ -246,7 +263,8 @@ impl Catalog {
                 Ok(Reply::Done)
             }
             Command::Move { partition, change } => {
-                self.change_plan(partition, |plan| plan.begin(change))
+                let choices = self.move_choices();
+                self.change_plan(partition, |plan| plan.begin(change, choices))
             }
             Command::Switch { partition, add } => {
                 self.change_plan(partition, |plan| plan.switch(add))

@@ -5,7 +5,7 @@
 //!
 //! | observed | step |
 //! |---|---|
-//! | the placement computed for the usable nodes differs from the wanted one | make it the wanted placement |
+//! | the wanted placement does not fit the usable nodes | want the one that needs the fewest moves |
 //! | a partition's replicas are not on the wanted nodes, and the nodes concerned take part in no move | begin a move |
 //! | a move whose new replica is not in its group | add it to the group as a learner |
 //! | a move whose new replica has nearly all of the log | record that the voters change now |
@@ -13,7 +13,7 @@
 //! | voters that differ from those after the move | change the voters |
 //! | voters that are those after the move | record the end of the move |
 //! | a learner that belongs to no move | remove it from its group |
-//! | a leader other than the wanted one, while both nodes have been up for long enough | transfer leadership |
+//! | a leader other than the wanted one, while both nodes have been up for long enough and no replica is behind | transfer leadership |
 //! | a leaving member without replicas | record that it is gone |
 
 #[cfg(test)]
@@ -81,6 +81,8 @@ pub struct Group {
     pub changing: bool,
     /// The replicas that do not vote, and how many entries each of them lacks, if known.
     pub learners: BTreeMap<NodeId, Option<u64>>,
+    /// The replicas that get a snapshot or lack much of the log, and how many snapshots each was sent since it fell behind.
+    pub behind: BTreeMap<NodeId, u32>,
 }
 
 /// A step towards the wanted state. A step may be done twice and may fail, because the next pass computes all steps
@@ -129,7 +131,7 @@ pub fn steps(catalog: &Catalog, observed: &Observed, config: &Config) -> Vec<Ste
         .filter_map(|(partition, plan)| pass.next_of_move(partition, plan))
         .collect();
     steps.extend(pass.new_moves());
-    steps.extend(pass.transfer());
+    steps.extend(pass.transfers());
     steps.extend(pass.departures());
     steps
 }
@@ -156,13 +158,38 @@ impl Pass<'_> {
         if candidates.len() < replicas.min(holding.unwrap_or_default()) {
             return None;
         }
-        let placement = Placement::new(spec.partitions, replicas, &candidates);
-        let wanted = spec.partitions.all();
-        let wanted: Vec<_> = wanted.map(|it| placement.replicas(it).to_vec()).collect();
-        let differs = wanted.iter().zip(&self.catalog.plans);
-        let mut differs = differs.filter(|(wanted, plan)| **wanted != plan.wanted);
-        let changed = differs.next().is_some();
-        changed.then_some(wanted)
+        let from =
+            |present: &[Vec<NodeId>]| Placement::from_present(present, replicas, &candidates);
+        let wanted: Vec<_> = self.plans().map(|(_, plan)| plan.wanted.clone()).collect();
+        let placement = if holding == Some(0) {
+            Placement::first(spec.partitions, replicas, &candidates)
+        } else if from(&wanted).into_replicas() == wanted {
+            return None;
+        } else if self.catalog.may_place_by_ring() {
+            Placement::new(spec.partitions, replicas, &candidates)
+        } else {
+            from(&Vec::from_iter(
+                self.plans().map(|(id, plan)| self.present(id, plan)),
+            ))
+        };
+        Some(placement.into_replicas()).filter(|it| *it != wanted)
+    }
+
+    /// Returns the nodes that have the replicas of a partition, or are getting them; the leader first.
+    fn present(&self, partition: PartitionId, plan: &Plan) -> Vec<NodeId> {
+        let is_given_up = plan.learner().is_some_and(|node| !self.is_usable(node));
+        let mut nodes = if is_given_up {
+            plan.voters.clone()
+        } else {
+            plan.next_voters()
+        };
+        let leader = self
+            .observed
+            .groups
+            .get(&partition)
+            .map(|group| group.leader);
+        nodes.sort_by_key(|node| (plan.wanted.first() != Some(node), leader != Some(*node)));
+        nodes
     }
 
     /// Returns whether a node may hold replicas: it is neither leaving, nor has it been down for too long.
@@ -198,7 +225,9 @@ impl Pass<'_> {
             Phase::CatchingUp => match change.add {
                 Some(node) if !group.voters.contains(&node) => match group.learners.get(&node) {
                     None => Some(Step::AddLearner { partition, node }),
-                    Some(Some(lag)) if *lag <= LAG_MAX => Some(switch(partition, change.add)),
+                    Some(Some(lag)) if *lag <= LAG_MAX && !group.behind.contains_key(&node) => {
+                        Some(switch(partition, change.add))
+                    }
                     Some(_) => None,
                 },
                 _ => Some(switch(partition, change.add)),
@@ -228,7 +257,7 @@ impl Pass<'_> {
             voters.contains(node) && group.voters.contains(node) && self.is_up(*node)
         };
         let candidates = plan.wanted.iter().chain(voters).copied().filter(stay);
-        candidates.min_by_key(|node| !self.may_lead(*node))
+        candidates.min_by_key(|node| (group.behind.contains_key(node), !self.may_lead(*node)))
     }
 
     /// Returns the moves to begin. A node takes part in one move at a time.
@@ -238,17 +267,31 @@ impl Pass<'_> {
         let mut busy: BTreeSet<NodeId> = nodes.flatten().collect();
         let mut steps = Vec::new();
         for (partition, plan) in self.plans() {
-            let Some(change) = plan.next_move() else {
-                continue;
-            };
-            let nodes: Vec<NodeId> = [change.add, change.remove].into_iter().flatten().collect();
-            let free = nodes.iter().all(|node| !busy.contains(node));
-            if free && self.may_begin(plan, change) {
-                busy.extend(nodes);
+            let nodes = |change: &Move| [change.add, change.remove].into_iter().flatten();
+            let is_free = |change: &Move| nodes(change).all(|node| !busy.contains(&node));
+            let mut moves = self.best_moves(plan).into_iter();
+            if let Some(change) = moves.find(|it| is_free(it) && self.may_begin(plan, *it)) {
+                busy.extend(nodes(&change));
                 steps.push(Step::Decide(Command::Move { partition, change }));
             }
         }
         steps
+    }
+
+    /// Returns the next moves of a partition after which its replicas are in the most zones. Those that replace a lost or leaving
+    /// replica come first.
+    fn best_moves(&self, plan: &Plan) -> Vec<Move> {
+        let zones = |change: &Move| {
+            let voters = plan.voters_after(*change).into_iter();
+            BTreeSet::from_iter(voters.map(|node| self.catalog.members.zone(node).ok_or(node)))
+                .len()
+        };
+        let mut moves = plan.next_moves();
+        moves.truncate(self.catalog.move_choices());
+        let most = moves.iter().map(zones).max();
+        moves.retain(|change| Some(zones(change)) == most);
+        moves.sort_by_key(|change| change.remove.is_some_and(|node| self.is_usable(node)));
+        moves
     }
 
     /// Returns whether the nodes that keep or get a replica in a move are up. A node that loses its replica in a later move
@@ -264,18 +307,25 @@ impl Pass<'_> {
         down.all(|node| is_replaced(node) && has_majorities)
     }
 
-    /// Returns one transfer at most, so that a call is delayed by one transfer at most.
-    fn transfer(&self) -> Option<Step> {
-        self.plans().find_map(|(partition, plan)| {
+    /// Returns the transfers of leadership to the wanted leaders. A node takes part in one at a time.
+    fn transfers(&self) -> Vec<Step> {
+        let mut busy = BTreeSet::new();
+        let transfers = self.plans().filter_map(|(partition, plan)| {
             let group = self.observed.groups.get(&partition)?;
-            let to = self.wanted_leader(plan)?;
+            let (from, to) = (group.leader, self.wanted_leader(plan, group)?);
             let settled = plan.moving.is_none() && !group.changing && group.voters.contains(&to);
-            let leaving = !self.may_lead(group.leader);
+            // Another leader would have to begin a snapshot anew, and has not held its log for it.
+            let catches_up = group.behind.keys().any(|node| self.is_up(*node));
             // Do not wait if the current leader should not lead, because an operator may want to stop that node.
-            let steady = leaving || (self.is_steady(to) && self.is_steady(group.leader));
-            (settled && steady && group.leader != to)
-                .then_some(Step::TransferLeader { partition, to })
-        })
+            let steady =
+                !self.may_lead(from) || (self.is_steady(to) && self.is_steady(from) && !catches_up);
+            let is_free = !busy.contains(&from) && !busy.contains(&to);
+            (settled && steady && from != to && is_free).then(|| {
+                busy.extend([from, to]);
+                Step::TransferLeader { partition, to }
+            })
+        });
+        transfers.collect()
     }
 
     /// Returns a step for each leaving member that has no replica and is to get none.
@@ -292,10 +342,12 @@ impl Pass<'_> {
         })
     }
 
-    /// Returns the first wanted node that may lead and is up.
-    fn wanted_leader(&self, plan: &Plan) -> Option<NodeId> {
+    /// Returns the first wanted node that may lead, is up and is not behind.
+    fn wanted_leader(&self, plan: &Plan, group: &Group) -> Option<NodeId> {
         let mut wanted = plan.wanted.iter().copied();
-        wanted.find(|node| self.may_lead(*node) && self.is_up(*node))
+        wanted.find(|node| {
+            self.may_lead(*node) && self.is_up(*node) && !group.behind.contains_key(node)
+        })
     }
 
     fn may_lead(&self, node: NodeId) -> bool {

@@ -244,7 +244,11 @@ impl Meta {
         let group = Group::start(GroupSetup {
             id: GROUP,
             node: setup.me.node,
-            config: setup.group_config,
+            // The catalog is small, so a snapshot of it is cheap.
+            config: GroupConfig {
+                holds_log: false,
+                ..setup.group_config
+            },
             log: setup.log,
             machine: Box::new(machine),
             network: setup.network,

@@ -109,6 +109,7 @@ impl Groups {
                 voters: plan.founders.clone(),
                 changing: false,
                 learners: BTreeMap::new(),
+                behind: BTreeMap::new(),
             });
             let mut alive = group.voters.iter().filter(|node| up.contains(node));
             if !up.contains(&group.leader)

@@ -8,6 +8,13 @@ use toml::de::DeValue;
 use super::value::{Value, quoted};
 use crate::ListenAddress;
 
+/// Returns a good number of partitions for a cluster of this many nodes: at least 32, and at least 4 for each node.
+#[must_use]
+pub fn partitions_for(nodes: usize) -> u32 {
+    let partitions = nodes.saturating_mul(4).clamp(32, 1024).next_power_of_two();
+    u32::try_from(partitions).unwrap_or(1024)
+}
+
 /// An optional short name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Label(pub Option<String>);

@@ -57,10 +57,12 @@ impl Key {
 /// Prefix of Longhaul's environment variables.
 pub(super) const VARIABLE_PREFIX: &str = "LONGHAUL_";
 
-/// Variables of Azure's emulator, each with the key that it sets.
-pub(super) const ALIASES: [(&str, &str); 2] = [
+/// Variables of Azure's emulator and of the chart, each with the key that it sets.
+pub(super) const ALIASES: [(&str, &str); 3] = [
     ("DTS_TASK_HUB_NAMES", "hubs.create"),
     ("DTS_USE_DYNAMIC_TASK_HUBS", "hubs.dynamic"),
+    // Without `__`, so that an image of an earlier release ignores it.
+    ("LONGHAUL_INITIAL_PARTITIONS", "cluster.initial_partitions"),
 ];
 
 /// Sets `telemetry.log_level`. Other Rust programs read this variable too.

@@ -32,7 +32,7 @@ use longhaul_auth::Role;
 
 pub use address::{InvalidAddress, ListenAddress, OptionalAddress};
 pub use auth::{Anonymous, Audit, ClientTls, Grants, Issuer, Issuers, OptionalFile, SignIn};
-pub use cluster::{Label, OptionalPlace, OptionalTls, Peer, Tls};
+pub use cluster::{Label, OptionalPlace, OptionalTls, Peer, Tls, partitions_for};
 pub use dashboard::{HostNames, TraceUrl};
 pub use document::changes;
 pub use document::{default_file, reference_page, schema};

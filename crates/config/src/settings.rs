@@ -24,7 +24,7 @@ const LEASE_MIN: &str = "15s";
 /// The maximum delay of a work item that is not parked; a parked one must not be offered more often.
 const PARK_RETRY_MIN: &str = "60s";
 
-fn is_partition_count(count: &u32) -> bool {
+pub(super) fn is_partition_count(count: &u32) -> bool {
     u16::try_from(*count).is_ok_and(|count| PartitionCount::new(count).is_some())
 }
 
@@ -59,6 +59,9 @@ settings! {
     cluster: Cluster {
         /// Number of partitions that instances are divided into. Fixed when the cluster is formed.
         partitions: u32 = 8, that_is("a power of two from 1 to 1024", is_partition_count);
+        /// Number of partitions of a new cluster, if `cluster.partitions` is not set; 0 for its default. A cluster or a backup with
+        /// another number keeps that. `longhaul cluster init` and the chart set it.
+        initial_partitions: u32 = 0, that_is("0 or a power of two up to 1024", |count| *count == 0 || is_partition_count(count));
         /// Number of replicas of each partition, each on another node. Fixed when the cluster is formed.
         replicas: u32 = 3, that_is("1, 3 or 5", |count| matches!(count, 1 | 3 | 5));
         /// Name of this node, unique in the cluster. Defaults to the host name.
@@ -83,6 +86,9 @@ settings! {
         /// How long a node may be down before its replicas are created again on other nodes, if there are enough of
         /// them.
         replace_after: Duration = "10m";
+        /// Bytes per second at which this node sends snapshots to replicas that are new or far behind, to all of them together. It
+        /// has to be above the rate at which a partition's log grows.
+        snapshot_rate: ByteCount = "64MiB", at_least("64KiB");
         /// TLS between nodes, `{ certificate = "…", key = "…", authorities = "…", name = "…" }`: three PEM files, and
         /// the DNS name in the certificates, in which `{node}` stands for the id of the node. `off` for connections
         /// without TLS. In the environment: `certificate=…,key=…,authorities=…,name=…`.
@@ -322,6 +328,10 @@ settings! {
         /// Memory for the newest records, which then need not be read back from disk; `auto` for 1/32 of
         /// `memory.limit`, at most 64MiB.
         cache_size: MemorySize = "auto";
+        /// Size of the log of one partition up to which its leader keeps entries for a replica that is away or gets a snapshot;
+        /// `auto` for the size of the partition, at least 1GiB. Entries are never kept once the log takes more than a quarter of
+        /// the free disk space.
+        hold_max: MemorySize = "auto";
         /// Whether new log files are filled with zeros, for disks on which the first write to a block is slow.
         prewrite: bool = false;
         /// Time that is added to every sync, to try out a slower disk. Not for production.
@@ -338,14 +348,14 @@ settings! {
         /// not written yet are in the write-ahead log.
         checkpoint_interval: Duration = "1s", at_most("10s");
         /// Memory for instances, of all partitions together. The least recently used ones leave it and are read from
-        /// disk when needed. `auto` for 1/8 of `memory.limit`, at most 256MiB.
+        /// disk when needed. `auto` for 1/8 of `memory.limit`.
         instance_memory: MemorySize = "auto";
-        /// Memory for blocks that were read from disk; `auto` for 1/32 of `memory.limit`, at most 64MiB.
+        /// Memory for blocks that were read from disk; `auto` for 1/32 of `memory.limit`.
         block_cache: MemorySize = "auto";
         /// Memory for rows that RocksDB has not written to its files yet (memtables), of all partitions together;
-        /// `auto` for 1/32 of `memory.limit`, at most 64MiB.
+        /// `auto` for 1/32 of `memory.limit`, at most 512MiB.
         write_buffers: MemorySize = "auto", at_least("64KiB");
-        /// The same for one partition, at most `storage.write_buffers`; `auto` for a quarter of that.
+        /// The same for one partition, at most `storage.write_buffers`; `auto` for a quarter of that, at most 16MiB.
         partition_write_buffer: MemorySize = "auto", at_least("64KiB");
         /// Number of threads that write and compact RocksDB's files.
         background_jobs: u32 = 2, within(1, 64);

@@ -9,6 +9,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::keys::{self, Key};
 use super::problem::{Problem, did_you_mean, none_of};
+use super::settings::is_partition_count;
 use super::value::{LogLevel, Value};
 use super::{Config, ConfigError, misspelt, otel};
 
@@ -110,6 +111,11 @@ impl Loaded {
         }
         self.read_environment(environment, &mut problems);
         none_of(problems)?;
+        let is_default = *self.origin("cluster.partitions") == Origin::Default;
+        let cluster = &mut self.config.cluster;
+        if is_default && is_partition_count(&cluster.initial_partitions) {
+            cluster.partitions = cluster.initial_partitions;
+        }
         self.warnings
             .extend(self.config.auth.risks().into_iter().map(Problem));
         Ok(self)

@@ -409,3 +409,27 @@ fn risky_settings_of_sign_in_work_and_are_warned_of() {
     let verified = format!("{email}, claims = {{ email_verified = true }}");
     assert_eq!(warnings(secure, &verified), "");
 }
+
+#[test]
+fn the_initial_number_of_partitions_yields_to_the_fixed_one() {
+    let partitions = |text: &str| {
+        let variables = [("LONGHAUL_INITIAL_PARTITIONS".to_owned(), "64".to_owned())];
+        let loaded = Loaded::parse(
+            Config::server(),
+            Path::new("a.toml"),
+            text,
+            variables.into_iter(),
+        );
+        let loaded = loaded.expect("valid");
+        (
+            loaded.config.cluster.partitions,
+            *loaded.origin("cluster.partitions") == Origin::Default,
+        )
+    };
+    assert_eq!(partitions(""), (64, true));
+    assert_eq!(partitions("[cluster]\npartitions = 8\n"), (8, false));
+    assert_eq!(
+        [1, 8, 9, 16, 999].map(partitions_for),
+        [32, 32, 64, 64, 1024]
+    );
+}

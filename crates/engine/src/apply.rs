@@ -134,6 +134,12 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
             context.tables.remove_outbox(target, through);
             Reply::Done
         }
+        Command::AckOutboxes(lanes) => {
+            for (target, through) in lanes {
+                context.tables.remove_outbox(target, through);
+            }
+            Reply::Done
+        }
         Command::RaiseFeatureLevel(level) => {
             let partition = context.tables.partition_mut();
             partition.level = partition.level.max(level);

@@ -116,6 +116,12 @@ pub(crate) fn number(due: Timestamp, counter: u64) -> u64 {
     (u64::try_from(due.seconds).unwrap_or(0) << COUNTER_BITS) | (counter % (1 << COUNTER_BITS))
 }
 
+/// Returns the number of a tombstone that is moved to another partition, where it gets this `counter`.
+#[must_use]
+pub fn renumbered(number: u64, counter: u64) -> u64 {
+    (number >> COUNTER_BITS << COUNTER_BITS) | (counter % (1 << COUNTER_BITS))
+}
+
 /// Returns the number of a reference in [`List::KeptBlobs`]. If two have the same, both blobs are kept.
 pub(crate) fn kept_number(reference: &str) -> u64 {
     xxh3_64(reference.as_bytes())

@@ -169,6 +169,8 @@ pub enum Command {
         /// Number of the last message it has.
         through: u64,
     },
+    /// The same for several partitions. Needs [`FeatureLevel::V0_3`].
+    AckOutboxes(Vec<(PartitionId, u64)>),
     /// From now on, the partition follows the rules of this level, unless it follows later ones already.
     RaiseFeatureLevel(FeatureLevel),
     /// Ends instances whose termination no worker has processed in time.

@@ -122,6 +122,7 @@ pub fn may_reach(command: &Command, key: &InstanceKey, instance: &Instance) -> b
         Command::SignalEntity { .. }
         | Command::ReleaseOperations(_)
         | Command::AckOutbox { .. }
+        | Command::AckOutboxes(_)
         | Command::RaiseFeatureLevel(_)
         | Command::Blobs { .. } => false,
     }

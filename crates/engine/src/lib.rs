@@ -45,7 +45,7 @@ pub use feature_level::FeatureLevel;
 pub use instance::{Dialect, Instance, Status};
 pub use key::InstanceKey;
 pub use now::Now;
-pub use outstanding::outstanding;
+pub use outstanding::{outstanding, outstanding_messages, outstanding_of};
 pub use requests::RequestId;
 pub use tables::{TableFault, Tables};
 pub use view::InstanceView;

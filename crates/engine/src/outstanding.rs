@@ -34,27 +34,50 @@ pub fn outstanding(
     limit: usize,
     now: impl Into<Now>,
 ) -> Result<Page, TableFault> {
-    let now = now.into().not_before(tables.partition().clock).real();
+    let now = now.into();
     let keys = tables.active(after, limit)?;
     let mut page = Page::default();
     for key in &keys {
-        if key.id.is_entity() {
-            of_entity(tables, key, now, &mut page.effects)?;
-        } else {
-            of_instance(tables, key, now, &mut page.effects)?;
-        }
+        outstanding_of(tables, key, now, &mut page.effects)?;
     }
     if keys.len() == limit {
         page.next = keys.last().cloned();
     } else {
-        let targets: Vec<_> = tables.partition().sent.keys().copied().collect();
-        for target in targets {
-            if !tables.outbox(target, 0, 1)?.is_empty() {
-                page.effects.push(Effect::OutboxGrew { target });
-            }
-        }
+        page.effects.extend(outstanding_messages(tables)?);
     }
     Ok(page)
+}
+
+/// Adds the outstanding work of one instance or entity to `effects`.
+///
+/// # Errors
+/// [`TableFault`] if the state cannot be read.
+pub fn outstanding_of(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    now: Now,
+    effects: &mut Vec<Effect>,
+) -> Result<(), TableFault> {
+    let now = now.not_before(tables.partition().clock).real();
+    match key.id.is_entity() {
+        true => of_entity(tables, key, now, effects),
+        false => of_instance(tables, key, now, effects),
+    }
+}
+
+/// Returns an effect for each partition for which there are messages in the outbox.
+///
+/// # Errors
+/// [`TableFault`] if the state cannot be read.
+pub fn outstanding_messages(tables: &mut dyn Tables) -> Result<Vec<Effect>, TableFault> {
+    let targets: Vec<_> = tables.partition().sent.keys().copied().collect();
+    let mut effects = Vec::new();
+    for target in targets {
+        if !tables.outbox(target, 0, 1)?.is_empty() {
+            effects.push(Effect::OutboxGrew { target });
+        }
+    }
+    Ok(effects)
 }
 
 fn of_instance(

@@ -1,11 +1,13 @@
 //! Searches over all partitions, in pages and in either direction. Each partition searches by itself and reports the
 //! position that it reached. A merged page ends at the position that all partitions have reached.
+//!
+//! Each partition is asked for its share of the page. Only those that may have more of it are asked again.
 
 use futures::future::try_join_all;
 use longhaul_engine::query::TimePosition;
 use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
-use longhaul_routing::Router;
+use longhaul_routing::{Router, share_of};
 use longhaul_types::HubId;
 
 use crate::filter::Filter;
@@ -32,25 +34,51 @@ pub(crate) async fn search(
     beyond: Option<TimePosition>,
     limit: usize,
 ) -> Result<Found, Refusal> {
-    let mut found = Found {
-        views: Vec::new(),
-        next: beyond,
-    };
-    let order = wanted.order;
     let homes = router.all();
-    for _ in 0..ROUNDS_MAX {
-        let left = limit - found.views.len();
-        let asked = homes
+    let share = share_of(limit, homes.len());
+    let asked = homes
+        .iter()
+        .map(|client| client.search(wanted.clone(), direction, beyond.clone(), share));
+    let mut pages = try_join_all(asked).await?;
+    for _ in 1..ROUNDS_MAX {
+        let missing = missing(&pages, wanted.order, direction, limit);
+        let short = homes
             .iter()
-            .map(|client| client.search(wanted.clone(), direction, found.next.clone(), left));
-        let round = merge(try_join_all(asked).await?, order, direction, left);
-        found.views.extend(round.views);
-        found.next = round.next;
-        if found.next.is_none() || found.views.len() >= limit {
+            .zip(&mut pages)
+            .zip(missing)
+            .filter(|(_, missing)| *missing > 0);
+        let asked = short.map(|((client, page), missing)| async move {
+            let beyond = page.reached.clone();
+            let more = client
+                .search(wanted.clone(), direction, beyond, missing)
+                .await;
+            more.map(|more| {
+                page.found.extend(more.found);
+                page.reached = more.reached;
+            })
+        });
+        if try_join_all(asked).await?.is_empty() {
             break;
         }
     }
-    Ok(found)
+    Ok(merge(pages, wanted.order, direction, limit))
+}
+
+/// Returns for each partition how many further matches of it can be among the first `limit`.
+fn missing(pages: &[SearchPage], order: Order, direction: Direction, limit: usize) -> Vec<usize> {
+    let views = pages.iter().flat_map(|page| &page.found);
+    let mut positions: Vec<TimePosition> = views.map(|view| position(view, order)).collect();
+    positions.sort_unstable();
+    let up_to = |reached: &TimePosition| match direction {
+        Direction::Forwards => positions.partition_point(|it| it <= reached),
+        Direction::Backwards => positions.len() - positions.partition_point(|it| it < reached),
+    };
+    let missing = pages.iter().map(|page| {
+        page.reached
+            .as_ref()
+            .map_or(0, |it| limit.saturating_sub(up_to(it)))
+    });
+    missing.collect()
 }
 
 /// Number of matching instances that are counted for a response.
@@ -189,6 +217,28 @@ mod tests {
             found: found.iter().copied().map(view).collect(),
             reached: reached.map(at),
         }
+    }
+
+    #[test]
+    fn only_partitions_that_have_stopped_within_the_page_are_asked_again() {
+        let pages = [
+            partition(&[9, 8], Some(8)),
+            partition(&[7, 2], Some(2)),
+            partition(&[6], None),
+        ];
+        assert_eq!(
+            missing(&pages, Order::Created, Direction::Backwards, 4),
+            [2, 0, 0]
+        );
+        assert_eq!(
+            missing(&pages, Order::Created, Direction::Backwards, 9),
+            [7, 4, 0]
+        );
+        let pages = [partition(&[1, 2], Some(2)), partition(&[3, 9], Some(9))];
+        assert_eq!(
+            missing(&pages, Order::Created, Direction::Forwards, 3),
+            [1, 0]
+        );
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! The jobs that run for as long as a node: deleting the content of removed hubs, retention, removing purged data
-//! from the disk, the disk reserve for the next start, and looking for a second cluster.
+//! from the disk, limiting held logs, the disk reserve for the next start, and looking for a second cluster.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use longhaul_config::Config;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::data_dir::DataDir;
+use crate::held_logs::HeldLogs;
 use crate::hubs::{deletion, retention};
 use crate::node::Node;
 use crate::reclaim::Reclaimer;
@@ -58,8 +59,16 @@ impl Background {
             membership::peers(config),
             node.catalog.clone(),
         );
+        let held_logs = HeldLogs {
+            partitions: node.partitions.clone(),
+            files: node.files.clone(),
+            disk: node.machine.disk.clone(),
+            log_dir: data.wal_dir(),
+            bytes_max: config.wal.hold_max.set().map(|it| it.0),
+        };
         Self {
             jobs: vec![
+                AbortOnDropHandle::new(tokio::spawn(held_logs.run())),
                 AbortOnDropHandle::new(tokio::spawn(asking)),
                 AbortOnDropHandle::new(tokio::spawn(deletion)),
                 AbortOnDropHandle::new(tokio::spawn(retention)),

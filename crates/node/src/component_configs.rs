@@ -1,5 +1,6 @@
 //! Derives the settings of each component from the configuration of the node.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -87,6 +88,7 @@ fn group_config(config: &Config, checkpoint_thread: BlockingThread) -> GroupConf
         election_timeout_max: silence_max * 3,
         quorum_loss_probe_interval: silence_max * 6,
         checkpoint_thread,
+        holds_log: config.wal.hold_max.set().is_none_or(|max| max.0 > 0),
         ..GroupConfig::default()
     }
 }
@@ -96,6 +98,7 @@ fn remote_config(config: &Config, snapshot_thread: BlockingThread) -> RemoteConf
     RemoteConfig {
         beat: config.cluster.election_timeout / 5,
         beat_clock: HeartbeatClock::System,
+        snapshot_bytes_per_second: NonZeroU64::new(config.cluster.snapshot_rate.0),
         snapshot_thread,
         ..RemoteConfig::default()
     }
@@ -107,7 +110,9 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
     longhaul_partition::Config {
         checkpoint_thread: machine.blocking,
         search_thread: machine.blocking,
-        unwritten_bytes_max: memory.unwritten,
+        unwritten_bytes_max: memory
+            .of_replica(config.cluster.partitions as usize)
+            .unwritten,
         queue_bytes_max: bytes(memory.messages).min(usual.queue_bytes_max),
         checkpoint_interval: config.storage.checkpoint_interval,
         turn_lease_max: config.work_items.orchestration_lease_max,
@@ -151,13 +156,18 @@ pub(crate) fn wal_config(
     }
 }
 
-pub(crate) fn storage_config(config: &Config, memory: &Plan) -> longhaul_storage::Config {
+pub(crate) fn storage_config(
+    config: &Config,
+    memory: &Plan,
+    first_partitions: u16,
+) -> longhaul_storage::Config {
     longhaul_storage::Config {
         block_cache_bytes: bytes(memory.block_cache),
         write_buffers_bytes: bytes(memory.write_buffers),
         partition_write_buffer_bytes: bytes(memory.partition_write_buffer),
         background_jobs: u16::try_from(config.storage.background_jobs).unwrap_or(u16::MAX),
         open_files_max: Shares::of_process().database_files,
+        first_partitions,
     }
 }
 

@@ -24,6 +24,11 @@ pub trait Disk: Send + Sync {
         dir: &Path,
         config: &longhaul_storage::Config,
     ) -> Result<Arc<dyn Store>, TableFault>;
+
+    /// Returns the free space of the file system with `dir`, if it is known.
+    fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
 }
 
 /// The files of the operating system, with the state in RocksDB.
@@ -40,5 +45,10 @@ impl Disk for RealDisk {
         config: &longhaul_storage::Config,
     ) -> Result<Arc<dyn Store>, TableFault> {
         Ok(Arc::new(RocksStore::open(dir, config)?))
+    }
+
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        let disk = rustix::fs::statvfs(dir).ok()?;
+        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 }

@@ -14,6 +14,7 @@ use crate::component_configs::{storage_config, wal_config};
 use crate::data_dir::{DataDir, Fresh, Reserve};
 use crate::full_disk;
 use crate::machine::Machine;
+use crate::membership::Member;
 use crate::readiness::Readiness;
 
 /// The key under which the state stores the identity of its node.
@@ -71,10 +72,11 @@ impl Files {
     pub(crate) async fn open(
         config: &Config,
         data: &DataDir,
-        identity: Identity,
+        member: &Member,
         machine: &Machine,
         readiness: Option<&Readiness>,
     ) -> anyhow::Result<Self> {
+        let identity = member.identity;
         let (disk, wal_config) = (machine.disk.clone(), wal_config(config, data, machine));
         let owner = longhaul_wal::Identity {
             cluster_id: identity.cluster.0,
@@ -83,7 +85,7 @@ impl Files {
         let open_log = move || Ok(disk.open_log(wal_config.clone(), owner)?);
         let (disk, storage) = (
             machine.disk.clone(),
-            storage_config(config, &machine.memory),
+            storage_config(config, &machine.memory, member.first_partitions()),
         );
         let (dir, has_log) = (data.state_dir(), data.identity().has_log);
         let open_store = move || {

@@ -18,8 +18,8 @@ pub fn check(loaded: &Loaded, spec: &ClusterSpec) -> anyhow::Result<Option<Findi
     let (formed, asked) = (spec.partitions.get(), loaded.config.cluster.partitions);
     if let Some(by) = source_of("cluster.partitions").filter(|_| u32::from(formed) != asked) {
         anyhow::bail!(
-            "the cluster was formed with {formed} partitions, but {by} asks for {asked}; the number never changes, so \
-             drop the setting or choose another data directory with --data"
+            "the cluster was formed with {formed} partitions, but {by} asks for {asked}; drop the setting, \
+             choose another data directory with --data, or restore a backup with `longhaul restore --partitions {asked}`"
         );
     }
     let (formed, asked) = (spec.replicas, loaded.config.cluster.replicas);

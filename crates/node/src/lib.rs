@@ -5,7 +5,7 @@
 //! Machine    ─┤                    ├─► files           the write-ahead log and the state
 //! PeerPort   ─┼─► Node::start ─────┼─► replicas        starts and removes partitions as the catalog says
 //! Components ─┘                    ├─► hubs            the task hubs
-//!                                  └─► background      retention, erasing, and the reserve on the disk
+//!                                  └─► background      retention, erasing, held logs, and the reserve on the disk
 //! restore                          fills a data directory from a backup
 //! ```
 //!
@@ -24,6 +24,7 @@ pub mod findings;
 pub mod formed_settings;
 mod full_disk;
 pub mod gauges;
+mod held_logs;
 pub mod hubs;
 mod machine;
 pub mod membership;

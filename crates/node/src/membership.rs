@@ -114,6 +114,15 @@ pub(crate) async fn become_member(
 }
 
 impl Member {
+    /// Returns the number of partitions if this node has founded a cluster in which every node has all of them, or else 0.
+    pub(crate) fn first_partitions(&self) -> u16 {
+        let small = self
+            .first
+            .as_ref()
+            .filter(|it| it.nodes.len() <= it.spec.replicas.into());
+        small.map_or(0, |it| it.spec.partitions.get())
+    }
+
     /// Creates the links with other nodes, and the network of Raft groups over them.
     ///
     /// # Errors

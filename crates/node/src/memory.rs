@@ -11,3 +11,4 @@ mod limit;
 mod plan;
 
 pub use plan::Plan;
+pub(crate) use plan::ReplicaShare;

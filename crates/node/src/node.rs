@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::background::Background;
-use crate::component_configs::{Components, RETRY_TIMEOUT, bytes};
+use crate::component_configs::{Components, RETRY_TIMEOUT};
 use crate::data_dir::DataDir;
 use crate::files::Files;
 use crate::gauges::{HubNames, MemoryGauges, NodeGauges, WorkGauges};
@@ -100,7 +100,7 @@ impl Node {
         let spec = membership::cluster_spec(config, &*machine.randomness)?;
         let (member, port) =
             membership::become_member(config, data, endpoints, spec, machine).await?;
-        let files = Files::open(config, data, member.identity, machine, Some(readiness)).await?;
+        let files = Files::open(config, data, &member, machine, Some(readiness)).await?;
         check_log(&files.wal)?;
         data.note_log()?;
         let connections = member.connect(port, &setup.components)?;
@@ -138,7 +138,7 @@ impl Node {
         if member.among_others {
             machine.clock.wait_for_others();
         }
-        let partitions = setup.partitions(id, &catalog.borrow().spec, network, &files);
+        let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone(), &files);
         let payload_limits = payload_limits::follow(&catalog);
         let protocol = (components.worker_protocol)(&partitions, &payload_limits);
         let router = Router::new(RouterSetup {
@@ -159,6 +159,10 @@ impl Node {
             catalog.clone(),
             data.format_raiser(),
             partitions.downgrade(),
+            {
+                let awaited = router.awaited_nodes();
+                move || network.ping_only_neighbours(awaited)
+            },
             machine.blocking,
         );
 
@@ -312,8 +316,7 @@ impl NodeSetup<'_> {
             node,
             files: files.clone(),
             outbox_transport: (self.components.outbox_transport)(router),
-            resident_bytes_max: bytes(self.machine.memory.instances)
-                / usize::from(partitions.count().get()),
+            memory: self.machine.memory,
             partitions,
             absent: Mutex::default(),
             diverged: Mutex::default(),

@@ -207,7 +207,7 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
             .after(observation.not_ready(), Instant::now());
         // Replicas that are added later do not matter: the cluster does not count them as voters until they have caught
         // up.
-        self.caught_up |= not_ready.is_none();
+        self.caught_up |= not_ready.is_none() && !observation.behind && observation.unreached == 0;
         not_ready
     }
 }

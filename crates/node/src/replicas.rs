@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::files::Files;
+use crate::memory;
 
 /// Pause after a failed pass.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -33,8 +34,8 @@ pub(crate) struct Replicas {
     pub(crate) partitions: Partitions,
     pub(crate) files: Files,
     pub(crate) outbox_transport: Arc<dyn OutboxTransport>,
-    /// Memory for the instances of one partition, in bytes.
-    pub(crate) resident_bytes_max: usize,
+    /// The memory that the replicas share.
+    pub(crate) memory: memory::Plan,
     /// Partitions without a replica and without data on this node.
     pub(crate) absent: Mutex<BTreeSet<PartitionId>>,
     /// Partitions whose replica on this node has diverged.
@@ -76,8 +77,16 @@ impl Replicas {
                 failed += 1;
             }
         }
+        let share = self.share_of_memory(catalog);
+        for partition in self.partitions.all_hosted() {
+            partition.limit_memory(share.instances, share.unwritten);
+        }
         self.update_metrics(failed);
         outcome
+    }
+
+    fn share_of_memory(&self, catalog: &Catalog) -> memory::ReplicaShare {
+        self.memory.of_replica(catalog.held_by(self.node).count())
     }
 
     /// Updates the metrics after a pass.
@@ -95,7 +104,7 @@ impl Replicas {
     ) -> anyhow::Result<()> {
         self.absent.lock().remove(&partition);
         let (store, count) = (self.files.store.clone(), catalog.spec.partitions);
-        let resident_bytes_max = self.resident_bytes_max;
+        let resident_bytes_max = self.share_of_memory(catalog).instances;
         let tables = self.files.blocking.run(move || {
             let rows = store.partition(partition)?;
             PartitionTables::open(
@@ -251,5 +260,6 @@ fn as_led(partition: &Partition) -> controller::Group {
         voters: membership.voters.into_iter().collect(),
         changing: membership.changing,
         learners: membership.learners,
+        behind: partition.group().behind(),
     }
 }

@@ -8,8 +8,8 @@
 //!
 //! The new cluster has its own id and secrets, so that it refuses completion tokens and other nodes of the original
 //! cluster. The Raft group of each partition starts with the restored state and this node as its only voter. Other
-//! nodes join the running cluster later and get replicas as usual. The number of partitions, the ids of task hubs and
-//! the numbers of messages are those of the backup. The new cluster does not know what the original cluster did after
+//! nodes join the running cluster later and get replicas as usual. The ids of task hubs are those of the backup, and so is
+//! the number of partitions unless another one is asked for. The new cluster does not know what the original cluster did after
 //! the backup, so the two must not serve the same workers and clients at the same time.
 
 pub(crate) mod first_start;
@@ -31,11 +31,12 @@ use longhaul_cluster::meta::{self, Meta};
 use longhaul_config::{Config, Release};
 use longhaul_replication::{Applied, NodeId, initial_state};
 use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
+use longhaul_storage::repartition::repartition;
 use longhaul_storage::rows::{RowBatch, Rows};
 use longhaul_storage::{Store, keys};
-use longhaul_types::{HubId, HubName, PartitionId};
+use longhaul_types::{HubId, HubName, PartitionCount, PartitionId};
 
-use crate::component_configs::Components;
+use crate::component_configs::{Components, storage_config};
 use crate::data_dir::{DataDir, Restoring};
 use crate::files::Files;
 use crate::machine::Machine;
@@ -45,6 +46,9 @@ use crate::replicas::LeaderOps;
 
 /// Size of the batches in which rows are written.
 const BATCH_BYTES: usize = 4 << 20;
+
+/// The directory in which the partitions of a backup are while their rows are divided among another number.
+const OLD_PARTITIONS: &str = "old-partitions";
 
 /// A backup that is complete and undamaged.
 pub struct Backup {
@@ -77,7 +81,13 @@ impl Backup {
 }
 
 /// Restores `backup` into the configured data directory, which must have no data. After an error, it still has none.
-pub async fn restore(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Result<()> {
+/// The new cluster has this number of `partitions`.
+pub async fn restore(
+    backup: &Backup,
+    partitions: u32,
+    config: &Config,
+    machine: &Machine,
+) -> anyhow::Result<()> {
     let manifest = &backup.manifest;
     ensure!(
         manifest.rows_format == EARLIER_ROWS_FORMAT
@@ -89,7 +99,7 @@ pub async fn restore(backup: &Backup, config: &Config, machine: &Machine) -> any
     let mut alone = config.clone();
     alone.node.data_dir = restoring.draft();
     alone.cluster.peers.clear();
-    alone.cluster.partitions = manifest.cluster.partitions;
+    alone.cluster.partitions = partitions;
     alone.cluster.replicas = manifest.cluster.replicas;
     match fill(backup, &alone, machine).await {
         Ok(()) => Ok(restoring.finish()?),
@@ -123,15 +133,38 @@ async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Re
         clients: config.listen.grpc.clone(),
     };
     let mut spec = membership::cluster_spec(config, &*machine.randomness)?;
+    let count = spec.partitions;
     first_start::name_backup(&mut spec.cluster_id, manifest.fingerprint());
     let (member, port) =
         membership::become_member(config, &mut data, endpoints, spec, machine).await?;
-    let files = Files::open(config, &data, member.identity, machine, None).await?;
+    let files = Files::open(config, &data, &member, machine, None).await?;
     let (from, partitions) = (backup.dir.clone(), manifest.partitions.clone());
     let (store, node) = (files.store.clone(), member.identity.node);
-    let imported = files
-        .blocking
-        .run(move || import_all(&*store, &from, &partitions, node));
+    let (disk, dir) = (
+        machine.disk.clone(),
+        config.node.data_dir.join(OLD_PARTITIONS),
+    );
+    let storage = storage_config(config, &machine.memory, 0);
+    let imported = files.blocking.run(move || {
+        let old = u16::try_from(partitions.len())
+            .ok()
+            .and_then(PartitionCount::new);
+        let old = old.context("the number of the backup's partitions is not a power of two")?;
+        if old == count {
+            return import_all(&*store, &from, &partitions, node);
+        }
+        let as_backed_up = disk.open_store(
+            &dir,
+            &longhaul_storage::Config {
+                first_partitions: old.get(),
+                ..storage
+            },
+        )?;
+        import_all(&*as_backed_up, &from, &partitions, node)?;
+        repartition(&*as_backed_up, old, &*store, count)?;
+        drop(as_backed_up);
+        Ok(std::fs::remove_dir_all(&dir)?)
+    });
     imported.await??;
     data.note_log()?;
     if manifest.rows_format > EARLIER_ROWS_FORMAT {

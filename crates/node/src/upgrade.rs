@@ -25,11 +25,12 @@ pub fn level(catalog: &Catalog) -> FeatureLevel {
     }
 }
 
-/// Starts the job. It ends when the upgrade is over.
+/// Starts the job. It calls `then` and ends when the upgrade is over.
 pub(crate) fn finish_when_possible(
     mut catalog: watch::Receiver<Arc<Catalog>>,
     format: FormatRaiser,
     partitions: WeakPartitions,
+    then: impl FnOnce() + Send + 'static,
     blocking: BlockingThread,
 ) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
@@ -44,6 +45,7 @@ pub(crate) fn finish_when_possible(
         if let Some(partitions) = partitions.upgrade() {
             partitions.allow_level(FeatureLevel::CURRENT);
         }
+        then();
         loop {
             let format = format.clone();
             match blocking.run(move || format.raise()).await {

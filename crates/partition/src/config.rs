@@ -19,7 +19,10 @@ pub struct Config {
     pub entry_bytes_max: usize,
     /// Size of the waiting commands above which new work is refused, in bytes.
     pub queue_bytes_max: usize,
-    /// Size of the changes in memory above which they are written before the next entry is applied, in bytes.
+    /// Number of active instances that a new leader reads at a time.
+    pub rebuild_page: usize,
+    /// Size of the changes in memory above which they are written before the next entry is applied, in bytes, until
+    /// [`crate::Partition::limit_memory`] sets another one.
     pub unwritten_bytes_max: u64,
     /// How often changed records are written to storage; zero writes them after every entry.
     pub checkpoint_interval: Duration,
@@ -82,6 +85,7 @@ impl Default for Config {
             entry_commands_max: 512,
             entry_bytes_max: 1 << 20,
             queue_bytes_max: 64 << 20,
+            rebuild_page: 512,
             unwritten_bytes_max: 16 << 20,
             checkpoint_interval: Duration::from_secs(1),
             checkpoint_thread: BlockingThread::Pool,

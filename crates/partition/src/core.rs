@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use longhaul_engine::{FeatureLevel, Now, Reply, TableFault};
 use longhaul_replication::Leadership;
@@ -78,7 +79,9 @@ pub(crate) struct Shared {
     /// Counts the answers to early turns that are dropped.
     pub(crate) early_turns_dropped: metrics::Counter,
     pub(crate) timers_changed: Notify,
-    pub(crate) outbox_changed: BTreeMap<PartitionId, Notify>,
+    pub(crate) outbox_changed: Notify,
+    /// See [`Config::unwritten_bytes_max`].
+    pub(crate) unwritten_bytes_max: AtomicU64,
     /// The current leader, as far as the tasks of this replica have followed. Closed when they have ended.
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) on_fault: OnFault,
@@ -123,10 +126,8 @@ impl Shared {
         if notifications.timers {
             self.timers_changed.notify_one();
         }
-        for target in notifications.outbox {
-            if let Some(changed) = self.outbox_changed.get(&target) {
-                changed.notify_one();
-            }
+        if notifications.outbox {
+            self.outbox_changed.notify_one();
         }
     }
 

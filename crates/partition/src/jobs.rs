@@ -1,7 +1,6 @@
 //! Background tasks of a replica. Most of them have work only while the replica leads.
 
 use std::future::pending;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -12,10 +11,10 @@ use tokio::task::JoinHandle;
 
 use crate::checkpoint;
 use crate::clock::fresh_number;
-use crate::core::Core;
+use crate::core::{Core, Shared};
 use crate::dispatch::{Dispatcher, RedeliveryPolicy};
 use crate::leader::{EarlierLeases, Leader, Notifications};
-use crate::outbox::{self, OutboxTransport};
+use crate::outbox;
 use crate::partition::{OVERDUE_INTERVAL, Partition};
 use crate::proposer;
 
@@ -24,6 +23,9 @@ const TIMERS_PER_COMMAND_MAX: usize = 256;
 
 /// Maximum time that the timer task sleeps, so that no timer waits for long after a clock was set.
 const SLEEP_MAX: Duration = Duration::from_secs(30);
+
+/// Pause between two pages that a new leader reads, in which commands get the partition's lock.
+const PAGE_PAUSE: Duration = Duration::from_millis(1);
 
 /// Pause before timers are proposed again after a failure.
 const TIMERS_PAUSE: Duration = Duration::from_millis(100);
@@ -54,26 +56,16 @@ pub(crate) enum LastCheckpoint {
 
 impl Jobs {
     /// Starts the tasks of a replica. They update `leadership` after they have followed a change of leaders.
-    pub(crate) fn spawn(
-        partition: &Partition,
-        outbox_transport: &Arc<dyn OutboxTransport>,
-        leadership: watch::Sender<Leadership>,
-    ) -> Self {
+    pub(crate) fn spawn(partition: &Partition, leadership: watch::Sender<Leadership>) -> Self {
         let Partition { shared, group } = partition.clone();
         let (end_checkpoints, checkpoints_end) = watch::channel(false);
-        let mut others = vec![
+        let others = vec![
             tokio::spawn(follow_leadership(partition.clone(), leadership)),
             tokio::spawn(run_timers(partition.clone())),
             tokio::spawn(take_back_overdue(partition.clone())),
             tokio::spawn(remind_streams(partition.clone())),
+            tokio::spawn(outbox::run(shared.clone())),
         ];
-        for target in shared.outbox_changed.keys() {
-            others.push(tokio::spawn(outbox::run(
-                shared.clone(),
-                *target,
-                outbox_transport.clone(),
-            )));
-        }
         Self {
             proposer: tokio::spawn(proposer::run(shared.clone(), group.clone())),
             checkpoints: tokio::spawn(checkpoint::run(shared, group, checkpoints_end)),
@@ -128,7 +120,7 @@ async fn remind_streams(Partition { shared, .. }: Partition) {
 async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>) {
     let shared = &partition.shared;
     let mut leadership = partition.group.leadership();
-    // Ends when the leases of earlier leaders are known.
+    // Ends when all work is read, and the leases of earlier leaders are known.
     let mut taking_over: BoxFuture<'_, ()> = pending().boxed();
     loop {
         let now = *leadership.borrow_and_update();
@@ -146,10 +138,8 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
                     true => EarlierLeases::Possible,
                     false => EarlierLeases::None,
                 };
-                if earlier == EarlierLeases::Possible {
-                    taking_over = partition.offer_withheld().boxed();
-                }
-                Leader::rebuild(
+                taking_over = take_over(&partition, earlier).boxed();
+                Leader::new(
                     now.term,
                     Dispatcher::new(
                         shared.id,
@@ -163,7 +153,14 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
                     shared.now(),
                     &mut notifications,
                 )
-                .map(|rebuilt| *leader = Some(rebuilt))
+                .and_then(|new| {
+                    // At once, so that a small partition is never seen without its work.
+                    let limit = shared.config.rebuild_page;
+                    leader
+                        .insert(new)
+                        .read_page(tables, limit, shared.now(), &mut notifications)
+                        .map(drop)
+                })
             } else {
                 Ok(())
             }
@@ -185,6 +182,29 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
                 },
                 () = &mut taking_over => taking_over = pending().boxed(),
             }
+        }
+    }
+}
+
+/// Takes over the work and the leases of earlier leaders.
+async fn take_over(partition: &Partition, earlier: EarlierLeases) {
+    let leases = async {
+        if earlier == EarlierLeases::Possible {
+            partition.offer_withheld().await;
+        }
+    };
+    tokio::join!(biased; leases, read_pages(&partition.shared));
+}
+
+async fn read_pages(shared: &Shared) {
+    loop {
+        tokio::time::sleep(PAGE_PAUSE).await;
+        let (limit, now) = (shared.config.rebuild_page, shared.now());
+        let has_more = shared.with_leader(|leader, tables, notifications| {
+            leader.read_page(tables, limit, now, notifications)
+        });
+        if has_more != Some(true) {
+            return;
         }
     }
 }

@@ -1,22 +1,22 @@
 //! State of the replica that leads. It is not replicated: it carries out effects, replies to waiting callers and offers
 //! work.
 
+mod rebuild;
+
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
-use longhaul_engine::history::read::time_of;
-use longhaul_engine::instance::Activity;
-use longhaul_engine::lists::map;
 use longhaul_engine::{
     Command, Effect, Entity, FeatureLevel, InstanceKey, InstanceView, Now, Reply, TableFault,
-    Tables, dispatch, outstanding,
+    Tables, dispatch,
 };
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
-use crate::dispatch::{Class, Delayed, Dispatcher, Item, Offer, WorkKind};
+use self::rebuild::Unread;
+use crate::dispatch::{Class, Delayed, Dispatcher, Offer, WorkKind};
 use crate::timers::{Alarm, By, Timers};
 use crate::waiters::Waiters;
 
@@ -26,9 +26,6 @@ const SET_BACK_MIN: Duration = Duration::from_secs(1);
 /// How often an alarm that needs a later feature level checks whether the upgrade is over.
 const UPGRADE_POLL: Duration = Duration::from_secs(5);
 
-/// Number of instances that are read in one step when leadership begins.
-const REBUILD_PAGE: usize = 1_024;
-
 #[derive(Debug)]
 pub(crate) struct Leader {
     /// Term of this leadership.
@@ -36,8 +33,13 @@ pub(crate) struct Leader {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) timers: Timers,
     pub(crate) waiters: Waiters,
-    /// Partitions for which there are messages in the outbox, and since when.
+    /// Partitions for which there are messages to deliver, and since when.
     pub(crate) outbox: BTreeMap<PartitionId, Timestamp>,
+    /// The last delivered message for each partition, until it is removed from the outbox.
+    pub(crate) delivered: BTreeMap<PartitionId, u64>,
+    /// `None` once all work from before this leadership is known.
+    unread: Option<Unread>,
+    earlier: EarlierLeases,
     /// Activities from before this leadership, until it is known which of them are leased.
     withheld: Vec<Offer>,
     /// How far the partition's time was ahead of the real time when the time was last read.
@@ -58,7 +60,7 @@ pub(crate) enum EarlierLeases {
 pub(crate) struct Notifications {
     pub(crate) work: Vec<(HubId, WorkKind, Class)>,
     pub(crate) timers: bool,
-    pub(crate) outbox: Vec<PartitionId>,
+    pub(crate) outbox: bool,
 }
 
 /// The work item that a command completes, determined before the command is applied.
@@ -163,86 +165,6 @@ impl Due {
 }
 
 impl Leader {
-    /// Builds the leader's state from the replicated state.
-    pub(crate) fn rebuild(
-        term: u64,
-        dispatcher: Dispatcher,
-        tables: &mut dyn Tables,
-        earlier: EarlierLeases,
-        now: Now,
-        notifications: &mut Notifications,
-    ) -> Result<Self, TableFault> {
-        let mut leader = Self {
-            term,
-            dispatcher,
-            timers: Timers::default(),
-            waiters: Waiters::default(),
-            outbox: BTreeMap::new(),
-            withheld: Vec::new(),
-            ahead: now.ahead,
-        };
-        leader.dispatcher.time_is(now.at);
-        let mut after = None;
-        loop {
-            let page = outstanding(tables, after.as_ref(), REBUILD_PAGE, now)?;
-            for effect in page.effects {
-                let since = ready_since(tables, &effect)?;
-                leader
-                    .dispatcher
-                    .ready_since(since.map(|since| since + now.ahead));
-                match earlier {
-                    EarlierLeases::Possible => {
-                        leader.run_or_withhold(tables, effect, notifications)?
-                    }
-                    EarlierLeases::None => leader.run(tables, effect, notifications)?,
-                }
-            }
-            match page.next {
-                Some(next) => after = Some(next),
-                None => break,
-            }
-        }
-        leader.dispatcher.ready_since(None);
-        notifications.timers = true;
-        notifications.work.extend(leader.dispatcher.take_woken());
-        Ok(leader)
-    }
-
-    fn run_or_withhold(
-        &mut self,
-        tables: &mut dyn Tables,
-        effect: Effect,
-        notifications: &mut Notifications,
-    ) -> Result<(), TableFault> {
-        let (item, class) = match effect {
-            Effect::ActivityReady {
-                key,
-                seq,
-                name,
-                version,
-            } => {
-                let class = activity_class(tables, &key, name, version)?;
-                (Item::Activity(key, seq), class)
-            }
-            other => return self.run(tables, other, notifications),
-        };
-        self.withheld.extend(self.dispatcher.withhold(item, class));
-        Ok(())
-    }
-
-    /// Returns whether it is still unknown which activities from before this leadership are leased.
-    pub(crate) fn is_withholding(&self) -> bool {
-        !self.withheld.is_empty()
-    }
-
-    /// Offers the activities from before this leadership that are not leased.
-    pub(crate) fn offer_withheld(&mut self, notifications: &mut Notifications) {
-        for offer in std::mem::take(&mut self.withheld) {
-            self.dispatcher.offer_withheld(offer);
-        }
-        notifications.work.extend(self.dispatcher.take_woken());
-    }
-
     /// Follows a command that was applied.
     pub(crate) fn observe(
         &mut self,
@@ -259,7 +181,9 @@ impl Leader {
             self.delay(delayed, notifications);
         }
         for effect in effects {
-            self.run(tables, effect, notifications)?;
+            if !self.read_early(tables, &effect, now, notifications)? {
+                self.run(tables, effect, notifications)?;
+            }
         }
         notifications.work.extend(self.dispatcher.take_woken());
         Ok(())
@@ -335,7 +259,7 @@ impl Leader {
             Effect::OutboxGrew { target } => {
                 if let Entry::Vacant(nothing) = self.outbox.entry(target) {
                     nothing.insert(self.dispatcher.now);
-                    notifications.outbox.push(target);
+                    notifications.outbox = true;
                 }
             }
         }
@@ -505,27 +429,6 @@ fn activity_class(
 ) -> Result<Class, TableFault> {
     let is_first = tables.instance(key)?.is_some_and(|it| it.turns == 1);
     Ok(Class::new(name, version, None).first(is_first))
-}
-
-/// Returns since when the work of an effect has been ready, in real time; `None` if it is not known.
-fn ready_since(tables: &mut dyn Tables, effect: &Effect) -> Result<Option<Timestamp>, TableFault> {
-    Ok(match effect {
-        Effect::ActivityReady { key, seq, .. } => {
-            let activity = map::get::<Activity>(tables, key, *seq)?;
-            activity.map(|activity| activity.scheduled_at)
-        }
-        Effect::TurnReady { key, .. } => {
-            let instance = tables.instance(key)?;
-            instance.map(|instance| {
-                let message = instance.inbox.front();
-                let arrived = message.and_then(|message| time_of(&message.event));
-                // A rewound instance has work without a message.
-                let arrived = arrived.unwrap_or(instance.updated_at);
-                arrived.max(instance.scheduled_start.unwrap_or(arrived))
-            })
-        }
-        _ => None,
-    })
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod apply_digest;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -103,7 +104,7 @@ impl Machine for PartitionMachine {
     }
 
     fn relief(&mut self) -> Option<Relief> {
-        let max = self.shared.config.unwritten_bytes_max;
+        let max = self.shared.unwritten_bytes_max.load(Ordering::Relaxed);
         if self.unwritten <= max {
             return None;
         }

@@ -1,20 +1,30 @@
 //! Sends messages to other partitions in order. Each message is sent until the target has received it, and takes effect
 //! once.
+//!
+//! Delivered messages are removed from the outbox a little later, those for all targets in one command. That is safe, because a
+//! target drops the numbers that it has seen.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::StreamExt;
+use futures::future::{BoxFuture, join_all};
+use futures::stream::FuturesUnordered;
 use longhaul_engine::message::Message;
-use longhaul_engine::{Command, Reply, Tables};
+use longhaul_engine::{Command, FeatureLevel, Reply, Tables};
 use longhaul_types::{PartitionId, Timestamp, limits};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::core::Shared;
 use crate::errors::ProposeError;
 
 /// Pause before a delivery is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// Delivered messages are removed after this time, or once there are this many, so that few of them are written to storage.
+const ACK_DELAY: Duration = Duration::from_secs(1);
+const ACK_MESSAGES: usize = 64;
 
 /// Delivers messages to the leaders of other partitions.
 pub trait OutboxTransport: Send + Sync + 'static {
@@ -34,98 +44,135 @@ pub trait OutboxTransport: Send + Sync + 'static {
     }
 }
 
-/// The outcome of a proposed acknowledgement.
-type Acknowledged = oneshot::Receiver<Result<Reply, ProposeError>>;
+/// Delivers the messages of a replica while it leads. Never returns.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    // Number of the messages that were delivered since the last acknowledgement.
+    let delivered = watch::Sender::new(0);
+    tokio::join!(biased; deliver_all(&shared, &delivered), acknowledge_all(&shared, &delivered));
+}
 
-/// Delivers the messages for one partition. Never returns.
-pub(crate) async fn run(
-    shared: Arc<Shared>,
-    target: PartitionId,
-    outbox_transport: Arc<dyn OutboxTransport>,
-) {
-    let changed = shared
-        .outbox_changed
-        .get(&target)
-        .expect("every other partition has a notifier");
-    // Of the newest acknowledgement, which includes all earlier ones.
-    let mut acknowledged = None;
+/// Runs a future for each target that has messages. Never returns.
+async fn deliver_all(shared: &Shared, delivered: &watch::Sender<usize>) {
+    let (mut lanes, mut running) = (FuturesUnordered::new(), BTreeSet::new());
     loop {
         tokio::select! {
             biased;
-            () = changed.notified() => {}
-            // The acknowledgement was lost, so the delivered messages are still in the outbox. Unless they are
-            // delivered again, they stay there until another message is sent.
-            () = lost(&mut acknowledged) => {}
-        }
-        let (mut after, mut since) = (0, None);
-        while let Some((first, messages)) = next(&shared, target, after, since) {
-            // If these are all messages in the outbox, any further one is newer than this time.
-            let all = messages.len() < limits::DELIVERY_MESSAGES_MAX;
-            let later = all.then(|| shared.now().at);
-            let _under_way = shared.shipping.begin().await;
-            match outbox_transport
-                .deliver(shared.id, target, first, messages)
-                .await
-            {
-                Ok(through) if through + 1 >= first => {
-                    (after, since) = (through, later);
-                    acknowledged = Some(acknowledge(&shared, target, through));
-                }
-                Ok(through) => {
-                    tracing::error!(
-                        source = %shared.id,
-                        %target,
-                        first,
-                        through,
-                        "the target lacks messages that it had confirmed; retrying in 50 ms"
-                    );
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                Err(error) => {
-                    tracing::debug!(
-                        source = %shared.id,
-                        %target,
-                        %error,
-                        "could not deliver messages; retrying in 50 ms"
-                    );
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
+            Some(target) = lanes.next() => drop(running.remove(&target)),
+            () = shared.outbox_changed.notified() => {
+                let targets = shared.with_leader(|leader, _, _| Ok(Vec::from_iter(leader.outbox.keys().copied())));
+                let new = targets.into_iter().flatten().filter(|target| running.insert(*target));
+                lanes.extend(new.map(|target| deliver(shared, target, delivered)));
             }
         }
     }
 }
 
-fn acknowledge(shared: &Shared, target: PartitionId, through: u64) -> Acknowledged {
-    let (caller, outcome) = oneshot::channel();
-    let command = Command::AckOutbox { target, through };
-    // If the queue refuses the command, it drops the caller. That looks like any other lost outcome.
-    drop(shared.queue.push(command, Some(caller), usize::MAX));
-    outcome
+/// Delivers the messages for one partition, and returns it when there are no more.
+async fn deliver(
+    shared: &Shared,
+    target: PartitionId,
+    delivered: &watch::Sender<usize>,
+) -> PartitionId {
+    let (source, mut received, mut since) = (shared.id, None, None);
+    while let Some((first, messages)) = next(shared, target, received.take(), since) {
+        let count = messages.len();
+        // If these are all messages in the outbox, any further one is newer than this time.
+        let later = (count < limits::DELIVERY_MESSAGES_MAX).then(|| shared.now().at);
+        let _under_way = shared.shipping.begin().await;
+        match shared
+            .outbox_transport
+            .deliver(source, target, first, messages)
+            .await
+        {
+            Ok(through) if through + 1 >= first => {
+                (received, since) = (Some(through), later);
+                delivered.send_modify(|all| *all += count);
+                continue;
+            }
+            Ok(through) => tracing::error!(
+                %source,
+                %target,
+                first,
+                through,
+                "the target lacks messages that it had confirmed; retrying in 50 ms"
+            ),
+            Err(error) => {
+                tracing::debug!(%source, %target, %error, "could not deliver messages; retrying in 50 ms")
+            }
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    target
 }
 
-/// Returns [`RETRY_DELAY`] after an acknowledgement has failed or its outcome was lost. Never returns if it was
-/// committed.
-async fn lost(acknowledged: &mut Option<Acknowledged>) {
-    let committed = match acknowledged {
-        Some(outcome) => matches!(outcome.await, Ok(Ok(_))),
-        None => true,
-    };
-    *acknowledged = None;
-    if committed {
-        std::future::pending().await
+/// Removes delivered messages from the outbox. Never returns.
+async fn acknowledge_all(shared: &Shared, delivered: &watch::Sender<usize>) {
+    let mut count = delivered.subscribe();
+    loop {
+        drop(count.wait_for(|count| *count > 0).await);
+        drop(tokio::time::timeout(ACK_DELAY, count.wait_for(|count| *count >= ACK_MESSAGES)).await);
+        delivered.send_replace(0);
+        while !acknowledge(shared).await {
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
     }
-    tokio::time::sleep(RETRY_DELAY).await;
+}
+
+/// Proposes to remove the delivered messages. Returns false if that has to be repeated.
+async fn acknowledge(shared: &Shared) -> bool {
+    let lanes = shared.with_leader(|leader, _, _| Ok(Vec::from_iter(leader.delivered.clone())));
+    let Some(lanes) = lanes.filter(|lanes| !lanes.is_empty()) else {
+        return true;
+    };
+    let commands = acknowledgements(&lanes, *shared.allowed_level.lock());
+    let outcomes = commands.into_iter().map(|command| {
+        let (caller, outcome) = oneshot::channel();
+        // If the queue refuses the command, it drops the caller. That looks like any other lost outcome.
+        drop(shared.queue.push(command, Some(caller), usize::MAX));
+        outcome
+    });
+    let is_committed = join_all(outcomes)
+        .await
+        .iter()
+        .all(|it| matches!(it, Ok(Ok(_))));
+    if is_committed {
+        shared.with_leader(|leader, _, _| {
+            for (target, through) in lanes {
+                if leader.delivered.get(&target) == Some(&through) {
+                    leader.delivered.remove(&target);
+                }
+            }
+            Ok(())
+        });
+    }
+    is_committed
+}
+
+/// Returns the commands that acknowledge these lanes, for nodes that support `level`.
+fn acknowledgements(lanes: &[(PartitionId, u64)], level: FeatureLevel) -> Vec<Command> {
+    match level {
+        FeatureLevel::V0_2 => lanes
+            .iter()
+            .map(|&(target, through)| Command::AckOutbox { target, through })
+            .collect(),
+        FeatureLevel::V0_3 => vec![Command::AckOutboxes(lanes.to_vec())],
+    }
 }
 
 /// Returns the next messages to deliver, and the number of the first one. Returns `None` if there are none, or if this
-/// replica does not lead. `since` is a time before which none of them was added, if one is known.
+/// replica does not lead. `received` is the target's answer to the last delivery. `since` is a time before which none of the next
+/// messages was added, if one is known.
 fn next(
     shared: &Shared,
     target: PartitionId,
-    after: u64,
+    received: Option<u64>,
     since: Option<Timestamp>,
 ) -> Option<(u64, Vec<Message>)> {
     shared.with_leader(|leader, tables, _| {
+        leader
+            .delivered
+            .extend(received.map(|through| (target, through)));
+        let after = leader.delivered.get(&target).copied().unwrap_or(0);
         let rows = tables.outbox(target, after, limits::DELIVERY_MESSAGES_MAX)?;
         let Some((first, _)) = rows.first() else {
             leader.outbox.remove(&target);
@@ -160,36 +207,4 @@ pub(crate) fn received(reply: &Reply) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn an_acknowledgement_that_is_not_known_to_be_committed_is_made_again() {
-        let refused: Result<Reply, ProposeError> = Err(ProposeError::Unknown("leadership is lost"));
-        for outcome in [Some(refused), None] {
-            let (caller, acknowledged) = oneshot::channel();
-            let mut acknowledged = Some(acknowledged);
-            assert!(lost(&mut acknowledged).now_or_never().is_none());
-            assert!(acknowledged.is_some(), "there is no outcome yet");
-            match outcome {
-                Some(outcome) => drop(caller.send(outcome)),
-                None => drop(caller),
-            }
-            lost(&mut acknowledged).await;
-            assert!(acknowledged.is_none());
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn one_that_is_committed_is_not() {
-        let (caller, acknowledged) = oneshot::channel();
-        drop(caller.send(Ok(Reply::Done)));
-        for mut acknowledged in [Some(acknowledged), None] {
-            let again = tokio::time::timeout(100 * RETRY_DELAY, lost(&mut acknowledged));
-            again.await.expect_err("nothing to be done");
-            assert!(acknowledged.is_none());
-        }
-    }
-}
+mod tests;

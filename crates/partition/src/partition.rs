@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -591,6 +592,18 @@ impl Partition {
         }
     }
 
+    /// Sets how many bytes of instances stay in memory after a checkpoint, and how many bytes of changes may be unwritten.
+    pub fn limit_memory(&self, resident_bytes_max: usize, unwritten_bytes_max: u64) {
+        self.shared
+            .core
+            .lock()
+            .tables
+            .limit_residents(resident_bytes_max);
+        self.shared
+            .unwritten_bytes_max
+            .store(unwritten_bytes_max, Ordering::Relaxed);
+    }
+
     /// Returns a digest of the applied state, to compare processes and replicas. Reads all rows, under the lock.
     ///
     /// # Errors
@@ -614,7 +627,13 @@ impl Partition {
             parked: leader.map_or([0; 3], |it| it.dispatcher.parked()),
             timers: leader.map_or(0, |it| it.timers.len() as u64),
             waiters: leader.map_or(0, |it| it.waiters.len() as u64),
-            outboxes: leader.map_or(0, |it| it.outbox.len() as u64),
+            outboxes: leader.map_or(0, |it| {
+                let only_delivered = it
+                    .delivered
+                    .keys()
+                    .filter(|target| !it.outbox.contains_key(target));
+                (it.outbox.len() + only_delivered.count()) as u64
+            }),
             outbox_age: oldest.map_or(Duration::ZERO, |since| self.shared.now().at.since(*since)),
         }
     }

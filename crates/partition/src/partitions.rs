@@ -10,7 +10,7 @@ use longhaul_replication::{
 };
 use longhaul_storage::{PartitionTables, Store};
 use longhaul_types::{HubId, PartitionCount, PartitionId};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 
 use crate::backup::Shipping;
@@ -110,7 +110,7 @@ struct Directory {
     tokens: Tokens,
     allowed_level: Arc<Mutex<FeatureLevel>>,
     worker_streams: WorkerStreams,
-    hosted: Mutex<BTreeMap<PartitionId, Hosted>>,
+    hosted: RwLock<BTreeMap<PartitionId, Hosted>>,
     /// Held while replicas are started or stopped.
     changing: tokio::sync::Mutex<()>,
 }
@@ -128,7 +128,7 @@ impl Partitions {
             tokens: Tokens::new(&setup.token_key),
             allowed_level: Arc::new(Mutex::new(setup.config.level)),
             worker_streams: WorkerStreams::default(),
-            hosted: Mutex::default(),
+            hosted: RwLock::default(),
             changing: tokio::sync::Mutex::default(),
             setup,
         }))
@@ -160,7 +160,7 @@ impl Partitions {
             tables,
             log.bytes(),
             leadership_changes,
-            outbox_transport.clone(),
+            outbox_transport,
         );
         let setup = &directory.setup;
         let on_fault = setup.on_fault.clone();
@@ -178,10 +178,10 @@ impl Partitions {
         .map_err(|error| StartError::Replica(id, error))?;
         let partition = Partition { shared, group };
         let hosted = Hosted {
-            jobs: Jobs::spawn(&partition, &outbox_transport, leadership),
+            jobs: Jobs::spawn(&partition, leadership),
             partition: partition.clone(),
         };
-        directory.hosted.lock().insert(id, hosted);
+        directory.hosted.write().insert(id, hosted);
         directory.update_worker_streams();
         Ok(partition)
     }
@@ -202,7 +202,7 @@ impl Partitions {
     /// more: they may be removed, or the partition hosted again.
     pub async fn retire(&self, id: PartitionId) {
         let _one_at_a_time = self.0.changing.lock().await;
-        let retired = self.0.hosted.lock().remove(&id);
+        let retired = self.0.hosted.write().remove(&id);
         let Some(Hosted { partition, jobs }) = retired else {
             return;
         };
@@ -238,7 +238,7 @@ impl Partitions {
     /// Returns this node's replica of a partition.
     #[must_use]
     pub fn hosted(&self, id: PartitionId) -> Option<Partition> {
-        let hosted = self.0.hosted.lock();
+        let hosted = self.0.hosted.read();
         hosted.get(&id).map(|it| it.partition.clone())
     }
 
@@ -305,7 +305,7 @@ impl Partitions {
     /// Refuses new commands, waits for those in progress, writes last checkpoints and stops every replica.
     pub async fn stop(&self) {
         let _one_at_a_time = self.0.changing.lock().await;
-        let all = std::mem::take(&mut *self.0.hosted.lock());
+        let all = std::mem::take(&mut *self.0.hosted.write());
         for hosted in all.values() {
             hosted.partition.shared.queue.close();
         }
@@ -322,13 +322,13 @@ impl Partitions {
 
 impl Directory {
     fn all_hosted(&self) -> Vec<Partition> {
-        let hosted = self.hosted.lock();
+        let hosted = self.hosted.read();
         hosted.values().map(|it| it.partition.clone()).collect()
     }
 
     fn update_worker_streams(&self) {
         // Under the lock, so that of two changes the later one is set last.
-        let hosted = self.hosted.lock();
+        let hosted = self.hosted.read();
         let partitions = hosted.values().map(|it| it.partition.clone()).collect();
         self.worker_streams.set_partitions(partitions);
     }
@@ -370,12 +370,8 @@ impl Directory {
             reminder: Reminder::default(),
             early_turns_dropped: metrics::counter!("longhaul_early_turns_dropped_total"),
             timers_changed: Notify::new(),
-            outbox_changed: setup
-                .count
-                .all()
-                .filter(|it| *it != id)
-                .map(|it| (it, Notify::new()))
-                .collect(),
+            outbox_changed: Notify::new(),
+            unwritten_bytes_max: setup.config.unwritten_bytes_max.into(),
             leadership,
             on_fault: table_faults(setup.on_fault.clone()),
             checkpointing: tokio::sync::Mutex::default(),

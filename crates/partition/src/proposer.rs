@@ -15,6 +15,7 @@ mod queue;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -151,7 +152,8 @@ impl Proposer {
     fn commands_max(&self, tables: &PartitionTables) -> usize {
         let (tables, config) = (tables.statistics(), &self.shared.config);
         let instance_bytes = tables.resident_bytes / tables.resident_instances.max(1);
-        let unwritten_max = usize::try_from(config.unwritten_bytes_max).unwrap_or(usize::MAX);
+        let unwritten_max = self.shared.unwritten_bytes_max.load(Ordering::Relaxed);
+        let unwritten_max = usize::try_from(unwritten_max).unwrap_or(usize::MAX);
         (unwritten_max / instance_bytes.max(1)).clamp(1, config.entry_commands_max)
     }
 

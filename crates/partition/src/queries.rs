@@ -183,6 +183,17 @@ impl Partition {
         Ok(deleted)
     }
 
+    /// Returns false if no ended instance matches a filter, as far as this replica knows. Asks no other node.
+    pub(crate) async fn may_have_ended(&self, filter: &EndedFilter) -> bool {
+        let counts = self.shared.core.lock().tables.count(filter.hub);
+        if counts.is_ok_and(|counts| !filter.statuses.iter().any(|it| counts.contains_key(&it))) {
+            return false;
+        }
+        let filter = filter.clone();
+        let first = self.read_local_snapshot(move |snapshot| snapshot.ended(&filter, None, 1));
+        !first.await.is_ok_and(|first| first.is_empty())
+    }
+
     /// Deletes all instances and entities of a task hub in this partition, a few at a time.
     ///
     /// # Errors
@@ -204,6 +215,14 @@ impl Partition {
         search: impl FnOnce(&QuerySnapshot) -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, ReadError> {
         self.barrier().await?;
+        self.read_local_snapshot(search).await
+    }
+
+    /// Searches the state of this replica, which may be behind.
+    async fn read_local_snapshot<T: Send + 'static>(
+        &self,
+        search: impl FnOnce(&QuerySnapshot) -> Result<T, TableFault> + Send + 'static,
+    ) -> Result<T, ReadError> {
         let snapshot = self.shared.core.lock().tables.query_snapshot()?;
         let found = self
             .shared

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use longhaul_types::NodeId;
 
+/// The partitions that each node leads.
+type Led = BTreeMap<NodeId, Vec<usize>>;
+
 /// Moves the preferred leader of each partition to the front of its replicas.
 pub(crate) fn share(replicas: &mut [Vec<NodeId>]) {
     let mut led: BTreeMap<NodeId, usize> = replicas.iter().flatten().map(|it| (*it, 0)).collect();
@@ -14,31 +17,49 @@ pub(crate) fn share(replicas: &mut [Vec<NodeId>]) {
             *led.get_mut(&nodes[0]).expect("counted") += 1;
         }
     }
-    while let Some(path) = relief(replicas, &led) {
+    level(replicas);
+}
+
+/// Changes as few leaders as possible, so that all nodes lead equally many partitions.
+pub(crate) fn level(replicas: &mut [Vec<NodeId>]) {
+    while let Some(path) = relief(replicas) {
         for (partition, to) in path {
             let nodes = &mut replicas[partition];
             let place = nodes.iter().position(|it| *it == to);
-            *led.get_mut(&nodes[0]).expect("counted") -= 1;
             nodes.swap(0, place.expect("a replica"));
-            *led.get_mut(&to).expect("counted") += 1;
         }
     }
 }
 
 /// Returns partitions with their new leaders, so that an overloaded node leads one partition less, and a node that led
 /// at least two partitions less than it leads one more. The numbers of all other nodes stay the same.
-fn relief(replicas: &[Vec<NodeId>], led: &BTreeMap<NodeId, usize>) -> Option<Vec<(usize, NodeId)>> {
-    let mut by_load: Vec<(usize, NodeId)> = led.iter().map(|(node, load)| (*load, *node)).collect();
+fn relief(replicas: &[Vec<NodeId>]) -> Option<Vec<(usize, NodeId)>> {
+    let mut led: Led = replicas
+        .iter()
+        .flatten()
+        .map(|it| (*it, Vec::new()))
+        .collect();
+    for (partition, nodes) in replicas.iter().enumerate() {
+        if let Some(leader) = nodes.first() {
+            led.entry(*leader).or_default().push(partition);
+        }
+    }
+    let mut by_load: Vec<(usize, NodeId)> =
+        led.iter().map(|(node, led)| (led.len(), *node)).collect();
     by_load.sort_unstable();
-    by_load
+    let least = by_load.first()?.0;
+    let mut overloaded = by_load
         .into_iter()
         .rev()
-        .find_map(|(load, from)| path(replicas, from, |node| led[&node] + 2 <= load))
+        .take_while(|(load, _)| least + 2 <= *load);
+    overloaded
+        .find_map(|(load, from)| path(replicas, &led, from, |node| led[&node].len() + 2 <= load))
 }
 
 /// Returns the shortest chain of handovers from `from` to a node for which `takes` is true.
 fn path(
     replicas: &[Vec<NodeId>],
+    led: &Led,
     from: NodeId,
     takes: impl Fn(NodeId) -> bool,
 ) -> Option<Vec<(usize, NodeId)>> {
@@ -55,11 +76,8 @@ fn path(
             }
             return Some(steps);
         }
-        for (partition, nodes) in replicas.iter().enumerate() {
-            if nodes.first() != Some(&node) {
-                continue;
-            }
-            for next in &nodes[1..] {
+        for &partition in &led[&node] {
+            for next in &replicas[partition][1..] {
                 if *next != from && !came.contains_key(next) {
                     came.insert(*next, (partition, node));
                     open.push_back(*next);

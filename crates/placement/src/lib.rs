@@ -1,14 +1,16 @@
-//! Computes which nodes hold which partitions, from nothing but the set of nodes.
+//! Computes which nodes hold which partitions: at first from the set of nodes, later from the present placement.
 //!
 //! ```text
 //! nodes ─► ring: every node at 128 places ─► replicas: the first distinct ones clockwise, ─► leaders: shared
 //!          of a hash circle                  zones apart, no node above its share            evenly
+//! nodes, present placement ────────────────► rebalance: as few moves as possible ─────────►
 //! ```
 //!
 //! The result is the placement that the cluster aims for. The cluster stores it, and finds partitions by the stored
 //! placement instead of computing it again. Therefore, no partition moves merely because a node joins or leaves.
 
 mod leaders;
+mod rebalance;
 mod replicas;
 mod ring;
 #[cfg(test)]
@@ -17,6 +19,9 @@ mod tests;
 use longhaul_types::{NodeId, PartitionCount, PartitionId};
 
 use crate::ring::Ring;
+
+/// A new cluster has at least this many different sets of nodes, if it has as many partitions.
+const SETS_MIN: usize = 16;
 
 /// A node that can hold replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,14 +46,45 @@ impl Placement {
     /// placement. Adding or removing a candidate moves few replicas besides its own.
     #[must_use]
     pub fn new(partitions: PartitionCount, factor: usize, candidates: &[Candidate]) -> Self {
-        let mut candidates = candidates.to_vec();
-        candidates.sort_unstable_by_key(|candidate| candidate.node);
-        candidates.dedup_by_key(|candidate| candidate.node);
-        let ring = Ring::new(&candidates);
-        let preferences = partitions.all().map(|it| ring.walk(it)).collect();
-        let mut replicas = replicas::choose(preferences, factor, &candidates);
+        let candidates = sorted(candidates);
+        let mut replicas = along_ring(partitions.all(), factor, &candidates);
         leaders::share(&mut replicas);
         Self { replicas }
+    }
+
+    /// Returns the placement of a new cluster. It is that of [`Placement::new`] for about as many partitions as there are nodes,
+    /// repeated for the others. So a node shares partitions with about ten others, however large the cluster is: it has few
+    /// nodes to exchange heartbeats with, and two nodes that fail rarely stop a partition.
+    #[must_use]
+    pub fn first(partitions: PartitionCount, factor: usize, candidates: &[Candidate]) -> Self {
+        let candidates = sorted(candidates);
+        let sets = candidates.len().next_power_of_two().max(SETS_MIN);
+        let sets = along_ring(partitions.all().take(sets), factor, &candidates);
+        let mut replicas: Vec<_> = sets
+            .into_iter()
+            .cycle()
+            .take(partitions.get().into())
+            .collect();
+        leaders::share(&mut replicas);
+        Self::from_present(&replicas, factor, &candidates)
+    }
+
+    /// Returns the placement for `candidates` that differs least from the `present` replicas of each partition, of which the
+    /// first leads.
+    ///
+    /// Replicas are spread over the zones as evenly as the nodes allow. Nodes differ by one replica at most, unless zones forbid
+    /// it. The result is its own result, so it tells whether a placement has to change.
+    #[must_use]
+    pub fn from_present(present: &[Vec<NodeId>], factor: usize, candidates: &[Candidate]) -> Self {
+        let mut replicas = rebalance::rebalance(present, factor, &sorted(candidates));
+        leaders::level(&mut replicas);
+        Self { replicas }
+    }
+
+    /// Returns the replicas of all partitions, in order.
+    #[must_use]
+    pub fn into_replicas(self) -> Vec<Vec<NodeId>> {
+        self.replicas
     }
 
     /// Returns the replicas of a partition; the first is the preferred leader. Empty if there were no candidates.
@@ -58,4 +94,24 @@ impl Placement {
             .get(usize::from(partition.0))
             .map_or(&[], Vec::as_slice)
     }
+}
+
+fn sorted(candidates: &[Candidate]) -> Vec<Candidate> {
+    let mut candidates = candidates.to_vec();
+    candidates.sort_unstable_by_key(|candidate| candidate.node);
+    candidates.dedup_by_key(|candidate| candidate.node);
+    candidates
+}
+
+fn along_ring(
+    partitions: impl Iterator<Item = PartitionId>,
+    factor: usize,
+    candidates: &[Candidate],
+) -> Vec<Vec<NodeId>> {
+    let ring = Ring::new(candidates);
+    replicas::choose(
+        partitions.map(|it| ring.walk(it)).collect(),
+        factor,
+        candidates,
+    )
 }

@@ -78,6 +78,77 @@ fn another_node_takes_its_share_and_moves_little_else() {
     assert!(moved <= share * 2, "{moved} of {}", 64 * 3);
 }
 
+/// Returns nodes 1 to `count`, in so many zones; 0 for none.
+fn in_zones(count: u64, zones: u64) -> Vec<Candidate> {
+    let candidate = |id: u64| Candidate {
+        node: NodeId(id),
+        zone: id.checked_rem(zones).map(|zone| zone.to_string().into()),
+    };
+    (1..=count).map(candidate).collect()
+}
+
+fn moves(before: &[Vec<NodeId>], after: &[Vec<NodeId>]) -> usize {
+    let added = |(before, after): (&Vec<NodeId>, &Vec<NodeId>)| {
+        after.iter().filter(|it| !before.contains(it)).count()
+    };
+    before.iter().zip(after).map(added).sum()
+}
+
+#[test]
+fn nodes_that_come_or_go_move_little_more_than_their_own_replicas() {
+    let changes = [
+        (3, 6, 32),
+        (6, 12, 64),
+        (12, 6, 64),
+        (63, 64, 512),
+        (64, 63, 512),
+        (255, 256, 1024),
+    ];
+    for ((from, to, partitions), zones) in changes.into_iter().flat_map(|it| [(it, 0), (it, 3)]) {
+        let before = Placement::first(count(partitions), 3, &in_zones(from, zones)).into_replicas();
+        let after = Placement::from_present(&before, 3, &in_zones(to, zones)).into_replicas();
+        // The replicas of the nodes that have come or gone have to move in any case.
+        let is_changed = |node: &&NodeId| node.0 > from.min(to);
+        let least = before
+            .iter()
+            .chain(&after)
+            .flatten()
+            .filter(is_changed)
+            .count();
+        let moved = moves(&before, &after);
+        assert!(
+            moved * 10 <= least * 12,
+            "{from} to {to} in {zones} zones: {moved} of {least}"
+        );
+        let held = loads(after.iter().flatten().map(|node| &node.0));
+        let allowed = if zones == 0 { 1 } else { 2 };
+        assert!(
+            held.len() as u64 == to && spread(&held) <= allowed,
+            "{held:?}"
+        );
+        assert!(spread(&loads(after.iter().map(|it| &it[0].0))) <= 1);
+    }
+}
+
+#[test]
+fn a_node_of_a_large_new_cluster_shares_partitions_with_few_others() {
+    for (nodes, partitions, zones) in [(24, 128, 0), (24, 128, 3), (64, 512, 0), (256, 1024, 0)] {
+        let placement = all(
+            &Placement::first(count(partitions), 3, &in_zones(nodes, zones)),
+            partitions,
+        );
+        let pairs = placement
+            .iter()
+            .flat_map(|it| [(it[0], it[1]), (it[0], it[2]), (it[1], it[2])]);
+        let pairs: BTreeSet<_> = pairs.map(|(a, b)| (a.min(b), a.max(b))).collect();
+        let neighbours = 2 * pairs.len() as u64 / nodes;
+        assert!(
+            (4..=10).contains(&neighbours),
+            "{nodes} nodes: {neighbours}"
+        );
+    }
+}
+
 fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
     let zone = prop::option::of(prop::sample::select(vec!["a", "b", "c", "d"]));
     prop::collection::btree_map(1_u64..1000, zone, 1..12).prop_map(|nodes| {
@@ -117,6 +188,31 @@ proptest! {
             .collect();
         let enough = zones.values().collect::<BTreeSet<_>>().len();
         for replicas in all(&Placement::new(count(16), factor, &candidates), 16) {
+            let used: BTreeSet<_> = replicas.iter().map(|node| &zones[node]).collect();
+            prop_assert_eq!(used.len(), factor.min(enough));
+        }
+    }
+
+    #[test]
+    fn a_changed_placement_fits_its_nodes_and_needs_no_further_change(
+        before in candidates(),
+        added in candidates(),
+        removed in 0_usize..6,
+        factor in 1_usize..6,
+        partitions in prop::sample::select(vec![1_u16, 4, 16, 64]),
+    ) {
+        let first = Placement::first(count(partitions), factor, &before).into_replicas();
+        prop_assert_eq!(&Placement::from_present(&first, factor, &before).into_replicas(), &first);
+        let after = sorted(&[&before[removed.min(before.len())..], &added].concat());
+        let changed = Placement::from_present(&first, factor, &after).into_replicas();
+        prop_assert_eq!(&Placement::from_present(&changed, factor, &after).into_replicas(), &changed);
+        let zones: BTreeMap<NodeId, String> = after
+            .iter()
+            .map(|it| (it.node, it.zone.as_deref().map_or(it.node.to_string(), str::to_owned)))
+            .collect();
+        let enough = BTreeSet::from_iter(zones.values()).len();
+        for replicas in &changed {
+            prop_assert_eq!(BTreeSet::from_iter(replicas).len(), factor.min(after.len()));
             let used: BTreeSet<_> = replicas.iter().map(|node| &zones[node]).collect();
             prop_assert_eq!(used.len(), factor.min(enough));
         }

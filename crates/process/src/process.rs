@@ -48,6 +48,19 @@ impl Process {
         Some(self.stat()?.threads)
     }
 
+    /// Returns how often the running threads have gone to sleep, and so were woken.
+    pub fn wake_ups(self) -> Option<u64> {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.pid)).ok()?;
+        let counts = threads.flatten().filter_map(|thread| {
+            let status = fs::read_to_string(thread.path().join("status")).ok()?;
+            let count = status
+                .lines()
+                .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
+            count.trim().parse::<u64>().ok()
+        });
+        Some(counts.sum())
+    }
+
     /// Returns the resident memory.
     pub fn rss_bytes(self) -> Option<u64> {
         let statm = self.read("statm")?;

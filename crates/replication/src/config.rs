@@ -25,6 +25,9 @@ pub struct GroupConfig {
     /// Whether the log is kept from the checkpoint before the last one, so that a follower that was away for a moment
     /// needs no snapshot. Otherwise, and while this node is the only voter, it is kept from the last checkpoint.
     pub keeps_log: bool,
+    /// Whether a leader keeps the entries that another replica still needs, until it has them or
+    /// [`Group::give_up_hold`](crate::Group::give_up_hold) is called.
+    pub holds_log: bool,
     /// The thread on which checkpoints are written.
     pub checkpoint_thread: BlockingThread,
 }
@@ -64,6 +67,7 @@ impl Default for GroupConfig {
             snapshot_timeout: Duration::from_secs(60),
             entries_per_message_max: 64,
             keeps_log: true,
+            holds_log: false,
             checkpoint_thread: BlockingThread::Pool,
         }
     }

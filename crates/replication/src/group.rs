@@ -1,17 +1,12 @@
 //! One replica of a group: propose, read, follow leadership, checkpoint, stop.
 
 mod full_disk;
+mod held_log;
 mod members;
 mod read_index;
 
 use std::{
-    collections::BTreeSet,
-    error::Error,
-    fmt,
-    future::Future,
-    io, mem,
-    sync::{Arc, OnceLock},
-    time::Duration,
+    collections::BTreeSet, error::Error, fmt, future::Future, io, mem, sync::Arc, time::Duration,
 };
 
 use bytes::Bytes;
@@ -25,6 +20,7 @@ use openraft::{
 use tokio::{
     sync::{Mutex, watch},
     task::coop,
+    time::Instant,
 };
 
 pub use self::members::{ChangeError, Membership};
@@ -34,6 +30,7 @@ use crate::{
     config::GroupConfig,
     election_guard::ElectionGuard,
     fault::{Faults, OnFault, RolledBack},
+    followers::SentSnapshots,
     leadership::{Leadership, ReplicaMonitor},
     log_store::LogStore,
     machine::Machine,
@@ -65,8 +62,37 @@ struct Replica {
     checkpoint: Mutex<Option<Position>>,
     /// See [`GroupConfig::keeps_log`].
     keeps_log: bool,
-    /// See [`Group::has_caught_up`].
-    to_catch_up: OnceLock<u64>,
+    /// See [`GroupConfig::holds_log`].
+    holds_log: bool,
+    /// Index up to which the log is purged once no other replica needs it.
+    purgeable: parking_lot::Mutex<Option<u64>>,
+    snapshots: SentSnapshots,
+    catching_up: parking_lot::Mutex<CatchingUp>,
+}
+
+/// A replica has caught up once it applies entries within this time after it has heard of their commit.
+const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(2);
+
+/// See [`Group::has_caught_up`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CatchingUp {
+    /// No commit was heard of yet.
+    NotBegun,
+    /// To the index that was committed at this time.
+    To(u64, Instant),
+    Done,
+}
+
+impl CatchingUp {
+    fn after(self, committed: u64, applied: u64, now: Instant) -> Self {
+        match self {
+            Self::Done => self,
+            Self::To(index, _) if applied < index => self,
+            Self::To(_, since) if now - since <= CAUGHT_UP_WITHIN => Self::Done,
+            Self::To(..) | Self::NotBegun if applied >= committed => Self::Done,
+            Self::To(..) | Self::NotBegun => Self::To(committed, now),
+        }
+    }
 }
 
 /// Parameters of a replica that is to be started.
@@ -192,7 +218,7 @@ impl Group {
             .map_err(|error| StartError::Config(error.into()))?;
         let faults = Faults::new(id, on_fault);
         let solo = SingleVoter::default();
-        let matched = MatchIndexes::default();
+        let (matched, snapshots) = (MatchIndexes::default(), SentSnapshots::default());
         let note = ReplicaRecord::of(&log).map_err(|fault| StartError::Recovery(fault.into()))?;
         if note.rolled_back {
             return Err(RolledBack.into());
@@ -218,7 +244,7 @@ impl Group {
         let raft = Raft::new(
             node,
             Arc::new(settings),
-            network.of(id, node, matched),
+            network.of(id, node, matched, snapshots.clone()),
             log.clone(),
             machine,
         );
@@ -274,7 +300,10 @@ impl Group {
             election_timeout_max: config.election_timeout_max,
             checkpoint: Mutex::new(recovered),
             keeps_log: config.keeps_log,
-            to_catch_up: OnceLock::new(),
+            holds_log: config.holds_log,
+            purgeable: parking_lot::Mutex::default(),
+            snapshots,
+            catching_up: parking_lot::Mutex::new(CatchingUp::NotBegun),
         })))
     }
 
@@ -457,12 +486,10 @@ impl Group {
             if reached >= target {
                 let before = mem::replace(&mut *last, reached);
                 if before != reached {
-                    self.purge(if self.0.keeps_log && !self.0.solo.leads() {
-                        before
-                    } else {
-                        reached
-                    })
-                    .await?;
+                    let keeps_log = self.0.keeps_log && !self.0.solo.leads();
+                    let purgeable = if keeps_log { before } else { reached };
+                    *self.0.purgeable.lock() = purgeable.map(|it| it.index);
+                    self.purge_received().await?;
                 }
                 return Ok(durable);
             }
@@ -489,7 +516,7 @@ impl Group {
     }
 
     /// Allows the log to be purged up to a position that [`Group::checkpoint`] has returned, also with
-    /// [`GroupConfig::keeps_log`].
+    /// [`GroupConfig::keeps_log`] or [`GroupConfig::holds_log`].
     ///
     /// # Errors
     /// The replica has stopped.
@@ -523,16 +550,17 @@ impl Group {
         }
     }
 
-    /// Returns whether this replica has applied every entry that was committed when it learned the group's commit index
-    /// after its start, so that it no longer lacks what it missed while it was down. Once true, this stays true.
+    /// Returns whether this replica has applied what it missed while it was down, and what was committed while it did so. Once
+    /// true, this stays true. Must be called at least once a second until then.
     #[must_use]
     pub fn has_caught_up(&self) -> bool {
         let data = self.0.raft.data_metrics();
         let heard = data.borrow_watched().cluster_committed.map(|id| id.index());
         let Some(heard) = heard else { return false };
-        let missed = *self.0.to_catch_up.get_or_init(|| heard);
-        let applied = self.0.machine.borrow().applied;
-        applied.is_some_and(|it| it.index >= missed)
+        let applied = self.0.machine.borrow().applied.map_or(0, |it| it.index);
+        let mut catching_up = self.0.catching_up.lock();
+        *catching_up = catching_up.after(heard, applied, Instant::now());
+        *catching_up == CatchingUp::Done
     }
 
     /// Estimates how long a sync of this node's log takes.

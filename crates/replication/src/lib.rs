@@ -20,6 +20,7 @@ mod config;
 mod divergence;
 mod election_guard;
 mod fault;
+mod followers;
 pub mod fuzzing;
 mod group;
 mod leadership;

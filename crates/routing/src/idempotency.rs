@@ -44,6 +44,7 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::CompleteBatch(_)
         | Command::Deliver { .. }
         | Command::AckOutbox { .. }
+        | Command::AckOutboxes(_)
         // The repetition finds nothing to change.
         | Command::Remove { .. }
         | Command::ReleaseOperations(_)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use longhaul_partition::{Partition, Partitions};
 use longhaul_types::{NodeId, PartitionId};
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use tokio::sync::watch;
 
 /// The replicas of a partition.
@@ -38,7 +38,7 @@ pub(crate) struct LeaderCache {
     partitions: Partitions,
     replicas: Replicas,
     /// The last leaders that other nodes have named, or that have accepted a call.
-    hints: Mutex<BTreeMap<PartitionId, NodeId>>,
+    hints: RwLock<BTreeMap<PartitionId, NodeId>>,
     changed: watch::Sender<()>,
 }
 
@@ -48,7 +48,7 @@ impl LeaderCache {
             me,
             partitions,
             replicas,
-            hints: Mutex::default(),
+            hints: RwLock::default(),
             changed: watch::Sender::default(),
         }
     }
@@ -113,20 +113,20 @@ impl LeaderCache {
     }
 
     fn hint(&self, id: PartitionId) -> Option<NodeId> {
-        self.hints.lock().get(&id).copied()
+        self.hints.read().get(&id).copied()
     }
 
     /// Remembers the leader that another node has named, or that has accepted a call.
     pub(crate) fn record(&self, id: PartitionId, leader: NodeId) {
-        let before = self.hints.lock().insert(id, leader);
-        if before != Some(leader) {
+        if self.hint(id) != Some(leader) {
+            self.hints.write().insert(id, leader);
             self.changed.send_replace(());
         }
     }
 
     /// Forgets that `node` is the leader, because it is not, or cannot be reached.
     pub(crate) fn invalidate(&self, id: PartitionId, node: NodeId) {
-        let mut hints = self.hints.lock();
+        let mut hints = self.hints.write();
         if hints.get(&id) == Some(&node) {
             hints.remove(&id);
         }

@@ -31,6 +31,7 @@ mod partition_client;
 mod request_handler;
 mod retry;
 mod router;
+mod shares;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -44,3 +45,4 @@ pub use leader_cache::{Placement, Replicas};
 pub use older_nodes::PROTOCOL_OF_0_3;
 pub use partition_client::PartitionClient;
 pub use router::{ClusterSetup, Router, RouterSetup};
+pub use shares::share_of;

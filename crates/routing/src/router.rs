@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use longhaul_engine::InstanceKey;
 use longhaul_partition::{LeaseId, Partitions, Randomness, WorkKind, WorkerStreams};
-use longhaul_peer::{Class, Contact, Links, RpcEndpoint, RpcSetup};
+use longhaul_peer::{Class, Contact, Links, RpcEndpoint, RpcSetup, WeakRpcEndpoint};
 use longhaul_types::{HubId, NodeId, PartitionId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -146,6 +146,19 @@ impl Router {
         let contacts = cluster.map(|cluster| cluster.rpc.contacts());
         let mut contacts = contacts.into_iter().flat_map(BTreeMap::into_values);
         contacts.any(|contact| matches!(contact, Contact::Up(_)))
+    }
+
+    /// Returns a function that lists the nodes whose responses calls wait for. It does not keep the router alive.
+    pub fn awaited_nodes(&self) -> impl Fn() -> BTreeSet<NodeId> + Send + Sync + use<> {
+        let rpc = self
+            .0
+            .cluster
+            .as_ref()
+            .map(|cluster| cluster.rpc.downgrade());
+        move || {
+            let rpc = rpc.as_ref().and_then(WeakRpcEndpoint::upgrade);
+            rpc.map(|rpc| rpc.awaited()).unwrap_or_default()
+        }
     }
 
     /// Tells other nodes that this one stops, so that they keep the leases of its workers for a while.

@@ -174,6 +174,21 @@ pub struct InitArgs {
     /// Role of callers without a credential, or none; with admin, callers need not sign in
     #[arg(long, value_name = "ROLE", default_value = "none", value_parser = Anonymous::parse)]
     pub anonymous: Anonymous,
+
+    /// Number of partitions, a power of two up to 1024; choose at least 4 for each node that the cluster will ever have
+    /// [default: 32, or 4 for each node if that is more]
+    #[arg(long, value_name = "N", value_parser = partition_count)]
+    pub partitions: Option<u32>,
+}
+
+fn partition_count(text: &str) -> Result<u32, &'static str> {
+    let count = text
+        .parse()
+        .ok()
+        .and_then(longhaul_types::PartitionCount::new);
+    count
+        .map(|count| count.get().into())
+        .ok_or("write a power of two from 1 to 1024, such as 64")
 }
 
 impl InitArgs {
@@ -250,6 +265,10 @@ pub struct RestoreArgs {
     /// to a cluster already; to run before each start of a node
     #[arg(long)]
     pub if_new: bool,
+
+    /// Number of partitions of the new cluster, a power of two up to 1024 [default: that of the backup]
+    #[arg(long, value_name = "N", value_parser = partition_count)]
+    pub partitions: Option<u32>,
 
     /// The first node of the new cluster
     #[command(flatten)]

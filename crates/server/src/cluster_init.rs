@@ -20,7 +20,7 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use longhaul_auth::NewKey;
 use longhaul_config::{
-    Anonymous, Config, Label, Loaded, OptionalFile, OptionalTls, Peer, Tls, changes,
+    Anonymous, Config, Label, Loaded, OptionalFile, OptionalTls, Peer, Tls, changes, partitions_for,
 };
 use longhaul_config::{ListenAddress, OptionalAddress};
 use longhaul_partition::{Randomness, SystemRandomness};
@@ -125,6 +125,7 @@ fn config_of(node: &Peer, args: &InitArgs) -> Config {
     config.listen.metrics.set_host(everywhere);
     config.cluster.name = Label(Some(node.name.clone()));
     config.cluster.peers.clone_from(&args.nodes);
+    config.cluster.initial_partitions = args.partitions.unwrap_or(partitions_for(args.nodes.len()));
     config.cluster.plaintext = args.plain_text;
     let file = |name: &str| Path::new(PLACE).join(name);
     config.auth.anonymous = match args.anonymous {
@@ -194,6 +195,7 @@ mod tests {
             dir: dir.join("cluster"),
             plain_text,
             anonymous: Anonymous::Auto,
+            partitions: None,
         }
     }
 
@@ -213,7 +215,9 @@ mod tests {
             let args = args(dir.path(), plain_text);
             write(&args).expect("written");
             for node in &args.nodes {
-                assert_eq!(read(&args, &node.name), config_of(node, &args));
+                let mut expected = config_of(node, &args);
+                expected.cluster.partitions = 32;
+                assert_eq!(read(&args, &node.name), expected);
                 let has = |file: &str| args.dir.join(&node.name).join(file).exists();
                 assert_eq!((has(KEY), has(ADMIN_KEY)), (!plain_text, true));
             }

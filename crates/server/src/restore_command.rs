@@ -3,9 +3,10 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use anyhow::bail;
 use longhaul_backup as backup;
 use longhaul_cluster::catalog::Command;
-use longhaul_config::{Config, Origin};
+use longhaul_config::{Config, Loaded, Origin};
 use longhaul_node::Machine;
 use longhaul_node::restore::{Backup, if_new, restore};
 
@@ -29,22 +30,39 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let backup = Backup::verified(&backup::chosen(&args.backup))?;
-    let (has, asked) = (
-        backup.manifest.cluster.partitions,
-        loaded.config.cluster.partitions,
-    );
-    anyhow::ensure!(
-        has == asked || matches!(loaded.origin("cluster.partitions"), Origin::Default),
-        "the backup has {has} partitions, but cluster.partitions is {asked}; the number never changes, so correct or drop the setting"
-    );
-    runtime.block_on(restore(&backup, &loaded.config, &machine))?;
-    std::io::stdout().write_all(summary(&backup, &loaded.config).as_bytes())?;
+    let partitions = partitions(args, &backup, &loaded)?;
+    runtime.block_on(restore(&backup, partitions, &loaded.config, &machine))?;
+    std::io::stdout().write_all(summary(&backup, partitions, &loaded.config).as_bytes())?;
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns the number of partitions of the new cluster.
+fn partitions(args: &RestoreArgs, backup: &Backup, loaded: &Loaded) -> anyhow::Result<u32> {
+    let (has, set) = (
+        backup.manifest.cluster.partitions,
+        loaded.config.cluster.partitions,
+    );
+    let partitions = args.partitions.unwrap_or(has);
+    if partitions == set || *loaded.origin("cluster.partitions") == Origin::Default {
+        return Ok(partitions);
+    }
+    match args.partitions {
+        Some(asked) => bail!(
+            "--partitions is {asked}, but cluster.partitions is {set}; correct or drop the setting"
+        ),
+        None => bail!(
+            "the backup has {has} partitions, but cluster.partitions is {set}; drop the setting, or change the number with --partitions {set}"
+        ),
+    }
+}
+
 /// Returns what was restored, and what to do next.
-fn summary(backup: &Backup, config: &Config) -> String {
+fn summary(backup: &Backup, partitions: u32, config: &Config) -> String {
     let manifest = &backup.manifest;
+    let divided = match partitions == manifest.cluster.partitions {
+        true => String::new(),
+        false => format!("the new cluster has {partitions} partitions\n"),
+    };
     let keys = match &backup.keys_and_settings {
         None => "this backup has no keys: create those of your programs again with `longhaul key create`".to_owned(),
         Some(commands) => {
@@ -57,7 +75,7 @@ fn summary(backup: &Backup, config: &Config) -> String {
         }
     };
     format!(
-        "restored {} partitions of cluster {} as of {} into {}\n{keys}\n\
+        "restored {} partitions of cluster {} as of {} into {}\n{divided}{keys}\n\
          start this node with `longhaul server` and the same settings, and the others with empty data directories; they join it \
          and get replicas\n",
         manifest.partitions.len(),

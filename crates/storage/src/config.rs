@@ -14,6 +14,9 @@ pub struct Config {
     pub background_jobs: u16,
     /// Maximum number of files that RocksDB keeps open. Default: 512.
     pub open_files_max: u32,
+    /// Number of partitions, from 0, that a new database gets at once. That is much faster than creating them one by one, for
+    /// each of which RocksDB writes the options of all. Default: 0.
+    pub first_partitions: u16,
 }
 
 impl Default for Config {
@@ -24,6 +27,7 @@ impl Default for Config {
             partition_write_buffer_bytes: 16 << 20,
             background_jobs: 2,
             open_files_max: 512,
+            first_partitions: 0,
         }
     }
 }

@@ -17,6 +17,7 @@ mod fault;
 pub mod keys;
 pub mod mem;
 pub mod records;
+pub mod repartition;
 pub mod rocks;
 pub mod rows;
 pub mod tables;

@@ -85,14 +85,25 @@ impl RocksStore {
         config
             .validate()
             .map_err(|invalid| fault(&place, invalid))?;
-        let tuning = Tuning::new(config);
-        let options = tuning.database();
-        let names = if dir.join(CURRENT_FILE).exists() {
-            DBWithThreadMode::<MultiThreaded>::list_cf(&options, dir)
+        let first: Vec<_> = (0..config.first_partitions)
+            .map(|id| Incarnation {
+                partition: PartitionId(id),
+                number: 1,
+            })
+            .collect();
+        let is_new = !dir.join(CURRENT_FILE).exists();
+        let names = if !is_new {
+            DBWithThreadMode::<MultiThreaded>::list_cf(&Options::default(), dir)
                 .map_err(|error| fault(&place, error))?
         } else {
-            Vec::new()
+            first.iter().map(|copy| copy.name()).collect()
         };
+        let copies: Vec<_> = names
+            .iter()
+            .filter_map(|name| Incarnation::parse(name))
+            .collect();
+        let tuning = Tuning::new(config, copies.len());
+        let options = tuning.database();
         let families: Vec<ColumnFamilyDescriptor> = names
             .iter()
             .map(|name| ColumnFamilyDescriptor::new(name, family_options(&tuning, name)))
@@ -115,7 +126,9 @@ impl RocksStore {
         };
         staging::clear(dir)?;
         database.prepare_facts()?;
-        let copies = names.iter().filter_map(|name| Incarnation::parse(name));
+        if is_new && !first.is_empty() {
+            database.make_current(&first)?;
+        }
         for copy in copies {
             if database.current(copy.partition)? != Some(copy) {
                 database.drop_copy(copy)?;
@@ -143,7 +156,7 @@ impl RocksStore {
             None => {
                 let copy = self.database.next(&mut numbers, partition, None);
                 self.database.create_copy(copy)?;
-                self.database.make_current(copy)?;
+                self.database.make_current(&[copy])?;
                 copy
             }
         };

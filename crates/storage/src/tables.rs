@@ -160,6 +160,11 @@ impl PartitionTables {
         Self::open(rows, new, self.residents.bytes_max())
     }
 
+    /// Changes the `resident_bytes_max` of [`PartitionTables::open`].
+    pub fn limit_residents(&mut self, bytes_max: usize) {
+        self.residents.set_bytes_max(bytes_max);
+    }
+
     /// Returns the position of the last applied entry; `None` before the first.
     #[must_use]
     pub fn applied(&self) -> Option<Position> {

@@ -144,6 +144,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Log entries applied; each holds a batch of commands."),
         counter("longhaul_partition_snapshots_installed_total", &["partition"],
             "Snapshots of other replicas that were installed, because the log no longer had the missing entries."),
+        counter("longhaul_log_holds_given_up_total", &[],
+            "Times that a leader has purged log entries that a replica still needed, because they took too much room."),
         gauge("longhaul_partition_leader", &["partition"],
             "Whether this node leads the partition, 0 or 1."),
         gauge("longhaul_partition_applied_index", &["partition"],

@@ -13,6 +13,8 @@ env:
     value: $(POD_NAME)
   - name: LONGHAUL_CLUSTER__ADVERTISE
     value: $(POD_NAME).{{ include "longhaul.fullname" . }}-peers.{{ .Release.Namespace }}.svc:8081
+  - name: LONGHAUL_INITIAL_PARTITIONS
+    valueFrom: { configMapKeyRef: { name: {{ include "longhaul.fullname" . }}-partitions, key: initial, optional: true } }
   {{- $replaced := false }}
   {{- range .Values.extraEnv }}{{ $replaced = or $replaced (eq .name "LONGHAUL_CLUSTER__ZONE") }}{{ end }}
   {{- if not $replaced }}

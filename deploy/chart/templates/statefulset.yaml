@@ -51,7 +51,7 @@ spec:
           {{- include "longhaul.container" . | nindent 10 }}
         {{- if .Values.restore.claimName }}
         - name: restore
-          args: [restore, {{ printf "/backups/%s" .Values.restore.path | quote }}, --if-new]
+          args: [restore, {{ printf "/backups/%s" .Values.restore.path | quote }}, --if-new{{ with .Values.restore.partitions }}, --partitions={{ int . }}{{ end }}]
           {{- include "longhaul.container" . | nindent 10 }}
             - { name: backups, mountPath: /backups, readOnly: true }
         {{- end }}

@@ -184,6 +184,11 @@ impl Running {
         });
     }
 
+    /// Returns how often its tasks were polled.
+    pub(crate) fn polls(&self) -> u64 {
+        self.runtime.metrics().worker_poll_count(0)
+    }
+
     /// Spawns a task in the process's runtime.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
         self.runtime.spawn(work)

@@ -119,7 +119,28 @@ impl Nemesis {
             Trouble::Drain => self.drain(simulation),
             Trouble::Loss => self.lose(simulation),
             Trouble::Wipe => self.wipe(simulation),
+            Trouble::Zone => self.fail_zone(simulation),
         }
+    }
+
+    fn fail_zone(&mut self, simulation: &mut Simulation) {
+        let zone = self.rng.below(simulation.plan.zones);
+        simulation
+            .world
+            .note(TraceEvent::InjectedFault(InjectedFault::ZoneFails(zone)));
+        let hosts = simulation.hosts.iter().map(|host| host.id).enumerate();
+        let (inside, outside): (Vec<_>, Vec<_>) =
+            hosts.partition(|(_, id)| simulation.plan.zone_of(*id) == Some(zone));
+        if self.rng.percent(50) {
+            for (number, _) in inside {
+                simulation.end(number, Ending::PowerLost);
+            }
+            return;
+        }
+        let pairs = inside
+            .iter()
+            .flat_map(|(_, a)| outside.iter().flat_map(|(_, b)| [(*a, *b), (*b, *a)]));
+        self.cut_for_a_while(simulation, pairs.collect());
     }
 
     fn crash(&mut self, simulation: &mut Simulation) {

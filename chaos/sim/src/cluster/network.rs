@@ -36,6 +36,9 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum number of frames in transit in one direction of a link.
 const FRAMES_ON_THE_WAY: usize = 32;
 
+/// Counts frames by the class of their link.
+pub(super) const FRAMES: &str = "simulated_frames_total";
+
 /// A place in the network, with a name and an address. Numbered from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HostId(pub(crate) u64);
@@ -317,7 +320,9 @@ impl Net {
         let acceptor = acceptor.filter(|(it, _)| (it.cluster, it.node) == (caller.cluster, target));
         let accepted = async {
             let room = acceptor?.1.reserve_owned().await.ok()?;
-            let (near, far) = self.wire((from, caller.node), (to, target), &mut rng).await;
+            let (near, far) = self
+                .wire((from, caller.node), (to, target), class, &mut rng)
+                .await;
             room.send(far);
             Some(near)
         };
@@ -335,6 +340,7 @@ impl Net {
         &self,
         (from, caller): (HostId, NodeId),
         (to, target): (HostId, NodeId),
+        class: Class,
         rng: &mut Rng,
     ) -> (Link, Link) {
         let (near_wire, near, near_inside) = end(target).await;
@@ -354,6 +360,7 @@ impl Net {
                 net: self.clone(),
                 rng: Rng::new(rng.roll(), "way"),
                 ends,
+                frames: metrics::counter!(FRAMES, "class" => class.to_string()),
                 receiver,
                 sender,
                 on_the_way: VecDeque::new(),
@@ -402,6 +409,8 @@ struct Pump {
     net: Net,
     rng: Rng,
     ends: (HostId, HostId),
+    /// Counts the frames of the link's class.
+    frames: metrics::Counter,
     receiver: LinkReceiver,
     sender: LinkSender,
     /// Frames in transit with their time of arrival; `None` is the end of the stream.
@@ -429,6 +438,7 @@ impl Pump {
                     if !ended && self.on_the_way.len() < FRAMES_ON_THE_WAY => match frame {
                     Ok(frame) => {
                         ended = frame.is_none();
+                        self.frames.increment((!ended).into());
                         let last = self.on_the_way.back().map(|(due, _)| *due);
                         let due = Instant::now() + net.latency(&mut self.rng, from, to);
                         self.on_the_way.push_back((last.map_or(due, |last| due.max(last)), frame));

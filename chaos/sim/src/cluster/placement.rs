@@ -58,6 +58,12 @@ impl Simulation {
             voters.len() >= 3,
             "the meta group has the voters {voters:?}"
         );
+        let zone = |host: &HostId| self.plan.zone_of(*host);
+        let voting = BTreeSet::from_iter(voters.iter().filter_map(|it| nodes.get(it)).map(zone));
+        must!(
+            voting == nodes.values().map(zone).collect(),
+            "the voters of the meta group are in the zones {voting:?}"
+        );
         let mut partitions = self.partitions().into_iter();
         partitions.try_for_each(|id| {
             self.check_partition(id, &catalog, &nodes)

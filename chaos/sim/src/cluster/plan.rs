@@ -37,8 +37,11 @@ pub enum Trouble {
     Loss,
     /// A node loses everything, and comes back as a new node.
     Wipe,
+    /// All machines of a zone lose power, or are cut off from the other zones.
+    Zone,
 }
 
+/// The faults that need no zones.
 const TROUBLES: [Trouble; 14] = [
     Trouble::Crash,
     Trouble::Blackout,
@@ -77,6 +80,10 @@ pub(crate) struct ClusterPlan {
     pub(crate) replace_after: Duration,
     /// Whether groups keep their log up to the previous checkpoint.
     pub(crate) keeps_log: bool,
+    /// Whether leaders keep the entries that other replicas need.
+    pub(crate) holds_log: bool,
+    /// Whether there is one worker, on the first host, instead of any numbers of them.
+    pub(crate) has_one_worker: bool,
     /// Whether the faults begin while the cluster forms.
     pub(crate) troubled_from_the_start: bool,
     /// How long faults are injected.
@@ -106,7 +113,7 @@ impl ClusterPlan {
         if troubles.is_empty() {
             troubles.push(Trouble::Crash);
         }
-        let plan = Self {
+        let mut plan = Self {
             seed,
             nodes: rng.pick(&[3, 3, 3, 4, 5]),
             replicas: 3,
@@ -130,7 +137,12 @@ impl ClusterPlan {
             between: rng.pick(&[400, 1_000, 2_000]),
             troubles,
             last_blackout: rng.percent(30),
+            holds_log: rng.percent(40),
+            has_one_worker: false,
         };
+        if plan.zones > 0 && rng.percent(70) {
+            plan.troubles.push(Trouble::Zone);
+        }
         (plan, Plan::small(seed))
     }
 }

@@ -46,6 +46,7 @@ pub(super) fn boot(
     let mut boot = Boot::new(world, (id, machine), config, faults);
     let components = &mut boot.components;
     components.group.keeps_log = plan.keeps_log;
+    components.group.holds_log = plan.holds_log;
     components.group.snapshot_timeout = Duration::from_secs(10);
     components.controller.steady_after = STEADY_AFTER;
     components.controller = controller::with_bug(world.sabotage(), components.controller.clone());

@@ -109,7 +109,7 @@ struct Attached {
 }
 
 impl Simulation {
-    fn new(world: World, plan: ClusterPlan, time: TrueTime) -> Self {
+    pub(super) fn new(world: World, plan: ClusterPlan, time: TrueTime) -> Self {
         let mut rng = Rng::new(plan.seed, "cluster simulation");
         let network = host::runtime(rng.roll());
         let network_began = network.block_on(async { Instant::now() });
@@ -279,6 +279,7 @@ impl Simulation {
         self.world
             .note(TraceEvent::InjectedFault(InjectedFault::Starts(process)));
         let workers = match self.rng.below(4) {
+            _ if self.plan.has_one_worker => u64::from(number == 0),
             0 if self.hosts.len() > 1 && number > 0 => 0,
             _ => self.rng.between(1, 2),
         };
@@ -288,7 +289,7 @@ impl Simulation {
     }
 
     /// Starts a worker that lives as long as the process.
-    fn employ(&mut self, number: usize) {
+    pub(super) fn employ(&mut self, number: usize) {
         let running = self.hosts[number].running.as_mut().expect("it runs");
         running.workers += 1;
         let (world, rng) = (self.world.clone(), Rng::new(self.rng.roll(), "worker"));

@@ -43,7 +43,9 @@ fn check(
     expected: &[(wire::Severity, &str, &str)],
 ) {
     let reports = reports.iter().cloned().collect();
-    let found = findings(cluster, &reports);
+    let mut found = findings(cluster, &reports);
+    // The made-up cluster has only two partitions.
+    found.retain(|it| it.kind != "few-partitions");
     let shown: Vec<String> = found
         .iter()
         .map(|it| format!("{} {}", it.kind, it.what))
@@ -207,4 +209,79 @@ fn what_was_done_on_purpose_is_a_note() {
         (Note, "node-drained", "n2 is drained"),
     ];
     check(&view(&made_up, true), &[], &expected);
+}
+
+#[test]
+fn a_cluster_that_has_outgrown_its_partitions_is_told_how_to_get_more() {
+    let found = |nodes, partitions| {
+        let mut cluster = view(&of_nodes(nodes), true);
+        cluster.partitions = vec![cluster.partitions[0].clone(); partitions];
+        let found = findings(&cluster, &BTreeMap::new());
+        Vec::from_iter(
+            found
+                .into_iter()
+                .map(|it| (it.severity(), it.what, it.advice)),
+        )
+    };
+    assert_eq!((found(3, 4), found(4, 8)), (vec![], vec![]));
+    assert_eq!(found(5, 8)[0].0, Note);
+    let (severity, what, advice) = found(12, 8).remove(0);
+    assert_eq!(
+        (severity, &*what),
+        (
+            Warning,
+            "12 nodes share 8 partitions, so some nodes lead none"
+        )
+    );
+    assert!(
+        advice.ends_with("`longhaul restore --partitions 64`"),
+        "{advice}"
+    );
+}
+
+#[test]
+fn replicas_that_are_behind_are_reported_while_their_node_is_up() {
+    let mut made_up = of_nodes(3);
+    for (group, snapshots) in made_up.status.groups.values_mut().zip([1, 2]) {
+        group.behind.insert(NodeId(3), snapshots);
+    }
+    let expected = [
+        (
+            Warning,
+            "snapshots-repeat",
+            "n3 needs another snapshot of partition 1",
+        ),
+        (Warning, "replica-behind", "n3 is behind with partition 0"),
+    ];
+    check(&view(&made_up, true), &[], &expected);
+    made_up.goes_down(3);
+    let expected = [
+        (Warning, "replica-down", "0, 1"),
+        (Warning, "node-down", "n3"),
+    ];
+    check(&view(&made_up, true), &[], &expected);
+}
+
+#[test]
+fn a_zone_without_which_a_group_has_no_majority_is_reported() {
+    let in_zones = |zones: &str| {
+        let mut cluster = view(&of_nodes(4), true);
+        for (node, zone) in cluster.nodes.iter_mut().zip(zones.chars()) {
+            node.zone = zone.into();
+        }
+        cluster
+    };
+    let text = "without zone a, the meta group and partitions 0, 1 would have no majority";
+    check(
+        &in_zones("aabc"),
+        &[],
+        &[(Warning, "zone-holds-majority", text)],
+    );
+    check(
+        &in_zones("aabb"),
+        &[],
+        &[(Note, "zone-holds-majority", text)],
+    );
+    check(&in_zones("abca"), &[], &[]);
+    check(&in_zones("aaaa"), &[], &[]);
 }

@@ -1,4 +1,4 @@
-//! The servers that are compared: a cluster of three nodes, and a single node. Each node is a process.
+//! The servers that are compared: a cluster, and a single node. Each node is a process.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use longhaul_process::Process;
 
 use super::leaders::{self, Lead};
 use super::slow_link;
-use crate::target::{ScratchArgs, ScratchServer, Stop, free_ports};
+use crate::target::{ScratchArgs, ScratchServer, Stop, free_port};
 
 /// The number of partitions of the cluster and of the single node, the default of `longhaul server`.
 const PARTITIONS: u32 = 8;
@@ -22,7 +22,7 @@ pub(crate) struct Nodes(Vec<ScratchServer>);
 impl Nodes {
     /// Starts a single node.
     pub(crate) async fn single(args: &ScratchArgs) -> anyhow::Result<Self> {
-        let mut server = ScratchServer::with_settings(args, settings([]))?;
+        let mut server = ScratchServer::with_settings(args, settings(PARTITIONS, []))?;
         server.start().await?;
         Ok(Self(vec![server]))
     }
@@ -30,8 +30,19 @@ impl Nodes {
     /// Starts three nodes and waits until they have formed a cluster in which every partition has its preferred leader.
     /// Messages between them take `link_delay` longer.
     pub(crate) async fn cluster(args: &ScratchArgs, link_delay: Duration) -> anyhow::Result<Self> {
-        let ports: [u16; NODES] = free_ports()?;
-        let mut entrances = ports;
+        Self::of_size(args, (NODES, PARTITIONS), link_delay).await
+    }
+
+    /// Does the same with any numbers of nodes and partitions.
+    pub(crate) async fn of_size(
+        args: &ScratchArgs,
+        (nodes, partitions): (usize, u32),
+        link_delay: Duration,
+    ) -> anyhow::Result<Self> {
+        let ports = (0..nodes)
+            .map(|_| free_port())
+            .collect::<anyhow::Result<Vec<_>>>()?;
+        let mut entrances = ports.clone();
         for port in entrances.iter_mut().filter(|_| !link_delay.is_zero()) {
             *port = slow_link::open(*port, link_delay)?;
         }
@@ -47,9 +58,9 @@ impl Nodes {
                     format!("127.0.0.1:{}", ports[nth]),
                 ),
             ];
-            ScratchServer::with_settings(args, settings(membership))
+            ScratchServer::with_settings(args, settings(partitions, membership))
         };
-        let mut servers: Vec<_> = (0..NODES).map(server).collect::<Result<_, _>>()?;
+        let mut servers: Vec<_> = (0..nodes).map(server).collect::<Result<_, _>>()?;
         // Start them concurrently, because no node serves calls before the cluster is formed.
         try_join_all(servers.iter_mut().map(ScratchServer::start)).await?;
         let nodes = Self(servers);
@@ -108,8 +119,9 @@ pub(crate) fn last_name() -> String {
 }
 
 fn settings<const COUNT: usize>(
+    partitions: u32,
     more: [(&'static str, String); COUNT],
 ) -> Vec<(&'static str, String)> {
-    let partitions = ("LONGHAUL_CLUSTER__PARTITIONS", PARTITIONS.to_string());
+    let partitions = ("LONGHAUL_CLUSTER__PARTITIONS", partitions.to_string());
     std::iter::once(partitions).chain(more).collect()
 }

@@ -61,7 +61,8 @@ impl Progress {
     }
 }
 
-async fn metrics(port: u16) -> anyhow::Result<String> {
+/// Returns the page with the metrics of a node.
+pub(crate) async fn metrics(port: u16) -> anyhow::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
     stream
         .write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")

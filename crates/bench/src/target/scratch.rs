@@ -3,8 +3,10 @@
 use std::{
     fs::{self, File},
     net::TcpListener,
+    ops::Range,
     path::{Path, PathBuf},
     process::{ExitStatus, Stdio},
+    sync::atomic::{AtomicU32, Ordering},
     time::{Duration, Instant},
 };
 
@@ -114,7 +116,7 @@ impl ScratchServer {
                 parent.display()
             );
         }
-        let [port, dashboard_port] = free_ports()?;
+        let (port, dashboard_port) = (free_port()?, free_port()?);
         Ok(Self {
             child: None,
             dir,
@@ -252,18 +254,21 @@ impl ScratchServer {
     }
 }
 
-/// Returns ports that nothing listens on. If another process takes one of them before the server does, the server fails
-/// to start and reports it.
-pub(crate) fn free_ports<const COUNT: usize>() -> anyhow::Result<[u16; COUNT]> {
-    // Keep the listeners until all ports are known, so that no port is returned twice.
-    let mut held = Vec::with_capacity(COUNT);
-    let mut ports = [0; COUNT];
-    for port in &mut ports {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        *port = listener.local_addr()?.port();
-        held.push(listener);
-    }
-    Ok(ports)
+/// Returns a port that nothing listens on, and that was not returned before. It is below the ports of outgoing connections, of
+/// which a large cluster opens thousands before its last node listens. If another process takes it before the server does, the
+/// server fails to start and reports it.
+pub(crate) fn free_port() -> anyhow::Result<u16> {
+    const PORTS: Range<u32> = 10_000..20_000;
+    static TAKEN: AtomicU32 = AtomicU32::new(0);
+    // Benchmarks that run side by side begin at different ports.
+    let first = std::process::id().wrapping_mul(397);
+    let next = |_| {
+        PORTS.start
+            + first.wrapping_add(TAKEN.fetch_add(1, Ordering::Relaxed)) % (PORTS.end - PORTS.start)
+    };
+    let mut ports = PORTS.map(next).filter_map(|port| u16::try_from(port).ok());
+    let free = ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    free.with_context(|| format!("no port of {PORTS:?} is free"))
 }
 
 fn bytes_below(path: &Path) -> u64 {

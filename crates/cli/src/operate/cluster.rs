@@ -18,6 +18,7 @@ use crate::document::Document;
 const LASTING_WARNINGS: &[&str] = &[
     "disk-nearly-full",
     "clocks-apart",
+    "few-partitions",
     "work-without-worker",
     "work-delayed",
     "work-parked",

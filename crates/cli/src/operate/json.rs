@@ -77,6 +77,7 @@ pub(super) fn partition(partition: &wire::Partition) -> Value {
             },
         })),
         "learners": learners.map(|it| json!({ "node": it.node, "lag": it.lag })).collect::<Value>(),
+        "behind": partition.behind.iter().map(|it| json!({ "node": it.node, "snapshots": it.snapshots })).collect::<Value>(),
     })
 }
 

@@ -37,23 +37,34 @@ fn reasons_against(cluster: &wire::Cluster, node: u64) -> Vec<String> {
         let mut nodes = cluster.nodes.iter();
         nodes.any(|it| it.id == id && it.contact.is_some_and(|contact| contact.up))
     };
-    let has_majority = |voters: &[u64]| {
-        let left = voters.iter().filter(|&&it| it != node && is_up(it));
+    let has_majority = |voters: &[u64], behind: &[wire::Behind]| {
+        let is_behind = |id: u64| behind.iter().any(|it| it.node == id);
+        let left = voters
+            .iter()
+            .filter(|&&it| it != node && is_up(it) && !is_behind(it));
         left.count() > voters.len() / 2
     };
     let mut reasons = Vec::new();
     let meta_group = cluster.meta_group.clone().unwrap_or_default();
     if cluster.maybe_old {
         reasons.push("no majority of the meta group answers".to_owned());
-    } else if !has_majority(&meta_group.voters) {
+    } else if !has_majority(&meta_group.voters, &[]) {
         reasons.push("the meta group would have no majority".to_owned());
     }
     if let Some(partitions) = numbers(cluster, |it| it.leader.is_none()) {
         reasons.push(format!("no node leads {partitions}"));
     }
-    let stops = |it: &wire::Partition| it.leader.is_some() && !has_majority(&it.voters);
+    let stops = |it: &wire::Partition| it.leader.is_some() && !has_majority(&it.voters, &[]);
     if let Some(partitions) = numbers(cluster, stops) {
         reasons.push(format!("no majority would remain for {partitions}"));
+    }
+    let waits = |it: &wire::Partition| {
+        has_majority(&it.voters, &[]) && !has_majority(&it.voters, &it.behind)
+    };
+    if let Some(partitions) = numbers(cluster, waits) {
+        reasons.push(format!(
+            "another node is still catching up with {partitions}"
+        ));
     }
     reasons
 }

@@ -175,6 +175,17 @@ async fn a_restart_is_safe_while_majorities_remain() {
     assert_eq!((ended.code(), &*ended.results), (10, expected));
     let ended = against(&cluster, &["cluster", "safe-to-restart", "n9"]).await;
     assert_eq!(ended.code(), 3);
+
+    cluster.change(|it| {
+        it.partitions[0].behind = vec![wire::Behind {
+            node: 2,
+            snapshots: 1,
+        }]
+    });
+    let ended = against(&cluster, &words).await;
+    let expected =
+        "n3 must not be restarted now: another node is still catching up with partition 0\n";
+    assert_eq!((ended.code(), &*ended.results), (10, expected));
 }
 
 #[tokio::test]

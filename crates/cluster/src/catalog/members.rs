@@ -186,6 +186,12 @@ impl Members {
             .filter(|member| member.state != MemberState::Gone)
     }
 
+    /// Returns the zone of a node, if it is a member and has one.
+    #[must_use]
+    pub fn zone(&self, node: NodeId) -> Option<&str> {
+        self.get(node)?.described.zone.as_deref()
+    }
+
     /// Returns the latest node with this id or name that has left the cluster.
     pub fn gone(&self, is_called: impl Fn(NodeId, &str) -> bool) -> Option<NodeId> {
         let mut all = self.all.iter().rev();

@@ -69,20 +69,31 @@ impl Plan {
             .collect()
     }
 
-    /// Returns the next move towards the wanted placement. `None` if there is nothing to move, or while a move is in
-    /// progress.
+    /// Returns the moves that lead towards the wanted placement; none while a move is in progress. Nodes of release 0.2 accept
+    /// only the first one.
     #[must_use]
-    pub fn next_move(&self) -> Option<Move> {
+    pub fn next_moves(&self) -> Vec<Move> {
         let missing = |from: &[NodeId], of: &[NodeId]| {
-            let mut missing = from.iter().filter(|node| !of.contains(node));
-            missing.next().copied()
+            let missing: Vec<_> = from
+                .iter()
+                .filter(|node| !of.contains(node))
+                .copied()
+                .map(Some)
+                .collect();
+            if missing.is_empty() {
+                vec![None]
+            } else {
+                missing
+            }
         };
-        let change = Move {
-            add: missing(&self.wanted, &self.voters),
-            remove: missing(&self.voters, &self.wanted),
-        };
-        let differs = change.add.is_some() || change.remove.is_some();
-        (self.moving.is_none() && differs).then_some(change)
+        if self.moving.is_some() || same(&self.voters, &self.wanted) {
+            return Vec::new();
+        }
+        let removed = missing(&self.voters, &self.wanted);
+        let added = missing(&self.wanted, &self.voters).into_iter();
+        added
+            .flat_map(|add| removed.iter().map(move |&remove| Move { add, remove }))
+            .collect()
     }
 
     /// Sets the wanted nodes. A partition without replicas begins with replicas on all of them. A move is dropped if
@@ -102,13 +113,18 @@ impl Plan {
         }
     }
 
-    /// Begins a move. This function and the two below return false, and change nothing, if the call does not follow
+    /// Begins a move, which must be among the first `choices` of [`Plan::next_moves`]. This function and the two below return false, and change nothing, if the call does not follow
     /// from the plan.
-    pub(super) fn begin(&mut self, change: Move) -> bool {
+    pub(super) fn begin(&mut self, change: Move, choices: usize) -> bool {
         if self.moving.is_some_and(|(begun, _)| begun == change) {
             return true;
         }
-        if self.next_move() != Some(change) {
+        if !self
+            .next_moves()
+            .iter()
+            .take(choices)
+            .any(|it| *it == change)
+        {
             return false;
         }
         self.moving = Some((change, Phase::CatchingUp));

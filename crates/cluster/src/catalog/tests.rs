@@ -102,7 +102,7 @@ fn a_move_takes_its_three_steps_in_order_and_each_may_be_repeated() {
     catalog.apply(want(&[c, b]));
     assert_eq!(catalog.plans[0].voters, [a, b]);
 
-    let change = catalog.plans[0].next_move().expect("one is missing");
+    let change = catalog.plans[0].next_moves()[0];
     let (add, remove) = (Some(c), Some(a));
     assert_eq!(change, Move { add, remove });
     let switch = Command::Switch { partition, add };
@@ -127,7 +127,7 @@ fn a_move_takes_its_three_steps_in_order_and_each_may_be_repeated() {
         assert_eq!(catalog.apply(settle(&[c, b])), Reply::Done);
     }
     assert_eq!(catalog.plans[0].voters, [b, c]);
-    assert_eq!(catalog.plans[0].next_move(), None);
+    assert_eq!(catalog.plans[0].next_moves(), []);
     assert_eq!(catalog.apply(step(change)), outdated);
     let nowhere = Command::Move {
         partition: PartitionId(2),
@@ -150,7 +150,7 @@ fn a_move_is_dropped_if_its_learner_is_not_wanted_any_more() {
         };
         catalog.apply(want(a));
         catalog.apply(want(b));
-        let change = catalog.plans[0].next_move().expect("one is missing");
+        let change = catalog.plans[0].next_moves()[0];
         catalog.apply(Command::Move { partition, change });
         if switched {
             let add = change.add;

@@ -19,6 +19,14 @@ pub(crate) fn groups_message<'a>(
         voters: ids(&group.voters),
         changing: group.changing,
         learners: group.learners.iter().map(learner_message).collect(),
+        behind: group
+            .behind
+            .iter()
+            .map(|(node, &snapshots)| proto::Behind {
+                node: node.0,
+                snapshots,
+            })
+            .collect(),
     });
     proto::Groups {
         groups: groups.collect(),
@@ -40,6 +48,11 @@ pub(crate) fn groups(message: proto::Groups) -> Result<Vec<(PartitionId, Group)>
             voters: nodes(group.voters),
             changing: group.changing,
             learners: learners.map(|it| (NodeId(it.node), it.lag)).collect(),
+            behind: group
+                .behind
+                .iter()
+                .map(|it| (NodeId(it.node), it.snapshots))
+                .collect(),
         };
         Ok((partition(group.partition)?, seen))
     });

@@ -27,6 +27,8 @@ enum Event {
     Die(usize),
     /// The next change of voters stops halfway.
     Tear,
+    /// The last node of release 0.2 is upgraded.
+    Upgrade,
 }
 
 struct World {
@@ -36,6 +38,8 @@ struct World {
     since: BTreeMap<NodeId, u32>,
     groups: BTreeMap<PartitionId, Group>,
     names: u8,
+    /// Number of zones; 0 for none.
+    zones: u8,
     survives: usize,
     torn: bool,
 }
@@ -54,6 +58,7 @@ impl World {
             since: BTreeMap::new(),
             groups: BTreeMap::new(),
             names: 0,
+            zones: 0,
             survives: usize::MAX,
             torn: false,
         }
@@ -75,6 +80,7 @@ impl World {
             }
             Event::Die(survives) => self.survives = survives,
             Event::Tear => self.torn = true,
+            Event::Upgrade => drop(self.catalog.apply(Command::RaiseProtocol(6))),
         }
     }
 
@@ -87,7 +93,10 @@ impl World {
                 peers: "".into(),
                 clients: "".into(),
             },
-            zone: None,
+            zone: self
+                .names
+                .checked_rem(self.zones)
+                .map(|it| it.to_string().into()),
         };
         let Reply::Joined(node) = self.catalog.apply(Command::Join(join)) else {
             panic!("a new directory can join");
@@ -165,6 +174,7 @@ impl World {
                     voters: plan.voters.clone(),
                     changing: false,
                     learners: BTreeMap::new(),
+                    behind: BTreeMap::new(),
                 });
             }
         }
@@ -291,6 +301,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (0..PARTITIONS, pick.clone()).prop_map(|(partition, pick)| Event::Elect(partition, pick)),
         2 => pick.prop_map(Event::Die),
         2 => Just(Event::Tear),
+        3 => Just(Event::Upgrade),
     ]
 }
 
@@ -329,6 +340,7 @@ proptest! {
 
 fn settled(nodes: u8) -> World {
     let mut world = World::new();
+    world.happen(Event::Upgrade);
     (0..nodes).for_each(|_| world.join());
     world.come_to_rest();
     world
@@ -433,4 +445,79 @@ fn nodes_that_were_never_observed_cause_no_steps() {
     let world = settled(4);
     let observed = Observed::default();
     assert_eq!(steps(&world.catalog, &observed, &Config::default()), []);
+}
+
+#[test]
+fn replicas_stay_in_all_zones_while_the_cluster_grows() {
+    let mut world = World {
+        zones: 3,
+        ..World::new()
+    };
+    world.happen(Event::Upgrade);
+    (0..3).for_each(|_| world.join());
+    world.come_to_rest();
+    (0..9).for_each(|_| world.join());
+    for _ in 0..100 {
+        world.look();
+        for group in world.groups.values() {
+            let zones = group
+                .voters
+                .iter()
+                .map(|it| world.catalog.members.zone(*it));
+            assert_eq!(BTreeSet::from_iter(zones).len(), 3, "{group:?}");
+        }
+    }
+    assert!((1..=12).all(|node| world.catalog.held_by(NodeId(node)).count() == 2));
+}
+
+#[test]
+fn beside_release_0_2_replicas_go_to_their_places_on_the_ring() {
+    let mut world = World::new();
+    for _ in 0..2 {
+        (0..3).for_each(|_| world.join());
+        world.come_to_rest();
+    }
+    let candidates = Vec::from_iter((1..=6).map(|id| Candidate {
+        node: NodeId(id),
+        zone: None,
+    }));
+    let ring = Placement::new(world.catalog.spec.partitions, REPLICAS, &candidates);
+    let wanted = world.catalog.plans.iter().map(|it| it.wanted.clone());
+    assert_eq!(Vec::from_iter(wanted), ring.into_replicas());
+}
+
+#[test]
+fn a_replica_that_is_behind_neither_votes_nor_leads() {
+    let next = |world: &World| steps(&world.catalog, &world.observed(), &Config::default());
+    let mut world = settled(3);
+    let group = world.groups.get_mut(&PartitionId(0)).expect("begun");
+    let wanted = std::mem::replace(&mut group.leader, group.voters[1]);
+    assert_eq!(next(&world).len(), 1);
+    world
+        .groups
+        .get_mut(&PartitionId(0))
+        .expect("begun")
+        .behind
+        .insert(wanted, 1);
+    assert_eq!(next(&world), []);
+
+    let mut world = settled(3);
+    world.happen(Event::Join);
+    while world.groups.values().all(|it| it.learners.is_empty()) {
+        world.look();
+    }
+    let learning = world
+        .groups
+        .values_mut()
+        .find(|it| !it.learners.is_empty())
+        .expect("found");
+    (learning.learners, learning.behind) = ([(NodeId(4), Some(1))].into(), [(NodeId(4), 1)].into());
+    let switches = |steps: Vec<Step>| {
+        steps
+            .iter()
+            .any(|it| matches!(it, Step::Decide(Command::Switch { .. })))
+    };
+    assert!(!switches(next(&world)));
+    world.groups.values_mut().for_each(|it| it.behind.clear());
+    assert!(switches(next(&world)));
 }

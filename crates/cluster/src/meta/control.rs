@@ -259,9 +259,12 @@ impl Inner {
         if leader.0 == asked.to {
             return Ok(answer::Kind::Done(proto::Nothing {}));
         }
-        let kind = request::Kind::TransferLeader(asked);
-        let asked = self.ask_node(leader, kind, CHANGE_TIMEOUT).await;
-        Ok(asked.unwrap_or_else(answer::Kind::Failed))
+        let (to, kind) = (NodeId(asked.to), request::Kind::TransferLeader(asked));
+        let answer = self.ask_node(leader, kind, CHANGE_TIMEOUT).await;
+        if let Ok(answer::Kind::Done(_)) = answer {
+            self.observe_new_leader(partition, to).await;
+        }
+        Ok(answer.unwrap_or_else(answer::Kind::Failed))
     }
 }
 

@@ -26,6 +26,9 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Shortest time between two passes.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
+/// How often a new leader is asked whether it has committed its first entry.
+const NEW_LEADER_INTERVAL: Duration = Duration::from_millis(5);
+
 /// Timeout for a node to report the groups that it leads.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -140,6 +143,22 @@ impl Inner {
         let groups = undisputed(claims.into_iter().flatten());
         self.groups.lock().clone_from(&groups);
         Observed { nodes, groups }
+    }
+
+    /// Records that a node leads a partition as soon as it says so, without waiting for the next pass.
+    pub(super) async fn observe_new_leader(&self, partition: PartitionId, node: NodeId) {
+        let reported = async {
+            loop {
+                let mut led = self.led_by(node).await.into_iter().flatten();
+                match led.find(|(it, _)| *it == partition) {
+                    Some((_, group)) => return group,
+                    None => time::sleep(NEW_LEADER_INTERVAL).await,
+                }
+            }
+        };
+        if let Ok(group) = time::timeout(INTERVAL_MIN, reported).await {
+            self.groups.lock().insert(partition, group);
+        }
     }
 
     async fn led_by(&self, node: NodeId) -> Result<Vec<(PartitionId, Group)>, String> {

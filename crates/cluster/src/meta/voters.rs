@@ -72,6 +72,8 @@ impl View<'_> {
 
     /// Returns the wanted voters: first the current ones, then learners that are up and have caught up, in order of
     /// ids, then voters that have been silent for too long. A leaving voter stays while its successor catches up.
+    ///
+    /// Current voters and learners are taken from one zone after the other, so that the loss of a zone costs the fewest votes.
     fn wanted_voters(&self) -> BTreeSet<NodeId> {
         let (stay, lost): (Vec<_>, Vec<_>) = self
             .membership
@@ -87,6 +89,16 @@ impl View<'_> {
         let usable = self.present().filter(|node| self.may_hold(*node)).count();
         let mut ordered = stay;
         ordered.extend(fit.map(|(node, _)| *node));
+        let mut in_zone: BTreeMap<_, usize> = BTreeMap::new();
+        let mut ranks = BTreeMap::new();
+        for node in &ordered {
+            let count = in_zone
+                .entry(self.catalog.members.zone(*node).ok_or(*node))
+                .or_default();
+            *count += 1;
+            ranks.insert(*node, *count);
+        }
+        ordered.sort_by_key(|node| ranks[node]);
         ordered.extend(lost);
         let leaving = self.present().filter(|node| !self.may_hold(*node));
         ordered.extend(leaving.filter(|node| self.membership.voters.contains(node)));
@@ -253,6 +265,29 @@ mod tests {
             .set(4, MemberState::Leaving)
             .set(4, MemberState::Gone);
         gone.check(Some(Change::RemoveLearner(NodeId(4))));
+    }
+
+    #[test]
+    fn voters_are_spread_over_the_zones() {
+        let in_zones = |zones: &str, voters: &[u64]| {
+            let mut world = World::new(u8::try_from(zones.len()).expect("few"), voters);
+            for (number, zone) in (1..).zip(zones.chars()) {
+                let mut described = join(&format!("n{number}"), number);
+                described.zone = Some(zone.to_string().into());
+                world.catalog.apply(Command::Join(described));
+            }
+            world
+        };
+        in_zones("aaabbbccc", &[1, 2, 3, 4, 5]).check(voters(&[1, 2, 4, 5, 7]));
+        in_zones("aaabbbccc", &[1, 2, 4, 5, 7]).check(None);
+        in_zones("aaabbbccc", &[1, 4, 6, 8, 9]).check(None);
+        in_zones("aabbcc", &[1, 2, 3]).check(voters(&[1, 3, 5]));
+        in_zones("aabbcc", &[1, 3, 5])
+            .down(5, Duration::ZERO)
+            .check(None);
+        in_zones("aabbcc", &[1, 3, 5])
+            .down(5, LONG)
+            .check(voters(&[1, 3, 6]));
     }
 
     #[test]

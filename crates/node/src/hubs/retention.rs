@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::HubRegistry;
 
 /// Pause between two passes. Short, so that instances with an age of zero are purged soon. A pass that finds nothing is
-/// cheap: it reads one index entry per final status and partition.
+/// cheap: it reads at most one index entry per final status and partition, and asks no other node.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
 const PASSED: &str = "longhaul_last_retention_timestamp_seconds";

@@ -1,15 +1,20 @@
 //! Divides the memory of a node between its parts.
 //!
-//! Sizes that are configured are used as they are. The size of each other part is proportional to the memory limit, up
-//! to a maximum that is reached at [`PLENTY`]. The parts add up to less than the limit, because a message exists
+//! Sizes that are configured are used as they are. The size of each other part is proportional to the memory limit: that
+//! of caches without an end, that of buffers up to a maximum. The parts add up to less than the limit, because a message exists
 //! several times on its way to the disk, and the process itself needs some tens of megabytes.
 
-use longhaul_config::{ByteCount, Config, MemorySize};
+use longhaul_config::{Config, MemorySize};
 
 use super::limit;
 
-/// Memory limit above which caches do not become larger.
-const PLENTY: u64 = 2 << 30;
+/// Instances may take this part of the memory.
+const INSTANCES_PART: u64 = 8;
+
+/// Blocks, write buffers and the newest records of the log may each take this part.
+const CACHE_PART: u64 = 32;
+const LOG_CACHE_MAX: u64 = 64 << 20;
+const WRITE_BUFFERS_MAX: u64 = 512 << 20;
 
 /// Messages that are being received and processed may take this part of the memory.
 const MESSAGES_PART: u64 = 8;
@@ -22,7 +27,9 @@ const UNWRITTEN_PART: u64 = 32;
 const UNWRITTEN_MIN: u64 = 512 << 10;
 const UNWRITTEN_MAX: u64 = 16 << 20;
 
+/// Bounds of the write buffer of one partition.
 const WRITE_BUFFER_MIN: u64 = 1 << 20;
+const WRITE_BUFFER_MAX: u64 = 16 << 20;
 
 /// How much memory each part of a node may use, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +40,6 @@ pub struct Plan {
     pub(crate) messages: u64,
     /// Instances, of all partitions together.
     pub(crate) instances: u64,
-    /// Changes of one partition that are not written yet.
-    pub(crate) unwritten: u64,
     /// The newest records of the write-ahead log.
     pub(crate) log_cache: u64,
     /// Blocks that were read from disk.
@@ -45,7 +50,25 @@ pub struct Plan {
     pub(crate) partition_write_buffer: u64,
 }
 
+/// How much memory one replica may use, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReplicaShare {
+    pub(crate) instances: usize,
+    /// Changes that are not written yet.
+    pub(crate) unwritten: u64,
+}
+
 impl Plan {
+    /// Returns the share of each replica on a node that holds this many.
+    pub(crate) fn of_replica(&self, replicas: usize) -> ReplicaShare {
+        let replicas = replicas.max(1);
+        ReplicaShare {
+            instances: usize::try_from(self.instances).unwrap_or(usize::MAX) / replicas,
+            unwritten: (self.limit / UNWRITTEN_PART / replicas as u64)
+                .clamp(UNWRITTEN_MIN, UNWRITTEN_MAX),
+        }
+    }
+
     /// Divides the memory of this process.
     pub fn of_process(config: &Config) -> Self {
         let set = config.memory.limit.set();
@@ -53,30 +76,27 @@ impl Plan {
     }
 
     fn of(config: &Config, limit: u64) -> Self {
-        // `usual` is the size on a node with a limit of [`PLENTY`] or more.
-        let part = |set: MemorySize, usual: ByteCount| match set {
-            MemorySize::Auto => usual.0.min(limit / (PLENTY / usual.0)),
-            MemorySize::Bytes(set) => set.0,
-        };
+        let part = |set: MemorySize, auto: u64| set.set().map_or(auto, |set| set.0);
+        let cache = limit / CACHE_PART;
         let storage = &config.storage;
         // The buffers together are at least as large as a configured size for one partition.
         let one = storage.partition_write_buffer.set().map_or(0, |one| one.0);
-        let write_buffers = part(storage.write_buffers, ByteCount::mib(64)).max(one);
+        let write_buffers = part(storage.write_buffers, cache.min(WRITE_BUFFERS_MAX)).max(one);
         let partition_write_buffer = match storage.partition_write_buffer {
-            MemorySize::Auto => (write_buffers / 4).max(WRITE_BUFFER_MIN).min(write_buffers),
+            MemorySize::Auto => (write_buffers / 4)
+                .clamp(WRITE_BUFFER_MIN, WRITE_BUFFER_MAX)
+                .min(write_buffers),
             MemorySize::Bytes(set) => set.0,
         };
-        let partitions = u64::from(config.cluster.partitions.max(1));
         Self {
             limit,
             messages: match config.memory.messages {
                 MemorySize::Auto => (limit / MESSAGES_PART).min(MESSAGES_MAX),
                 MemorySize::Bytes(set) => set.0,
             },
-            instances: part(storage.instance_memory, ByteCount::mib(256)),
-            unwritten: (limit / UNWRITTEN_PART / partitions).clamp(UNWRITTEN_MIN, UNWRITTEN_MAX),
-            log_cache: part(config.wal.cache_size, ByteCount::mib(64)),
-            block_cache: part(storage.block_cache, ByteCount::mib(64)),
+            instances: part(storage.instance_memory, limit / INSTANCES_PART),
+            log_cache: part(config.wal.cache_size, cache.min(LOG_CACHE_MAX)),
+            block_cache: part(storage.block_cache, cache),
             write_buffers,
             partition_write_buffer,
         }
@@ -85,22 +105,39 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
+    use longhaul_config::ByteCount;
+
     use super::*;
 
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn caches_have_their_maximum_size_with_plenty_of_memory() {
-        let plan = Plan::of(&Config::server(), 24 << 30);
-        let caches = [
-            plan.instances,
-            plan.log_cache,
-            plan.block_cache,
-            plan.write_buffers,
-            plan.partition_write_buffer,
-        ];
-        assert_eq!(caches, [256, 64, 64, 64, 16].map(|mib| mib * MIB));
-        assert_eq!(plan.unwritten, UNWRITTEN_MAX);
+    fn caches_follow_the_memory_and_buffers_have_a_maximum() {
+        for (gib, expected) in [
+            (2, [256, 64, 64, 64, 16]),
+            (64, [8_192, 64, 2_048, 512, 16]),
+        ] {
+            let plan = Plan::of(&Config::server(), gib << 30);
+            let caches = [
+                plan.instances,
+                plan.log_cache,
+                plan.block_cache,
+                plan.write_buffers,
+                plan.partition_write_buffer,
+            ];
+            assert_eq!(caches, expected.map(|mib| mib * MIB));
+        }
+    }
+
+    #[test]
+    fn replicas_divide_the_memory_among_them() {
+        let plan = Plan::of(&Config::server(), 2 << 30);
+        let shares = [0, 32, 256].map(|replicas| plan.of_replica(replicas));
+        assert_eq!(shares.map(|it| it.instances >> 20), [256, 8, 1]);
+        assert_eq!(
+            shares.map(|it| it.unwritten),
+            [UNWRITTEN_MAX, 2 * MIB, UNWRITTEN_MIN]
+        );
     }
 
     #[test]

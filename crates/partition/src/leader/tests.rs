@@ -1,4 +1,4 @@
-//! Tests which committed turns count as abandoned.
+//! Tests which committed turns count as abandoned, and how a new leader reads its work.
 
 use std::time::Duration;
 
@@ -50,6 +50,11 @@ fn answered(tables: &mut MemTables, taken: u32, actions: Vec<Decided>) -> Comman
 fn created() -> MemTables {
     let count = PartitionCount::new(1).expect("a power of two");
     let mut tables = MemTables::new(PartitionState::new(PartitionId(0), count));
+    create(&mut tables, key());
+    tables
+}
+
+fn create(tables: &mut MemTables, key: InstanceKey) {
     let creation = Creation {
         execution: fresh(1),
         name: "Job".into(),
@@ -62,13 +67,12 @@ fn created() -> MemTables {
         request_fingerprint: 0,
     };
     let create = CreateInstance {
-        key: key(),
+        key,
         creation,
         reuse: ReusePolicy::Default,
         retry_window: Duration::ZERO,
     };
-    do_it(&mut tables, Command::CreateInstance(Box::new(create)));
-    tables
+    do_it(tables, Command::CreateInstance(Box::new(create)));
 }
 
 fn failed() -> MemTables {
@@ -116,9 +120,7 @@ fn the_first_turn_after_a_rewind_is_not_idle_the_next_one_that_takes_nothing_is(
     assert!(matches!(target, CommandTarget::IdleTurn(it) if it == key()));
 }
 
-#[test]
-fn a_new_leader_knows_since_when_work_has_waited() {
-    let mut tables = created();
+fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
     let dispatcher = Dispatcher::new(
         PartitionId(0),
         ReadyCounts::default(),
@@ -126,17 +128,90 @@ fn a_new_leader_knows_since_when_work_has_waited() {
         RedeliveryPolicy::of(&Config::default()),
         1,
     );
-    let later = Now::from(NOW + Duration::from_secs(720));
-    let mut notifications = Notifications::default();
-    let earlier = EarlierLeases::None;
-    let leader = Leader::rebuild(
+    let leader = Leader::new(
         1,
         dispatcher,
-        &mut tables,
-        earlier,
-        later,
-        &mut notifications,
+        tables,
+        EarlierLeases::None,
+        now,
+        &mut Notifications::default(),
     );
-    let backlog = leader.expect("readable").dispatcher.backlog(None);
+    leader.expect("readable")
+}
+
+fn read_page(leader: &mut Leader, tables: &mut MemTables, now: Now) -> bool {
+    let has_more = leader.read_page(tables, 2, now, &mut Notifications::default());
+    has_more.expect("readable")
+}
+
+/// Applies a command, and lets the leader follow it.
+fn commit(leader: &mut Leader, tables: &mut MemTables, command: Command) {
+    let target = CommandTarget::of(&command);
+    let outcome = apply(tables, NOW, command).expect("memory does not fail");
+    let notifications = &mut Notifications::default();
+    let observed = leader.observe(
+        tables,
+        &target,
+        &outcome.reply,
+        outcome.effects,
+        NOW.into(),
+        notifications,
+    );
+    observed.expect("readable");
+}
+
+#[test]
+fn a_new_leader_knows_since_when_work_has_waited() {
+    let mut tables = created();
+    let later = Now::from(NOW + Duration::from_secs(720));
+    let mut leader = new_leader(&mut tables, later);
+    assert!(!read_page(&mut leader, &mut tables, later));
+    let backlog = leader.dispatcher.backlog(None);
     assert_eq!(backlog[0].oldest, Some((NOW, key().id)));
+}
+
+#[test]
+fn a_new_leader_serves_before_it_has_read_everything_and_offers_each_turn_once() {
+    let mut tables = created();
+    for id in ["a", "b", "c", "d"] {
+        create(
+            &mut tables,
+            InstanceKey::new(HubId(1), InstanceId::trusted(id)),
+        );
+    }
+    let mut leader = new_leader(&mut tables, NOW.into());
+    assert!(read_page(&mut leader, &mut tables, NOW.into()));
+    assert_eq!(leader.dispatcher.queued(), 2);
+    let event = event::event_raised(NOW, "Go", None);
+    commit(
+        &mut leader,
+        &mut tables,
+        Command::RaiseEvent { key: key(), event },
+    );
+    assert_eq!(leader.dispatcher.queued(), 3);
+    while read_page(&mut leader, &mut tables, NOW.into()) {}
+    assert_eq!(leader.dispatcher.queued(), 5);
+}
+
+#[test]
+fn a_new_timer_does_not_fire_before_an_earlier_one_that_the_leader_has_not_read() {
+    let at = |seconds| NOW + Duration::from_secs(seconds);
+    let timer = |id, seconds| {
+        let action = Action::CreateTimer {
+            fire_at: at(seconds),
+        };
+        vec![Decided { id, action }]
+    };
+    let mut tables = created();
+    let first = answered(&mut tables, 1, timer(1, 5));
+    do_it(&mut tables, first);
+    raise(&mut tables);
+    let mut leader = new_leader(&mut tables, NOW.into());
+    let second = answered(&mut tables, 1, timer(2, 9));
+    commit(&mut leader, &mut tables, second);
+    let due = leader.timers.take_due(at(9).into(), 10);
+    assert!(
+        matches!(due[..], [Alarm::Fire(_, first), Alarm::Fire(_, second)] if [first, second] == [at(5), at(9)]),
+        "{due:?}"
+    );
 }

@@ -149,6 +149,7 @@ fn weight(command: &Command) -> usize {
         Command::ReleaseOperations(operations) => operations.len() * REST,
         Command::Once { command, .. } => weight(command),
         Command::AckOutbox { .. }
+        | Command::AckOutboxes(_)
         | Command::Restart { .. }
         | Command::RaiseFeatureLevel(_)
         | Command::Blobs { .. } => 0,

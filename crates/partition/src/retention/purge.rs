@@ -30,7 +30,9 @@ impl Partitions {
                 }
                 let before = partition.shared.clock.for_deletion() - age;
                 let filter = aged(hub, status, before);
-                deleted += partition.purge_ended(&filter, || true).await?;
+                if partition.may_have_ended(&filter).await {
+                    deleted += partition.purge_ended(&filter, || true).await?;
+                }
             }
         }
         Ok(deleted)

@@ -254,6 +254,10 @@ impl Session {
         }
     }
 
+    pub(super) fn has_open_requests(&self) -> bool {
+        !self.talk.lock().open.is_empty()
+    }
+
     fn reason(&self) -> String {
         let over = self.talk.lock().over.clone();
         over.unwrap_or_else(|| "the link is gone".to_owned())

@@ -209,6 +209,16 @@ impl RpcEndpoint {
             .map(|(node, kept)| (*node, kept.channel.contact()));
         contacts.collect()
     }
+
+    /// Returns the nodes that have requests to answer.
+    #[must_use]
+    pub fn awaited(&self) -> BTreeSet<NodeId> {
+        let kept = self.0.kept.lock();
+        let awaited = kept
+            .iter()
+            .filter(|(_, it)| it.channel.session().is_ok_and(|it| it.has_open_requests()));
+        awaited.map(|(node, _)| *node).collect()
+    }
 }
 
 impl RpcEndpoint {

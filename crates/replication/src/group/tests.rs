@@ -30,6 +30,7 @@ struct Node {
     /// The fault of the newest replica.
     fault: Arc<PlainMutex<watch::Sender<Option<String>>>>,
     keeps_log: bool,
+    holds_log: bool,
 }
 
 impl Node {
@@ -42,6 +43,7 @@ impl Node {
             network,
             fault,
             keeps_log: false,
+            holds_log: false,
         }
     }
 
@@ -51,6 +53,7 @@ impl Node {
         let config = GroupConfig {
             checkpoint_thread: BlockingThread::Caller,
             keeps_log: self.keeps_log,
+            holds_log: self.holds_log,
             ..GroupConfig::default()
         };
         let setup = GroupSetup {
@@ -335,4 +338,22 @@ async fn nothing_can_be_done_before_the_group_begins() {
     );
     assert_eq!(group.checkpoint().await, Ok(None));
     group.stop().await;
+}
+
+#[test]
+fn a_replica_has_caught_up_only_with_entries_that_were_committed_a_moment_ago() {
+    let began = tokio::time::Instant::now();
+    let at = |seconds| began + Duration::from_secs(seconds);
+    let mut state = CatchingUp::NotBegun;
+    for (seconds, committed, applied, is_done) in [
+        (0, 100, 10, false),
+        (9, 190, 10, false),
+        (10, 200, 120, false),
+        (11, 210, 205, true),
+        (99, 999, 205, true),
+    ] {
+        state = state.after(committed, applied, at(seconds));
+        assert_eq!(state == CatchingUp::Done, is_done, "at {seconds} s");
+    }
+    assert_eq!(CatchingUp::NotBegun.after(7, 7, began), CatchingUp::Done);
 }

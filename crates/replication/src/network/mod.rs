@@ -20,6 +20,7 @@ use crate::{
     comparison,
     divergence::{Check, Finished},
     election_guard::ElectionGuard,
+    followers::SentSnapshots,
     log_store::LogStore,
     machine::Staging,
     types::{NodeId, Raft, TypeConfig, Vote},
@@ -32,12 +33,14 @@ impl Network {
         group: GroupId,
         node: NodeId,
         match_indexes: MatchIndexes,
+        snapshots: SentSnapshots,
     ) -> Connections {
         Connections {
             network: self.clone(),
             group,
             node,
             match_indexes,
+            snapshots,
         }
     }
 }
@@ -124,6 +127,7 @@ pub(crate) struct Connections {
     group: GroupId,
     node: NodeId,
     match_indexes: MatchIndexes,
+    snapshots: SentSnapshots,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Connections {
@@ -134,6 +138,7 @@ impl RaftNetworkFactory<TypeConfig> for Connections {
             target,
             peer: self.network.connect(self.group, self.node, target),
             match_indexes: self.match_indexes.clone(),
+            snapshots: self.snapshots.clone(),
         }
     }
 }

@@ -23,6 +23,7 @@ use openraft::{
 use super::{MatchIndexes, known_commit::with_known_commit};
 use crate::{
     divergence::Check,
+    followers::SentSnapshots,
     machine::SnapshotContent,
     types::{LogId, NodeId, TypeConfig, Vote},
 };
@@ -83,6 +84,7 @@ pub(crate) struct PeerClient {
     pub(crate) target: NodeId,
     pub(crate) peer: Box<dyn Peer>,
     pub(crate) match_indexes: MatchIndexes,
+    pub(crate) snapshots: SentSnapshots,
 }
 
 impl NetBackoff<TypeConfig> for PeerClient {
@@ -155,12 +157,14 @@ impl NetSnapshot<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let last = snapshot.meta.last_log_id;
+        self.snapshots.begin(self.target, last.map(|it| it.index()));
         tokio::select! {
             sent = self.peer.snapshot(vote, snapshot, option.hard_ttl()) => {
                 let sent = sent?;
                 if sent.vote == vote {
                     let term = vote.leader_id().term;
                     self.match_indexes.note_installed(self.target, term, last);
+                    self.snapshots.end(self.target);
                 }
                 Ok(sent)
             }

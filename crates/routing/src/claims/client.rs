@@ -256,21 +256,34 @@ impl Client {
         };
         if rpc.common_version() >= KEEPS_LEASES {
             let request = wire::encode_ask(Ask::Stopping(leases));
-            ask_all(&rpc, &request, STOP_TIMEOUT).await;
+            ask_all(&rpc, linked(&rpc), &request, STOP_TIMEOUT).await;
         }
     }
 }
 
-/// Sends a request to every node with a link. Waits for all responses, but not longer than `timeout`.
-async fn ask_all(rpc: &RpcEndpoint, request: &Bytes, timeout: Duration) {
+/// Returns the nodes with which there is a link.
+fn linked(rpc: &RpcEndpoint) -> Vec<NodeId> {
     let linked = |(node, contact)| matches!(contact, Contact::Up(_)).then_some(node);
-    let nodes = rpc.contacts().into_iter().filter_map(linked);
-    let asked = nodes.map(|node| async move {
-        if let Err(error) = rpc.call(node, request.clone()).await {
+    rpc.contacts().into_iter().filter_map(linked).collect()
+}
+
+/// Sends a request to these nodes. Returns those that have responded within `timeout`.
+async fn ask_all(
+    rpc: &RpcEndpoint,
+    nodes: Vec<NodeId>,
+    request: &Bytes,
+    timeout: Duration,
+) -> Vec<NodeId> {
+    let asked = nodes.into_iter().map(|node| async move {
+        let response = tokio::time::timeout(timeout, rpc.call(node, request.clone()))
+            .await
+            .ok()?;
+        if let Err(error) = &response {
             tracing::debug!(%node, %error, "a node did not respond to a request about leases");
         }
+        response.is_ok().then_some(node)
     });
-    let _ = tokio::time::timeout(timeout, join_all(asked)).await;
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
 impl RemoteWork for Client {
@@ -281,8 +294,12 @@ impl RemoteWork for Client {
                 return;
             };
             let request = wire::encode_request(partition);
-            let others = ask_all(&rpc, &request, TAKEOVER_TIMEOUT);
-            tokio::join!(others, client.wait_for_open_claims());
+            let mut nodes = linked(&rpc);
+            // Until the earlier leader has responded, it may lease items to a node that has reported its leases already.
+            for _ in 0..2 {
+                let others = ask_all(&rpc, nodes, &request, TAKEOVER_TIMEOUT);
+                (nodes, ()) = tokio::join!(others, client.wait_for_open_claims());
+            }
         }
         .boxed()
     }

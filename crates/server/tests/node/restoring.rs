@@ -187,3 +187,31 @@ async fn only_its_owner_can_read_a_backup() {
         assert_eq!(mode(&file.expect("listed").path()), 0o600);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_restored_with_another_number_of_partitions() {
+    let (dir, restored) = (new_dir(), new_dir());
+    let backup = backup(&dir).await;
+    let words = [
+        "restore",
+        &text(&backup),
+        "--partitions=8",
+        "--data",
+        &text(&restored.path().join("data")),
+    ];
+    assert_eq!(typed(words.map(str::to_owned).into()).await, 0);
+    let node = start(&restored, |_| {}).await.expect("starts");
+    let mut admin = AdminClient::new(channel(&node).await);
+    let cluster = admin
+        .get_cluster(GetClusterRequest {})
+        .await
+        .expect("answered");
+    assert_eq!(cluster.get_ref().partition_count, 8);
+    let found = connect_to(&node, "default")
+        .await
+        .get("payment", Detail::Payloads)
+        .await;
+    assert!(found.expect("answered").is_some());
+    drop(admin);
+    node.stop().await;
+}

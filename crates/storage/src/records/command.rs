@@ -173,6 +173,15 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
             target: target.0.into(),
             through: *through,
         }),
+        Command::AckOutboxes(lanes) => {
+            let lanes = lanes.iter().map(|(target, through)| c::AckOutbox {
+                target: target.0.into(),
+                through: *through,
+            });
+            Body::AckOutboxes(c::AckOutboxes {
+                lanes: lanes.collect(),
+            })
+        }
         Command::RaiseFeatureLevel(level) => {
             Body::RaiseFeatureLevel(partition::level_to_wire(*level))
         }
@@ -279,6 +288,13 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
             target: partition_id(ack.target)?,
             through: ack.through,
         },
+        Body::AckOutboxes(acks) => {
+            let lanes = acks
+                .lanes
+                .iter()
+                .map(|ack| Ok((partition_id(ack.target)?, ack.through)));
+            Command::AckOutboxes(lanes.collect::<Result<_, Corrupt>>()?)
+        }
         Body::RaiseFeatureLevel(level) => Command::RaiseFeatureLevel(partition::level(level)?),
         Body::EndTerminating(end) => Command::EndTerminating(keys(end.keys)?),
         Body::Blobs(command) => Command::Blobs {

@@ -75,12 +75,17 @@ impl Database {
         Ok(Some(Incarnation { partition, number }))
     }
 
-    /// Durably makes `copy` the incarnation in use.
-    pub(super) fn make_current(&self, copy: Incarnation) -> Result<(), TableFault> {
-        self.put_fact(
-            &incarnation_key(copy.partition),
-            &encode_incarnation(copy.number),
-        )
+    /// Durably makes these the incarnations in use.
+    pub(super) fn make_current(&self, copies: &[Incarnation]) -> Result<(), TableFault> {
+        let (mut batch, family) = (WriteBatch::new(), self.family(FAMILY)?);
+        for copy in copies {
+            batch.put_cf(
+                &family,
+                incarnation_key(copy.partition),
+                encode_incarnation(copy.number),
+            );
+        }
+        self.write_facts(&batch)
     }
 
     /// Durably records that the partition has no rows.

@@ -9,6 +9,8 @@ use crate::config::Config;
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 /// Part of a write buffer that its own Bloom filter takes. This is more than ten bits per row of 100 bytes.
 const WRITE_BUFFER_FILTER_PART: f64 = 0.02;
+/// With more partitions than this, their write buffers are flushed long before they are full, so the filters are smaller.
+const FULL_FILTERS_MAX: usize = 32;
 const BLOCK_BYTES: usize = 8 << 10;
 /// The write buffer from which on levels and files have RocksDB's default sizes, 256 and 64 MiB.
 const USUAL_WRITE_BUFFER_BYTES: u64 = 16 << 20;
@@ -24,11 +26,15 @@ pub(super) struct Tuning {
     config: Config,
     blocks: Cache,
     write_buffers: WriteBufferManager,
+    filter_part: f64,
 }
 
 impl Tuning {
-    pub(super) fn new(config: &Config) -> Self {
+    /// Returns the options for a database that is opened with about this many partitions.
+    pub(super) fn new(config: &Config, partitions: usize) -> Self {
         Self {
+            filter_part: WRITE_BUFFER_FILTER_PART
+                / partitions.div_ceil(FULL_FILTERS_MAX).max(1) as f64,
             config: config.clone(),
             blocks: Cache::new_hyper_clock_cache(config.block_cache_bytes, 0),
             // Writes never stall because of the memory limit, because other threads wait for the writing thread.
@@ -42,6 +48,7 @@ impl Tuning {
     pub(super) fn database(&self) -> Options {
         let mut options = Options::default();
         options.create_if_missing(true);
+        options.create_missing_column_families(true);
         options.set_write_buffer_manager(&self.write_buffers);
         options.set_max_background_jobs(self.config.background_jobs.into());
         options.set_max_file_opening_threads(self.config.background_jobs.into());
@@ -71,7 +78,7 @@ impl Tuning {
         options.set_write_buffer_size(self.config.partition_write_buffer_bytes);
         // The creation of an instance first looks up its key, which usually does not exist.
         options.set_memtable_whole_key_filtering(true);
-        options.set_memtable_prefix_bloom_ratio(WRITE_BUFFER_FILTER_PART);
+        options.set_memtable_prefix_bloom_ratio(self.filter_part);
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_bottommost_compression_type(DBCompressionType::Zstd);
         options.set_level_compaction_dynamic_level_bytes(true);

@@ -124,7 +124,7 @@ impl CompleteRows for RocksComplete {
         let old = database.current(self.place.partition)?;
         let new = database.next(&mut numbers, self.place.partition, old);
         database.ingest(new, self.files.clone())?;
-        database.make_current(new)?;
+        database.make_current(&[new])?;
         if let Some(old) = old {
             database.drop_copy(old)?;
         }
@@ -215,7 +215,7 @@ mod tests {
             let steps: [&dyn Fn() -> Result<(), TableFault>; 4] = [
                 &|| database.create_copy(NEW),
                 &|| database.ingest(NEW, staged.files.clone()),
-                &|| database.make_current(NEW),
+                &|| database.make_current(&[NEW]),
                 &|| database.drop_copy(OLD),
             ];
             steps[..done].iter().for_each(|step| step().expect("done"));

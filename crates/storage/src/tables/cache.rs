@@ -156,6 +156,10 @@ impl Residents {
         self.bytes_max
     }
 
+    pub(super) fn set_bytes_max(&mut self, bytes_max: usize) {
+        self.bytes_max = bytes_max;
+    }
+
     pub(super) fn statistics(&self) -> Statistics {
         Statistics {
             resident_instances: self.places.len(),

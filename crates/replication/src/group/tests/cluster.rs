@@ -6,22 +6,25 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
-/// Returns the network of one node.
-fn network(links: &MemoryLinks, node: u64) -> Network {
-    let node = NodeId(node);
-    let config = RemoteConfig {
+fn remote_config() -> RemoteConfig {
+    RemoteConfig {
         snapshot_thread: BlockingThread::Caller,
         // Several requests for what the tests propose at once.
         message_bytes: 200,
         window_requests: 8,
         ..RemoteConfig::default()
-    };
-    Network::remote(node, links.of(node), config)
+    }
+}
+
+/// Returns the network of one node.
+fn network(links: &MemoryLinks, node: u64) -> Network {
+    Network::remote(NodeId(node), links.of(NodeId(node)), remote_config())
 }
 
 mod bootstrap;
 mod divergence;
 mod gray;
+mod held_log;
 mod known_commit;
 mod members;
 mod rejoin;
@@ -42,8 +45,13 @@ impl Cluster {
     }
 
     async fn start_as(size: u64, adapt: impl Fn(Node) -> Node) -> Self {
+        Self::start_with(size, &remote_config(), adapt).await
+    }
+
+    async fn start_with(size: u64, config: &RemoteConfig, adapt: impl Fn(Node) -> Node) -> Self {
         let links = MemoryLinks::new();
-        let nodes = (1..=size).map(|id| adapt(Node::new(id, self::network(&links, id))));
+        let network = |node| Network::remote(node, links.of(node), config.clone());
+        let nodes = (1..=size).map(|id| adapt(Node::new(id, network(NodeId(id)))));
         let nodes: Vec<Node> = nodes.collect();
         let mut groups = Vec::new();
         for node in &nodes {

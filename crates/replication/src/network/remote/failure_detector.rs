@@ -21,6 +21,12 @@ pub(super) const SILENT: u64 = 5;
 /// Ticks without a frame after which the links with a node are given up.
 const GONE: u64 = 2 * SILENT;
 
+/// Ticks without a frame after which a node is asked for one. Later than a suspicion, which the answer would end.
+const PROBED: u64 = SILENT + 2;
+
+/// Ticks for which a node must have been watched before it is asked. Most calls are over by then.
+const WATCHED_MIN: u64 = 2;
+
 /// Ticks without a frame after which this node agrees when another node suspects the silent one. Fewer than for a
 /// suspicion of its own.
 const QUIET: u64 = 3;
@@ -40,6 +46,21 @@ pub(super) struct PeerLiveness {
     heard: AtomicU64,
     /// The highest incarnation seen. A node's incarnation grows with each start.
     incarnation: AtomicU64,
+    /// The first and the last of the consecutive ticks in which the node was watched.
+    watched: Mutex<Option<(u64, u64)>>,
+    /// The last tick in which the node has answered that its log is stalled.
+    stalled: Mutex<Option<u64>>,
+}
+
+/// The state of a watched node in one tick.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// There is nothing to do.
+    Wait,
+    /// It is silent, perhaps only because it does not ping this node.
+    Probe,
+    /// Its links have to be given up. This is the verdict of one tick only.
+    Dead,
 }
 
 impl PeerLiveness {
@@ -72,6 +93,8 @@ impl FailureDetector {
                 beat: self.beat.clone(),
                 heard: AtomicU64::new(self.beat.load(Ordering::Relaxed)),
                 incarnation: AtomicU64::new(0),
+                watched: Mutex::default(),
+                stalled: Mutex::default(),
             })
         });
         liveness.clone()
@@ -87,10 +110,27 @@ impl FailureDetector {
         self.ticks_since_activity(node) < QUIET
     }
 
-    /// Returns whether a node has been silent for exactly [`GONE`] ticks. This is true in one tick only, in which its
-    /// links are given up.
-    pub(super) fn is_dead(&self, node: NodeId) -> bool {
-        self.ticks_since_activity(node) == GONE
+    /// Judges a node on which this one depends. Must be called in every tick for as long as that is so, because only silence
+    /// during that time counts.
+    pub(super) fn watch(&self, node: NodeId) -> Verdict {
+        let (liveness, now) = (self.of(node), self.beat.load(Ordering::Relaxed));
+        let mut watched = liveness.watched.lock();
+        let continued = watched.filter(|(_, last)| last + 1 >= now);
+        let since = continued.map_or(now, |(since, _)| since);
+        *watched = Some((since, now));
+        let silent = self.ticks_since_activity(node);
+        match silent.min(now - since) {
+            GONE => Verdict::Dead,
+            WATCHED_MIN..GONE if silent >= PROBED => Verdict::Probe,
+            _ => Verdict::Wait,
+        }
+    }
+
+    /// Records that a node has answered a probe with a stalled log. Returns whether that is news.
+    pub(super) fn note_stalled(&self, node: NodeId) -> bool {
+        let now = self.beat.load(Ordering::Relaxed);
+        let before = self.of(node).stalled.lock().replace(now);
+        before.is_none_or(|before| now - before > 2 * GONE)
     }
 
     fn ticks_since_activity(&self, node: NodeId) -> u64 {
@@ -125,6 +165,28 @@ mod tests {
         assert!(failure_detector.is_suspected(NODE));
         failure_detector.of(NODE).record_activity();
         assert!(!failure_detector.is_suspected(NODE) && failure_detector.is_alive(NODE));
+    }
+
+    #[test]
+    fn only_silence_while_a_node_is_watched_makes_it_dead() {
+        use Verdict::{Dead, Probe, Wait};
+        let failure_detector = FailureDetector::default();
+        let watch = |ticks| {
+            let verdicts = (0..ticks).map(|_| {
+                failure_detector.beat();
+                failure_detector.watch(NODE)
+            });
+            verdicts.collect::<Vec<_>>()
+        };
+        watch(20);
+        failure_detector.of(NODE).record_activity();
+        assert_eq!(watch(11)[5..], [Wait, Probe, Probe, Probe, Dead, Wait]);
+        beats(&failure_detector, 100);
+        let again = watch(12);
+        assert_eq!(
+            (&again[..3], &again[9..]),
+            (&[Wait, Wait, Probe][..], &[Probe, Dead, Wait][..])
+        );
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Heartbeats of a node, for all of its groups at once, and elections in groups whose leader has failed.
 //!
 //! ```text
-//!   every tick                ping each node that has replicas of groups of this node
+//!   every tick                ping the nodes with which this one shares a vote, and leaders and their learners
+//!   an awaited node is silent probe it ─► no answer ─► give up its links
 //!   every fifth tick          send the heartbeats of all groups that are led here, so that they travel together
 //!   a leader is silent        ask the other voters ─► a majority does not hear it either ─► elect another leader
 //!   a majority is silent      accept no proposals as a leader until a majority is heard again
@@ -23,7 +24,7 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{self, Instant};
 
-use super::{Attached, HeartbeatClock, Shared, rpc_client::Window};
+use super::{Attached, HeartbeatClock, Shared, failure_detector::Verdict, rpc_client::Window};
 use crate::{
     codec::wire::{self, answer},
     types::{Membership, NodeId},
@@ -78,6 +79,12 @@ impl Replica {
             count > voters.len() / 2
         })
     }
+
+    /// Returns whether two members have to hear from each other. A learner has nothing to do with other followers.
+    fn are_neighbours(&self, nodes: [NodeId; 2]) -> bool {
+        let votes = |node: &NodeId| self.members.voter_ids().any(|voter| voter == *node);
+        self.leader.is_some_and(|leader| nodes.contains(&leader)) || nodes.iter().all(votes)
+    }
 }
 
 impl Shared {
@@ -131,19 +138,41 @@ impl Shared {
         described.collect()
     }
 
-    /// Tells all nodes with replicas of the same groups that this node is alive. A node whose log has stalled sends no
-    /// pings, because the groups that it leads cannot make progress.
-    fn ping(&self, replicas: &[Replica]) {
+    /// Tells the neighbours that this node is alive, and watches them and the awaited nodes. A node whose log has stalled sends
+    /// no pings, because the groups that it leads cannot make progress.
+    fn ping(self: &Arc<Self>, replicas: &[Replica]) {
         if replicas.iter().any(|it| it.replica.guard.is_stalled()) {
             return;
         }
-        let members = replicas.iter().flat_map(|it| it.members.nodes());
-        let members: BTreeSet<NodeId> = members.map(|(node, ())| *node).collect();
-        for node in members.into_iter().filter(|node| *node != self.node) {
-            if self.failure_detector.is_dead(node) {
-                self.links.give_up(node);
+        let awaited = self.awaited.get().map(|awaited| awaited());
+        let pings_all = awaited.is_none();
+        let pinged = replicas.iter().flat_map(|it| {
+            let others = it
+                .members
+                .nodes()
+                .map(|(node, ())| *node)
+                .filter(|node| *node != self.node);
+            others.filter(move |node| pings_all || it.are_neighbours([self.node, *node]))
+        });
+        let pinged: BTreeSet<NodeId> = pinged.collect();
+        for node in pinged.union(&awaited.unwrap_or_default()) {
+            match self.failure_detector.watch(*node) {
+                Verdict::Dead => self.links.give_up(*node),
+                Verdict::Probe if !pings_all => drop(tokio::spawn(self.clone().probe(*node))),
+                Verdict::Probe | Verdict::Wait => {}
             }
+        }
+        for node in pinged {
             self.dialogue(node).ping();
+        }
+    }
+
+    /// Asks a node for a sign of life. Calls that wait for a node with a stalled log are ended, because they would get no answer.
+    async fn probe(self: Arc<Self>, node: NodeId) {
+        if self.is_alive(node, node).await == Some(false)
+            && self.failure_detector.note_stalled(node)
+        {
+            self.links.give_up(node);
         }
     }
 
@@ -179,7 +208,7 @@ impl Shared {
         }
     }
 
-    /// Asks a node whether it hears from another one. Returns `None` if there is no answer in time.
+    /// Asks a node whether it hears from another one, or about itself whether its log works. Returns `None` if there is no answer in time.
     async fn is_alive(&self, node: NodeId, other: NodeId) -> Option<bool> {
         let deadline = Instant::now() + 2 * self.config.beat;
         let call = async {

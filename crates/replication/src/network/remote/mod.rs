@@ -32,7 +32,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     num::NonZeroU64,
-    sync::{Arc, Weak},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
@@ -138,6 +138,8 @@ struct Shared {
     failure_detector: Arc<FailureDetector>,
     /// Silent leaders about which other nodes are being asked.
     doubted: Mutex<BTreeSet<NodeId>>,
+    /// See [`Network::ping_only_neighbours`].
+    awaited: OnceLock<Box<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>>,
     rate: Rate,
     dialogues: Mutex<BTreeMap<NodeId, Arc<PeerConnection>>>,
     jobs: Mutex<JoinSet<()>>,
@@ -167,6 +169,7 @@ impl Network {
             replicas: Arc::default(),
             failure_detector: Arc::default(),
             doubted: Mutex::default(),
+            awaited: OnceLock::new(),
             dialogues: Mutex::default(),
             jobs: Mutex::default(),
         });
@@ -191,6 +194,17 @@ impl Network {
             ));
         }
         Self(shared)
+    }
+
+    /// Stops pings between the learners of a group and its other followers, so that the meta group no longer makes all nodes ping
+    /// each other. `awaited` returns the nodes whose answers this one waits for; they are probed while they are silent.
+    ///
+    /// Must not be called while nodes of release 0.2 are members, because they give up a node that does not ping them.
+    pub fn ping_only_neighbours(
+        &self,
+        awaited: impl Fn() -> BTreeSet<NodeId> + Send + Sync + 'static,
+    ) {
+        self.0.awaited.get_or_init(|| Box::new(awaited));
     }
 }
 
@@ -323,6 +337,16 @@ impl Replicas {
         for (group, replica) in self.all() {
             tokio::spawn(replica.elect_successor(group, ended));
         }
+    }
+
+    /// Returns whether the node's log has stalled.
+    fn is_stalled(&self) -> bool {
+        let plugs = self.0.lock();
+        plugs
+            .attached
+            .values()
+            .next()
+            .is_some_and(|(_, it)| it.guard.is_stalled())
     }
 
     fn all(&self) -> Vec<(GroupId, Attached)> {

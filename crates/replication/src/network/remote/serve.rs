@@ -120,7 +120,10 @@ impl Serving {
     fn answer(&self, arrived: Arrived) -> BoxFuture<'static, answer::Body> {
         let node = self.here.node;
         if let Ok(Call::Hears(other)) = arrived.call {
-            let hears = self.here.failure_detector.is_alive(other);
+            let hears = match other == node {
+                true => !self.here.replicas.is_stalled(),
+                false => self.here.failure_detector.is_alive(other),
+            };
             return ready(answer::Body::Hears(hears)).boxed();
         }
         let replica = self.here.replicas.find(arrived.group, node);

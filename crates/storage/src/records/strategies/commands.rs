@@ -203,6 +203,14 @@ fn any_management_command() -> impl Strategy<Value = Command> {
         vec(any_purge_target(), 0..3).prop_map(|targets| Command::Purge { targets }),
         vec(any_instance_key(), 0..3).prop_map(|keys| Command::Remove { keys }),
         vec(any_instance_key(), 0..3).prop_map(Command::EndTerminating),
+        vec(
+            (
+                (0..1024_u16).prop_map(longhaul_types::PartitionId),
+                any::<u64>()
+            ),
+            0..3
+        )
+        .prop_map(Command::AckOutboxes),
         any_level().prop_map(Command::RaiseFeatureLevel),
         (any::<u32>(), any_blob_change()).prop_map(|(hub, change)| Command::Blobs {
             hub: HubId(hub),

@@ -95,7 +95,9 @@ async fn a_state_is_taken_over_once_the_log_is_durable() {
     leader.checkpoint().await.expect("running");
     let snapshot = leader.0.raft.get_snapshot().await.expect("running");
 
-    let mut connections = from.network.of(GROUP, from.id, MatchIndexes::default());
+    let mut connections =
+        from.network
+            .of(GROUP, from.id, MatchIndexes::default(), Default::default());
     let mut client = connections.new_client(to.id, &()).await;
     let vote = Vote::new_committed(term, from.id);
     let snapshot = snapshot.expect("a checkpoint");

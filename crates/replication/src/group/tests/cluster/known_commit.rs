@@ -46,7 +46,12 @@ async fn check_that_the_replaced_entry_is_not_applied(
     let links = MemoryLinks::new();
     let node = Node::new(2, network(&links, 2));
     let group = node.start().await.expect("starts");
-    let mut connections = network(&links, 1).of(GROUP, NodeId(1), MatchIndexes::default());
+    let mut connections = network(&links, 1).of(
+        GROUP,
+        NodeId(1),
+        MatchIndexes::default(),
+        Default::default(),
+    );
     let mut client = connections.new_client(node.id, &()).await;
 
     let voters = BTreeSet::from([1, 2, 3].map(NodeId));

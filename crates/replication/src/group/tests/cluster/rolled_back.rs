@@ -61,7 +61,9 @@ async fn a_replica_that_has_lost_nothing_continues() {
     let follower = cluster.groups[to].as_ref().expect("running");
     let last = follower.progress().last.expect("entries");
 
-    let mut connections = from.network.of(GROUP, from.id, MatchIndexes::default());
+    let mut connections =
+        from.network
+            .of(GROUP, from.id, MatchIndexes::default(), Default::default());
     let mut client = connections.new_client(cluster.nodes[to].id, &()).await;
     let told = [
         // It has the entry.

@@ -1,0 +1,107 @@
+//! Finds replicas that are behind or badly spread, and clusters that have outgrown their partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use longhaul_node::findings::finding;
+use longhaul_proto::admin::v1 as wire;
+use wire::{NodeState, Severity};
+
+use super::Observed;
+
+impl Observed<'_> {
+    /// Reports the nodes that are up and have a voter that is behind, or any replica that needs one snapshot after the other.
+    pub(super) fn behind(&self) -> impl Iterator<Item = wire::Finding> {
+        let up = self.members().filter(|node| !self.is_down(node.id));
+        up.flat_map(|node| {
+            let snapshots = |of: &wire::Partition| of.behind.iter().find(|it| it.node == node.id).map(|it| it.snapshots);
+            let name = &node.name;
+            let repeating = self.numbers(|it| snapshots(it) > Some(1));
+            let catching_up = self.numbers(|it| it.voters.contains(&node.id) && snapshots(it).is_some_and(|count| count <= 1));
+            let repeating = repeating.map(|(partitions, _)| {
+                finding(
+                    Severity::Warning,
+                    "snapshots-repeat",
+                    format!("{name} needs another snapshot of {partitions}, because the log was purged while it got the last one"),
+                    "raise cluster.snapshot_rate or wal.hold_max, or make room on the leader's disk",
+                )
+            });
+            let catching_up = catching_up.map(|(partitions, _)| {
+                finding(
+                    Severity::Warning,
+                    "replica-behind",
+                    format!("{name} is behind with {partitions}, and does not count towards their majority"),
+                    "wait until it has caught up before you restart another node",
+                )
+            });
+            repeating.into_iter().chain(catching_up)
+        })
+    }
+
+    /// Reports the zones whose loss would leave a group without a majority, in a cluster with several zones.
+    pub(super) fn zones(&self) -> Vec<wire::Finding> {
+        let zone_of: BTreeMap<u64, &str> = self.members().map(|it| (it.id, &*it.zone)).collect();
+        let zones = BTreeSet::from_iter(zone_of.values().copied());
+        if zones.len() < 2 {
+            return Vec::new();
+        }
+        let (severity, advice) = match zones.len() {
+            2 => (
+                Severity::Note,
+                "a cluster needs nodes in three zones to survive the loss of one",
+            ),
+            _ => (
+                Severity::Warning,
+                "start the nodes of other zones that are down; replicas then move there by themselves",
+            ),
+        };
+        let meta_voters = self
+            .cluster
+            .meta_group
+            .as_ref()
+            .map_or(&[][..], |it| &it.voters);
+        let findings = zones
+            .into_iter()
+            .filter(|zone| !zone.is_empty())
+            .filter_map(|zone| {
+                let is_needed = |voters: &[u64]| {
+                    let there = voters.iter().filter(|it| zone_of.get(it) == Some(&zone));
+                    voters.len() >= 3 && there.count() * 2 >= voters.len()
+                };
+                let partitions = self
+                    .numbers(|it| is_needed(&it.voters))
+                    .map(|(text, _)| text);
+                let meta_group = is_needed(meta_voters).then(|| "the meta group".to_owned());
+                let groups = Vec::from_iter(meta_group.into_iter().chain(partitions)).join(" and ");
+                let what = format!("without zone {zone}, {groups} would have no majority");
+                (!groups.is_empty()).then(|| finding(severity, "zone-holds-majority", what, advice))
+            });
+        findings.collect()
+    }
+
+    /// Reports a cluster in which nodes lead no partition, or in which some lead twice as many as others.
+    pub(super) fn few_partitions(&self) -> Option<wire::Finding> {
+        let nodes = self
+            .members()
+            .filter(|it| it.state() != NodeState::Leaving)
+            .count();
+        let partitions = self.cluster.partitions.len();
+        let (severity, effect) = if nodes > partitions {
+            (Severity::Warning, "some nodes lead none")
+        } else if nodes * 2 > partitions && nodes > self.cluster.replicas as usize {
+            (Severity::Note, "further nodes add little")
+        } else {
+            return None;
+        };
+        let advice = format!(
+            "restore a backup into a new cluster with more: `longhaul restore --partitions {}`",
+            longhaul_config::partitions_for(nodes)
+        );
+        let noun = if partitions == 1 {
+            "partition"
+        } else {
+            "partitions"
+        };
+        let what = format!("{nodes} nodes share {partitions} {noun}, so {effect}");
+        Some(finding(severity, "few-partitions", what, advice))
+    }
+}

@@ -1,0 +1,174 @@
+//! Derives the work of a new leader from the replicated state, a page at a time, while it already accepts commands.
+//!
+//! A command may change an instance before its page is read. Its work is then offered twice, and its timers are armed twice.
+//! The dispatcher ignores the second offer, and the engine the second firing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use longhaul_engine::history::read::time_of;
+use longhaul_engine::instance::Activity;
+use longhaul_engine::lists::map;
+use longhaul_engine::{
+    Effect, InstanceKey, Now, TableFault, Tables, outstanding, outstanding_messages, outstanding_of,
+};
+use longhaul_types::Timestamp;
+
+use super::{EarlierLeases, Leader, Notifications, activity_class};
+use crate::dispatch::{Dispatcher, Item};
+use crate::timers::Timers;
+use crate::waiters::Waiters;
+
+/// The instances and entities that a leader has not read yet.
+#[derive(Debug, Default)]
+pub(super) struct Unread {
+    /// Their keys come after this one.
+    after: Option<InstanceKey>,
+    /// Those among them that were read out of turn.
+    read_early: BTreeSet<InstanceKey>,
+}
+
+impl Leader {
+    /// Creates a leader that knows its outbox, but no instance: see [`Leader::read_page`].
+    pub(crate) fn new(
+        term: u64,
+        dispatcher: Dispatcher,
+        tables: &mut dyn Tables,
+        earlier: EarlierLeases,
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<Self, TableFault> {
+        let mut leader = Self {
+            term,
+            dispatcher,
+            timers: Timers::default(),
+            waiters: Waiters::default(),
+            outbox: BTreeMap::new(),
+            delivered: BTreeMap::new(),
+            unread: Some(Unread::default()),
+            earlier,
+            withheld: Vec::new(),
+            ahead: now.ahead,
+        };
+        leader.dispatcher.time_is(now.at);
+        for effect in outstanding_messages(tables)? {
+            leader.run(tables, effect, notifications)?;
+        }
+        Ok(leader)
+    }
+
+    /// Offers the work and arms the timers of the next `limit` active instances and entities. Returns whether there are more.
+    pub(crate) fn read_page(
+        &mut self,
+        tables: &mut dyn Tables,
+        limit: usize,
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<bool, TableFault> {
+        let Some(unread) = self.unread.take() else {
+            return Ok(false);
+        };
+        self.dispatcher.time_is(now.at);
+        let page = outstanding(tables, unread.after.as_ref(), limit, now)?;
+        self.unread = page.next.map(|next| Unread {
+            after: Some(next),
+            ..unread
+        });
+        self.run_outstanding(tables, page.effects, now, notifications)?;
+        Ok(self.unread.is_some())
+    }
+
+    /// Reads an instance or entity out of turn if a command arms one of its timers, which could otherwise fire before an earlier
+    /// one. Returns whether the effect was carried out with that.
+    pub(super) fn read_early(
+        &mut self,
+        tables: &mut dyn Tables,
+        effect: &Effect,
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<bool, TableFault> {
+        let (Some(unread), Effect::TimerArmed { key, .. } | Effect::OperationArmed { key, .. }) =
+            (&mut self.unread, effect)
+        else {
+            return Ok(false);
+        };
+        if Some(key) <= unread.after.as_ref() || !unread.read_early.insert(key.clone()) {
+            return Ok(false);
+        }
+        let mut effects = Vec::new();
+        outstanding_of(tables, key, now, &mut effects)?;
+        effects.retain(|it| {
+            matches!(
+                it,
+                Effect::TimerArmed { .. } | Effect::OperationArmed { .. }
+            )
+        });
+        self.run_outstanding(tables, effects, now, notifications)?;
+        Ok(true)
+    }
+
+    fn run_outstanding(
+        &mut self,
+        tables: &mut dyn Tables,
+        effects: Vec<Effect>,
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        for effect in effects {
+            let since = ready_since(tables, &effect)?;
+            self.dispatcher
+                .ready_since(since.map(|since| since + now.ahead));
+            match effect {
+                Effect::ActivityReady {
+                    key,
+                    seq,
+                    name,
+                    version,
+                } if self.earlier == EarlierLeases::Possible => {
+                    let class = activity_class(tables, &key, name, version)?;
+                    let item = Item::Activity(key, seq);
+                    self.withheld.extend(self.dispatcher.withhold(item, class));
+                }
+                other => self.run(tables, other, notifications)?,
+            }
+        }
+        self.dispatcher.ready_since(None);
+        notifications.work.extend(self.dispatcher.take_woken());
+        Ok(())
+    }
+
+    /// Returns whether it is still unknown which activities from before this leadership are leased.
+    pub(crate) fn is_withholding(&self) -> bool {
+        self.earlier == EarlierLeases::Possible
+            && (self.unread.is_some() || !self.withheld.is_empty())
+    }
+
+    /// Offers the activities from before this leadership that are not leased, now and when they are read.
+    pub(crate) fn offer_withheld(&mut self, notifications: &mut Notifications) {
+        self.earlier = EarlierLeases::None;
+        for offer in std::mem::take(&mut self.withheld) {
+            self.dispatcher.offer_withheld(offer);
+        }
+        notifications.work.extend(self.dispatcher.take_woken());
+    }
+}
+
+/// Returns since when the work of an effect has been ready, in real time; `None` if it is not known.
+fn ready_since(tables: &mut dyn Tables, effect: &Effect) -> Result<Option<Timestamp>, TableFault> {
+    Ok(match effect {
+        Effect::ActivityReady { key, seq, .. } => {
+            let activity = map::get::<Activity>(tables, key, *seq)?;
+            activity.map(|activity| activity.scheduled_at)
+        }
+        Effect::TurnReady { key, .. } => {
+            let instance = tables.instance(key)?;
+            instance.map(|instance| {
+                let message = instance.inbox.front();
+                let arrived = message.and_then(|message| time_of(&message.event));
+                // A rewound instance has work without a message.
+                let arrived = arrived.unwrap_or(instance.updated_at);
+                arrived.max(instance.scheduled_start.unwrap_or(arrived))
+            })
+        }
+        _ => None,
+    })
+}
