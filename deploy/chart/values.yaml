@@ -4,8 +4,8 @@
 # Number of nodes: 1, or 3 and more. Two nodes would stop when either of them does, so they survive less than one.
 replicaCount: 3
 
-# Number of partitions of a new cluster: a power of two, at least 4 for each node that it will ever have. 0 stands for 32, or 4
-# for each node if that is more. A cluster that exists keeps its number.
+# Number of partitions of a new cluster: a power of two. 0 stands for 32, or 4 for each node if that is more. A cluster that
+# exists ignores it, and splits its partitions by itself as it grows.
 partitions: 0
 
 image:

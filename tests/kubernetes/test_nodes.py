@@ -5,9 +5,12 @@ The tests share one installation, and run in the order of this file.
 
 from __future__ import annotations
 
-import pytest
+import json
 
-from commands import CHART, kubectl, run
+import pytest
+from support.waiting import eventually
+
+from commands import CHANGE_WITHIN_S, CHART, kubectl, run
 from load import Load
 from manual import follow
 from release import Release
@@ -19,11 +22,20 @@ def release(namespace: str) -> Release:
     return Release("longhaul", namespace)
 
 
+def _splits(release: Release) -> bool:
+    """Splits a partition whose replicas are in place, if there is one."""
+    partitions = json.loads(release.longhaul("partition", "list", "--output", "json"))
+    if any(sorted(it["voters"]) != sorted(it["wanted"]) or it["behind"] or not it["leader"] for it in partitions):
+        return False
+    return "both serve" in release.longhaul("partition", "split", "0")
+
+
 def test_nodes_are_added_and_removed(release: Release):
     with Load(release, "scale"):
         follow("Change the number of nodes", 0)
-        release.wait_for_pods(5)
-        release.wait_for_members(5)
+        release.wait_for_pods(6)
+        release.wait_for_members(6)
+        eventually(lambda: _splits(release), within=CHANGE_WITHIN_S, what="a split")
         # Without Helm, and without a warning to the cluster.
         kubectl("scale", f"statefulset/{release.name}", "--replicas=3")
         release.wait_for_pods(3)

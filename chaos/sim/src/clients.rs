@@ -451,6 +451,7 @@ fn answer(outcome: Result<Reply, ProposeError>) -> Answer {
             | Reply::NotEnded(_)
             | Reply::NotFailed(_)
             | Reply::Refused
+            | Reply::Moved
             | Reply::Purged { .. },
         )
         | Err(

@@ -3,6 +3,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod controller;
+mod splits;
 
 use std::io;
 use std::path::Path;
@@ -73,6 +74,12 @@ pub enum Sabotage {
     NeverSent,
     /// Messages between partitions are delivered in reverse order.
     SentInReverse,
+    /// A delivery is accepted by a partition that was split since.
+    OutdatedDelivery,
+    /// The child of a split does not know which messages its parent has received.
+    ChildForgetsReceived,
+    /// The child of a split misses that rows were removed after they were copied.
+    ChildKeepsRemovedRows,
     /// A node that has lost everything comes back under its old id.
     ReusedNodeId,
     /// Every replica is a Raft group of its own.

@@ -308,7 +308,9 @@ pub enum InjectedFault {
     Moving(u16),
     /// It has ended the move.
     Moved(u16),
-    /// It has given up the move.
+    /// A partition was split, and this is its child.
+    Split(u16, u16),
+    /// It has given up a move.
     MoveDropped(u16),
     /// A node has lost everything, and comes back under its name.
     Wiped(u64),

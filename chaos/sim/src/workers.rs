@@ -280,7 +280,10 @@ impl Worker {
             let said = match client.here() {
                 Some(partition) => {
                     let judged = word.judge(&self.world, &partition).await;
-                    judged.map_err(ProposeError::from)
+                    let moved = longhaul_partition::ProposeError::Moved;
+                    judged
+                        .and_then(|()| client.is_at(&partition).then_some(()).ok_or(moved))
+                        .map_err(ProposeError::from)
                 }
                 None => {
                     let told = client.complete(word.into_message(&self.world)).await;

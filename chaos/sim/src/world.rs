@@ -374,6 +374,7 @@ fn coverage_of_mishap(mishap: &InjectedFault) -> &'static str {
         InjectedFault::Left(_) => "node left",
         InjectedFault::Lost(_) => "node lost",
         InjectedFault::Moving(_) => "replica moving",
+        InjectedFault::Split(..) => "partition split",
         InjectedFault::Moved(_) => "replica moved",
         InjectedFault::MoveDropped(_) => "move dropped",
         InjectedFault::Wiped(_) => "node wiped",

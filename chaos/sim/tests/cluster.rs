@@ -19,7 +19,7 @@ const REMEMBERED: [u64; 6] = [
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
-const MUST_HAPPEN: [&str; 43] = [
+const MUST_HAPPEN: [&str; 44] = [
     "stopped",
     "killed",
     "power lost",
@@ -38,6 +38,7 @@ const MUST_HAPPEN: [&str; 43] = [
     "elected",
     "replica moved",
     "move dropped",
+    "partition split",
     "node added",
     "node drained",
     "node decommissioned",
@@ -81,7 +82,11 @@ fn one_seed_gives_the_same_bytes_twice() {
 
 #[test]
 fn every_promise_is_kept() {
-    expect_kept(cluster::run, &seeds(SEEDS), SEEDS, &MUST_HAPPEN);
+    let mut seeds = seeds(SEEDS);
+    if std::env::var_os("LONGHAUL_SIM_SPLITS").is_some() {
+        seeds.retain(|seed| cluster::has_trouble(*seed, &[cluster::Trouble::Split]));
+    }
+    expect_kept(cluster::run, &seeds, SEEDS, &MUST_HAPPEN);
 }
 
 #[test]

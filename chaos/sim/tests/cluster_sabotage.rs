@@ -114,6 +114,32 @@ fn a_snapshot_without_what_is_due_later() {
     check_moves(Sabotage::SnapshotWithoutTimers, &LOSS);
 }
 
+/// Does the same for bugs in splits. The model in `longhaul-storage` has those that need a rarer order of messages.
+fn check_splits(sabotage: Sabotage) {
+    let seeds = (0..SEEDS).filter(|seed| cluster::has_trouble(*seed, &[Trouble::Split]));
+    expect_caught(
+        cluster::run,
+        seeds,
+        sabotage,
+        &[&LOSS[..], &["nothing panics"]].concat(),
+    );
+}
+
+#[test]
+fn a_delivery_that_is_accepted_after_a_split() {
+    check_splits(Sabotage::OutdatedDelivery);
+}
+
+#[test]
+fn a_child_that_forgets_what_its_parent_has_received() {
+    check_splits(Sabotage::ChildForgetsReceived);
+}
+
+#[test]
+fn a_child_with_rows_that_were_removed() {
+    check_splits(Sabotage::ChildKeepsRemovedRows);
+}
+
 #[test]
 fn a_result_that_is_taken_and_thrown_away() {
     check(Sabotage::LostResult, &LOSS);

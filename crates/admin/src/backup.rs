@@ -19,6 +19,7 @@ mod copies;
 mod hubs;
 mod last;
 mod pinned;
+mod splits;
 
 pub(super) use coordinator::{Coordinator, PartStream};
 pub(super) use copies::Copies;

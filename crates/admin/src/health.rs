@@ -39,6 +39,7 @@ pub(super) fn findings(
     findings.extend(observed.behind());
     findings.extend(observed.zones());
     findings.extend(observed.few_partitions());
+    findings.extend(observed.split());
     findings.extend(observed.moves());
     findings.extend(observed.disks());
     findings.extend(observed.clocks());
@@ -223,7 +224,8 @@ impl Observed<'_> {
                 Severity::Warning,
                 "node-down",
                 format!(
-                    "{} has been down for {}",
+                    "{}{} has been down for {}",
+                    if node.replaced_by.is_some() { "the earlier " } else { "" },
                     node.name,
                     humantime::format_duration(since)
                 ),

@@ -7,16 +7,18 @@
 //! | leaving | if the remaining nodes are too few for all replicas |
 //! | gone | while the node holds replicas, or is not leaving |
 //! | another leader of a partition | if that node has no voting replica, is down, or is not active |
+//! | a split | for each [`Obstacle`] |
 //!
 //! A state that the node has already is always allowed.
 
 use std::time::Duration;
 
-use longhaul_cluster::catalog::{Catalog, Member, MemberState};
-use longhaul_cluster::controller::Contact;
+use longhaul_cluster::catalog::{Catalog, Member, MemberState, Split};
+use longhaul_cluster::controller::{Contact, Observed, Obstacle, obstacle};
 use longhaul_cluster::meta::MetaStatus;
 use longhaul_replication::NodeId;
 use longhaul_types::PartitionId;
+use longhaul_types::limits::PARTITIONS_MAX;
 
 /// The time that a new member has to answer its first ping.
 const FIRST_CONTACT: Duration = Duration::from_secs(5);
@@ -188,14 +190,7 @@ impl Cluster<'_> {
         (node, member): (NodeId, &Member),
     ) -> Result<PartitionId, Refused> {
         let name = &member.described.name;
-        let count = self.catalog.spec.partitions;
-        let id = count.all().find(|it| u32::from(it.0) == partition);
-        let id = id.ok_or_else(|| {
-            Refused::Unknown(format!(
-                "there is no partition {partition}, only 0 to {}",
-                count.get() - 1
-            ))
-        })?;
+        let id = self.partition(partition)?;
         let plan = &self.catalog.plans[usize::from(id.0)];
         if !plan.voters.contains(&node) {
             return Err(Refused::NotNow(format!(
@@ -212,6 +207,56 @@ impl Cluster<'_> {
             return Err(Refused::NotNow(format!("{name} is down")));
         }
         Ok(id)
+    }
+
+    /// Returns the split of a partition if it is in progress or can begin.
+    pub(super) fn may_split(&self, partition: u32) -> Result<Split, Refused> {
+        let id = self.partition(partition)?;
+        let MetaStatus {
+            contacts: nodes,
+            groups,
+            reports,
+            ..
+        } = self.status.clone();
+        let observed = Observed {
+            nodes,
+            groups,
+            reports,
+            ..Observed::default()
+        };
+        let name = |node| {
+            self.catalog
+                .members
+                .get(node)
+                .map_or("a removed node", |it| &it.described.name)
+        };
+        let reason = match obstacle(self.catalog, &observed, id).filter(|it| *it != Obstacle::OtherSplit(id)) {
+            None => return Ok(self.catalog.next_split(id)),
+            Some(Obstacle::Upgrade) => "the cluster can still go back to release 0.2; upgrade all nodes, and remove node.compatible_with".to_owned(),
+            Some(Obstacle::OtherSplit(other)) => format!("partition {other} is being split; wait until `longhaul partition list` shows its end"),
+            Some(Obstacle::Limit) => format!("a cluster has at most {PARTITIONS_MAX} partitions, each with at least 1/65536 of the instances"),
+            Some(Obstacle::Lost(lost)) => format!("partition {lost} has lost its data; restore a backup"),
+            Some(Obstacle::Moving) => "one of its replicas is being moved; wait until `longhaul partition list` shows no move".to_owned(),
+            Some(Obstacle::NoLeader) => "it has no leader; see `longhaul cluster health`".to_owned(),
+            Some(Obstacle::NotCurrent(node)) => format!("its replica on {} is down or behind; start that node, or wait for it", name(node)),
+            Some(Obstacle::NoRoom(node)) => format!("{} needs twice its size in free disk space; make room there", name(node)),
+        };
+        Err(Refused::NotNow(format!(
+            "partition {id} cannot be split now: {reason}"
+        )))
+    }
+
+    fn partition(&self, number: u32) -> Result<PartitionId, Refused> {
+        let map = &self.catalog.map;
+        let unknown = || {
+            Refused::Unknown(format!(
+                "there is no partition {number}, only 0 to {}",
+                map.count() - 1
+            ))
+        };
+        map.all()
+            .find(|it| u32::from(it.0) == number)
+            .ok_or_else(unknown)
     }
 
     fn is_down(&self, node: NodeId) -> bool {

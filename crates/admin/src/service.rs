@@ -274,6 +274,37 @@ impl Admin for Service {
         Ok(Response::new(wire::TransferLeaderResponse { node: to.0 }))
     }
 
+    async fn split_partition(
+        &self,
+        request: Request<wire::SplitPartitionRequest>,
+    ) -> Result<Response<wire::SplitPartitionResponse>, Status> {
+        note(&request, "split", |it| {
+            format!("partition {}", it.partition)
+        });
+        let (catalog, status) = self.newest().await?;
+        let cluster = preconditions::Cluster {
+            catalog: &catalog,
+            status: &status,
+        };
+        let split = cluster
+            .may_split(request.get_ref().partition)
+            .map_err(refused)?;
+        if let Reply::Refused(_) = self
+            .cluster
+            .propose(Command::BeginSplit(split))
+            .await
+            .map_err(unavailable)?
+        {
+            return Err(Status::failed_precondition(
+                "a move or another split has just begun; try again when it has ended",
+            ));
+        }
+        tracing::info!(partition = %split.parent, child = %split.child, "an operator has begun to split a partition");
+        Ok(Response::new(wire::SplitPartitionResponse {
+            child: split.child.0.into(),
+        }))
+    }
+
     type BackupStream = PartStream;
 
     async fn backup(

@@ -53,6 +53,8 @@ pub(super) fn of_nodes(count: u8) -> MadeUp {
     let up = Contact::Up(Duration::from_secs(60));
     status.contacts = nodes.iter().map(|node| (*node, up)).collect();
     let group = Group {
+        bytes: 0,
+        commands_per_second: 0,
         leader: NodeId(1),
         voters: replicas,
         changing: false,

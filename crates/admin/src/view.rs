@@ -27,12 +27,13 @@ impl ClusterView<'_> {
         let spec = &self.catalog.spec;
         let partitions: Vec<_> = self
             .plans()
+            .take(self.catalog.map.count().into())
             .map(|(id, plan)| self.partition(id, plan))
             .collect();
         let members = self.catalog.members.present();
         wire::Cluster {
             cluster_id: hex(&spec.cluster_id),
-            partition_count: spec.partitions.get().into(),
+            partition_count: self.catalog.map.count().into(),
             replicas: spec.replicas.into(),
             answered_by: self.answered_by.0,
             maybe_old: !self.confirmed,
@@ -48,8 +49,7 @@ impl ClusterView<'_> {
     }
 
     fn plans(&self) -> impl Iterator<Item = (PartitionId, &Plan)> {
-        let partitions = self.catalog.spec.partitions.all();
-        partitions.zip(&self.catalog.plans)
+        self.catalog.all_plans()
     }
 
     fn node(&self, id: NodeId, member: &Member, partitions: &[wire::Partition]) -> wire::Node {
@@ -82,7 +82,18 @@ impl ClusterView<'_> {
             lost: self.catalog.is_lost(id),
             leader: self.leader(id).map(|node| node.0),
             voters: plan.voters.iter().map(|node| node.0).collect(),
-            wanted: plan.wanted.iter().map(|node| node.0).collect(),
+            wanted: plan.leaders().map(|node| node.0).collect(),
+            range: self.catalog.map.range(id).map(|it| wire::HashRange {
+                first: it.first(),
+                bits: it.bits().into(),
+            }),
+            bytes: group.map_or(0, |it| it.bytes),
+            commands_per_second: group.map_or(0, |it| it.commands_per_second),
+            splitting_into: self
+                .catalog
+                .split()
+                .filter(|it| it.parent == id)
+                .map(|it| it.child.0.into()),
             r#move: plan.moving.map(|(change, phase)| wire::Move {
                 add: change.add.map(|node| node.0),
                 remove: change.remove.map(|node| node.0),

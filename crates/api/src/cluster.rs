@@ -80,9 +80,22 @@ pub enum NodeState {
 /// A partition.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct ClusterPartition {
     /// Id of the partition.
     pub id: u32,
+    /// First 16 bits of its lowest and highest hash of instance ids, such as `4000-5fff`.
+    pub range: Option<String>,
+    /// Size of its leader's files.
+    #[serde(default)]
+    #[schema(required)]
+    pub bytes: u64,
+    /// Commands per second, in about the last half minute.
+    #[serde(default)]
+    #[schema(required)]
+    pub commands_per_second: u64,
+    /// While it is being split: id of the new partition.
+    pub splitting_into: Option<u32>,
     /// Id of the leading node; absent if no leader is known.
     pub leader: Option<u64>,
     /// Ids of the nodes whose replicas are Raft voters.

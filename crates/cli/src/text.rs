@@ -95,6 +95,18 @@ fn acts_on_terminals(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Formats a size with its largest unit, such as `1.5 GiB`.
+pub(crate) fn bytes(count: u64) -> String {
+    match (count.max(1).ilog2() / 10).min(4) {
+        0 => format!("{count} B"),
+        power => format!(
+            "{:.1} {}iB",
+            count as f64 / (1_u64 << (10 * power)) as f64,
+            ["K", "M", "G", "T"][power as usize - 1]
+        ),
+    }
+}
+
 /// Returns the two largest units of a duration, such as `1h 2m`.
 pub(crate) fn coarse(duration: Duration) -> String {
     let text = humantime::format_duration(duration).to_string();

@@ -8,24 +8,26 @@ mod hubs;
 mod keys;
 mod members;
 mod plan;
+mod splits;
 #[cfg(test)]
 mod tests;
 
 use longhaul_auth::{KeyId, KeyRecord, Revoke, RevokeKind};
-use longhaul_types::{HubId, HubName, NodeId, PartitionCount, PartitionId};
+use longhaul_types::{HubId, HubName, NodeId, PartitionCount, PartitionId, PartitionMap};
 
 pub use hubs::{Hub, HubSetting, HubSettings, Hubs, Keep};
 pub use keys::Keys;
 pub use members::{Addresses, Join, Member, MemberState, Members};
 pub(crate) use plan::same;
 pub use plan::{Move, Phase, Plan};
+pub use splits::Split;
 
 /// The settings that are fixed when a cluster is formed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterSpec {
     /// The cluster's id.
     pub cluster_id: [u8; 16],
-    /// Number of partitions into which instances are divided.
+    /// Number of partitions before any split.
     pub partitions: PartitionCount,
     /// Replicas of each partition. There are fewer while the cluster has fewer nodes.
     pub replicas: u8,
@@ -42,7 +44,11 @@ pub struct Catalog {
     pub members: Members,
     /// The task hubs.
     pub hubs: Hubs,
-    /// Current and wanted replicas of each partition, in order of partitions.
+    /// The partitions, without the child of a split in progress.
+    pub map: PartitionMap,
+    /// The partition that is being split.
+    pub splitting: Option<PartitionId>,
+    /// Current and wanted replicas of each partition, in order of partitions, with the child of a split in progress.
     pub plans: Vec<Plan>,
     /// The keys with which programs and people sign in.
     pub keys: Keys,
@@ -124,6 +130,19 @@ pub enum Command {
     Revoke(Revoke),
     /// Changes a setting of a task hub. Needs version 6 in [`Catalog::protocol`].
     SetHub(HubName, HubSetting),
+    /// Begins a split. This command and the three below need version 6 in [`Catalog::protocol`].
+    BeginSplit(Split),
+    /// Ends a split, because the child has a leader.
+    EndSplit(Split),
+    /// Gives a cluster that is being restored the splits of its backup: see [`PartitionMap::parents`].
+    RestoreSplits(Vec<PartitionId>),
+    /// Chooses the leader of a partition by load, until the wanted placement changes.
+    Lead {
+        /// The partition.
+        partition: PartitionId,
+        /// One of its wanted nodes.
+        node: NodeId,
+    },
 }
 
 /// The reply to a [`Command`].
@@ -205,13 +224,13 @@ const PLACES_FROM_PRESENT: u32 = 6;
 
 impl Catalog {
     /// Returns whether a member may run release 0.2, whose controller moves all replicas to their places on the hash ring.
-    pub(crate) fn may_place_by_ring(&self) -> bool {
+    pub(crate) fn may_run_release_0_2(&self) -> bool {
         self.protocol < PLACES_FROM_PRESENT
     }
 
     /// Returns how many of [`Plan::next_moves`] all members accept.
     pub(crate) fn move_choices(&self) -> usize {
-        if self.may_place_by_ring() {
+        if self.may_run_release_0_2() {
             1
         } else {
             usize::MAX
@@ -223,6 +242,8 @@ impl Catalog {
     pub fn new(spec: ClusterSpec) -> Self {
         let plans = spec.partitions.all().map(|_| Plan::default()).collect();
         Self {
+            map: spec.partitions.into(),
+            splitting: None,
             spec,
             members: Members::default(),
             hubs: Hubs::default(),
@@ -263,9 +284,15 @@ impl Catalog {
                 Ok(Reply::Done)
             }
             Command::Move { partition, change } => {
-                let choices = self.move_choices();
-                self.change_plan(partition, |plan| plan.begin(change, choices))
+                let (choices, may_move) = (self.move_choices(), !self.is_in_split(partition));
+                self.change_plan(partition, |plan| may_move && plan.begin(change, choices))
             }
+            Command::Lead { partition, node } => {
+                self.change_plan(partition, |plan| plan.lead_at(node))
+            }
+            Command::BeginSplit(split) => self.begin_split(split),
+            Command::EndSplit(split) => self.end_split(split),
+            Command::RestoreSplits(parents) => self.restore_splits(parents),
             Command::Switch { partition, add } => {
                 self.change_plan(partition, |plan| plan.switch(add))
             }
@@ -331,10 +358,14 @@ impl Catalog {
         commands.chain(settings).collect()
     }
 
+    /// Returns [`Catalog::plans`] with their partitions.
+    pub fn all_plans(&self) -> impl Iterator<Item = (PartitionId, &Plan)> {
+        (0..).map(PartitionId).zip(&self.plans)
+    }
+
     /// Returns the partitions with a replica on `node`, including one that is being added.
     pub fn held_by(&self, node: NodeId) -> impl Iterator<Item = PartitionId> {
-        let plans = self.spec.partitions.all().zip(&self.plans);
-        plans
+        self.all_plans()
             .filter(move |(_, plan)| plan.holds(node))
             .map(|(it, _)| it)
     }

@@ -26,7 +26,9 @@ pub use command::{decode_commands, encode_commands};
 pub(crate) use command::{
     decode_entry, encode_entry, entry, entry_message, found, found_message, join, join_message,
 };
-pub(crate) use control::{contacts, contacts_message, groups, groups_message};
+pub(crate) use control::{
+    contacts, contacts_message, groups, groups_message, report, report_message,
+};
 pub(crate) use reply::{reply, reply_message};
 pub(crate) use state::{decode_file, decode_state, encode_file, encode_state};
 
@@ -78,6 +80,14 @@ pub(crate) fn ids<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<u64> {
 pub(crate) fn partition(number: u32) -> Result<PartitionId, DecodeFault> {
     let wrong = |error| DecodeFault::new("a partition", error);
     u16::try_from(number).map(PartitionId).map_err(wrong)
+}
+
+pub(crate) fn partitions(numbers: Vec<u32>) -> Result<Vec<PartitionId>, DecodeFault> {
+    numbers.into_iter().map(partition).collect()
+}
+
+pub(crate) fn numbers(partitions: &[PartitionId]) -> Vec<u32> {
+    partitions.iter().map(|it| it.0.into()).collect()
 }
 
 fn partition_count(count: u32) -> Result<PartitionCount, DecodeFault> {

@@ -14,8 +14,12 @@
 //! | voters that are those after the move | record the end of the move |
 //! | a learner that belongs to no move | remove it from its group |
 //! | a leader other than the wanted one, while both nodes have been up for long enough and no replica is behind | transfer leadership |
+//! | too few partitions, or one that is too large | begin a split: see `controller/splits.rs` |
+//! | a node that stays busier than the others | choose another leader for one of its partitions: see `controller/load.rs` |
 //! | a leaving member without replicas | record that it is gone |
 
+mod load;
+mod splits;
 #[cfg(test)]
 mod tests;
 
@@ -23,8 +27,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use longhaul_placement::{Candidate, Placement};
-use longhaul_types::{NodeId, PartitionId};
+use longhaul_types::{NodeId, PartitionId, PartitionMap};
 
+pub use self::load::BusyNodes;
+pub use self::splits::{Obstacle, obstacle};
 use crate::catalog::{Catalog, Command, MemberState, Move, Phase, Plan, same};
 
 /// Entries that a learner may still lack when it becomes a voter. They are few enough to be sent in one round.
@@ -37,6 +43,12 @@ pub struct Config {
     pub replace_after: Duration,
     /// Leadership moves to the wanted leader once both nodes have been up for this long.
     pub steady_after: Duration,
+    /// Whether the controller begins splits.
+    pub auto_split: bool,
+    /// It splits partitions that have more bytes than this.
+    pub split_bytes: u64,
+    /// Leadership moves away from a node that has been busier than the others for this long; zero for never.
+    pub balance_after: Duration,
     /// Computes the steps of a pass: [`steps`], unless a simulation plants a bug.
     pub steps: fn(&Catalog, &Observed, &Config) -> Vec<Step>,
 }
@@ -46,6 +58,9 @@ impl Default for Config {
         Self {
             replace_after: Duration::from_secs(600),
             steady_after: Duration::from_secs(30),
+            auto_split: false,
+            split_bytes: u64::MAX,
+            balance_after: Duration::ZERO,
             steps,
         }
     }
@@ -59,6 +74,30 @@ pub struct Observed {
     pub nodes: BTreeMap<NodeId, Contact>,
     /// The groups whose leader has reported them.
     pub groups: BTreeMap<PartitionId, Group>,
+    /// The reports of the nodes that have responded.
+    pub reports: BTreeMap<NodeId, Report>,
+    /// For how long nodes have been busier than the others: see [`BusyNodes`].
+    pub busy: BTreeMap<NodeId, Duration>,
+}
+
+/// The report of a node about itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// The file system with its data, if known.
+    pub disk: Option<DiskSpace>,
+    /// The child of the split that its replica has prepared or applied.
+    pub prepared: Option<PartitionId>,
+    /// Whether it is handing its partitions over, because it stops.
+    pub is_stopping: bool,
+}
+
+/// The size of a file system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// All of it.
+    pub bytes: u64,
+    /// The part that is free.
+    pub free_bytes: u64,
 }
 
 /// Whether a node is up, and for how long that has been so.
@@ -83,6 +122,10 @@ pub struct Group {
     pub learners: BTreeMap<NodeId, Option<u64>>,
     /// The replicas that get a snapshot or lack much of the log, and how many snapshots each was sent since it fell behind.
     pub behind: BTreeMap<NodeId, u32>,
+    /// Size of the leader's files.
+    pub bytes: u64,
+    /// Commands that it has applied per second, in about the last half minute.
+    pub commands_per_second: u64,
 }
 
 /// A step towards the wanted state. A step may be done twice and may fail, because the next pass computes all steps
@@ -113,6 +156,15 @@ pub enum Step {
         /// The next leader.
         to: NodeId,
     },
+    /// Make the group's leader propose its split.
+    Split {
+        /// The group.
+        partition: PartitionId,
+        /// The map after the split.
+        map: PartitionMap,
+        /// The first voters of the child.
+        voters: Vec<NodeId>,
+    },
 }
 
 /// Returns the next steps. No step needs the result of another one.
@@ -130,8 +182,14 @@ pub fn steps(catalog: &Catalog, observed: &Observed, config: &Config) -> Vec<Ste
         .plans()
         .filter_map(|(partition, plan)| pass.next_of_move(partition, plan))
         .collect();
-    steps.extend(pass.new_moves());
+    let split = pass.next_of_split();
+    // The catalog would refuse to move the partition whose split begins in this pass.
+    if !matches!(split, Some(Step::Decide(Command::BeginSplit(_)))) {
+        steps.extend(pass.new_moves());
+    }
+    steps.extend(split);
     steps.extend(pass.transfers());
+    steps.extend(pass.relief());
     steps.extend(pass.departures());
     steps
 }
@@ -144,8 +202,7 @@ struct Pass<'a> {
 
 impl Pass<'_> {
     fn plans(&self) -> impl Iterator<Item = (PartitionId, &Plan)> {
-        let partitions = self.catalog.spec.partitions.all();
-        partitions.zip(&self.catalog.plans)
+        self.catalog.all_plans()
     }
 
     /// Returns another placement, if the usable nodes call for one.
@@ -158,14 +215,22 @@ impl Pass<'_> {
         if candidates.len() < replicas.min(holding.unwrap_or_default()) {
             return None;
         }
+        let full = self.full_nodes();
         let from =
-            |present: &[Vec<NodeId>]| Placement::from_present(present, replicas, &candidates);
+            |present: &[Vec<NodeId>]| Placement::avoiding(&full, present, replicas, &candidates);
         let wanted: Vec<_> = self.plans().map(|(_, plan)| plan.wanted.clone()).collect();
-        let placement = if holding == Some(0) {
+        let waits_for_room = |plan: &Plan| {
+            plan.wanted
+                .iter()
+                .any(|node| full.contains(node) && !plan.holds(*node))
+        };
+        let placement = if holding == Some(0) && self.catalog.map.parents().is_empty() {
             Placement::first(spec.partitions, replicas, &candidates)
-        } else if from(&wanted).into_replicas() == wanted {
+        } else if from(&wanted).into_replicas() == wanted
+            && !self.catalog.plans.iter().any(waits_for_room)
+        {
             return None;
-        } else if self.catalog.may_place_by_ring() {
+        } else if self.catalog.may_run_release_0_2() {
             Placement::new(spec.partitions, replicas, &candidates)
         } else {
             from(&Vec::from_iter(
@@ -265,10 +330,15 @@ impl Pass<'_> {
         let moving = self.plans().filter_map(|(_, plan)| plan.moving);
         let nodes = moving.flat_map(|(change, _)| [change.add, change.remove]);
         let mut busy: BTreeSet<NodeId> = nodes.flatten().collect();
-        let mut steps = Vec::new();
-        for (partition, plan) in self.plans() {
+        let (mut steps, full) = (Vec::new(), self.full_nodes());
+        for (partition, plan) in self
+            .plans()
+            .filter(|(id, _)| !self.catalog.is_in_split(*id))
+        {
             let nodes = |change: &Move| [change.add, change.remove].into_iter().flatten();
-            let is_free = |change: &Move| nodes(change).all(|node| !busy.contains(&node));
+            let has_room = |change: &Move| change.add.is_none_or(|node| !full.contains(&node));
+            let is_free =
+                |change: &Move| has_room(change) && nodes(change).all(|node| !busy.contains(&node));
             let mut moves = self.best_moves(plan).into_iter();
             if let Some(change) = moves.find(|it| is_free(it) && self.may_begin(plan, *it)) {
                 busy.extend(nodes(&change));
@@ -313,7 +383,10 @@ impl Pass<'_> {
         let transfers = self.plans().filter_map(|(partition, plan)| {
             let group = self.observed.groups.get(&partition)?;
             let (from, to) = (group.leader, self.wanted_leader(plan, group)?);
-            let settled = plan.moving.is_none() && !group.changing && group.voters.contains(&to);
+            let settled = plan.moving.is_none()
+                && !group.changing
+                && group.voters.contains(&to)
+                && !self.catalog.is_in_split(partition);
             // Another leader would have to begin a snapshot anew, and has not held its log for it.
             let catches_up = group.behind.keys().any(|node| self.is_up(*node));
             // Do not wait if the current leader should not lead, because an operator may want to stop that node.
@@ -344,15 +417,19 @@ impl Pass<'_> {
 
     /// Returns the first wanted node that may lead, is up and is not behind.
     fn wanted_leader(&self, plan: &Plan, group: &Group) -> Option<NodeId> {
-        let mut wanted = plan.wanted.iter().copied();
-        wanted.find(|node| {
+        plan.leaders().find(|node| {
             self.may_lead(*node) && self.is_up(*node) && !group.behind.contains_key(node)
         })
     }
 
     fn may_lead(&self, node: NodeId) -> bool {
         let member = self.catalog.members.get(node);
-        member.is_some_and(|member| member.state == MemberState::Active)
+        let is_stopping = self
+            .observed
+            .reports
+            .get(&node)
+            .is_some_and(|it| it.is_stopping);
+        member.is_some_and(|member| member.state == MemberState::Active) && !is_stopping
     }
 
     fn is_up(&self, node: NodeId) -> bool {

@@ -32,7 +32,7 @@ use longhaul_peer::{Class, Links, RpcEndpoint, RpcSetup};
 use longhaul_replication::{
     Group, GroupConfig, GroupId, GroupLog, GroupSetup, Leadership, MachineFault, Network, OnFault,
 };
-use longhaul_types::{NodeId, PartitionId};
+use longhaul_types::{NodeId, PartitionId, PartitionMap};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -90,6 +90,16 @@ impl FirstNodes {
 pub trait ReplicaOps: Send + Sync + 'static {
     /// Returns the groups of partitions that this node leads.
     fn led(&self) -> Vec<(PartitionId, controller::Group)>;
+
+    /// Returns the state of this node's disk and replicas, with a `catalog` that may have a split in progress.
+    fn report(&self, catalog: &Catalog) -> controller::Report;
+
+    /// Makes the last split of `map` in a group that this node leads. The child's group begins with these voters.
+    fn split(
+        &self,
+        map: PartitionMap,
+        voters: Vec<NodeId>,
+    ) -> BoxFuture<'static, Result<(), String>>;
 
     /// Adds a learner to a group that this node leads.
     fn add_learner(
@@ -193,6 +203,8 @@ pub struct MetaStatus {
     pub contacts: BTreeMap<NodeId, Contact>,
     /// The groups of partitions, as the controller saw them last; empty where it does not run.
     pub groups: BTreeMap<PartitionId, controller::Group>,
+    /// The last reports of the nodes; empty in the same case.
+    pub reports: BTreeMap<NodeId, controller::Report>,
 }
 
 /// A node's part of the meta group. Clones share their state. [`Meta::stop`] stops it in order; dropping the last clone
@@ -228,6 +240,7 @@ struct Inner {
     proposals: Semaphore,
     /// The groups as the controller saw them last.
     groups: Mutex<BTreeMap<PartitionId, controller::Group>>,
+    reports: Mutex<BTreeMap<NodeId, controller::Report>>,
     started: Instant,
     /// Whether this node is no longer a member of the cluster.
     removed: watch::Sender<bool>,
@@ -280,6 +293,7 @@ impl Meta {
             requests: AtomicU64::new(0),
             proposals: Semaphore::new(PROPOSALS_MAX),
             groups: Mutex::default(),
+            reports: Mutex::default(),
             started: Instant::now(),
             removed: watch::Sender::new(false),
         });
@@ -399,6 +413,7 @@ impl Inner {
             voters: self.group.membership().voters,
             contacts: self.contacts(),
             groups: self.groups.lock().clone(),
+            reports: self.reports.lock().clone(),
         }
     }
 }

@@ -105,6 +105,8 @@ impl Groups {
                 continue;
             };
             let group = groups.entry(partition).or_insert_with(|| Group {
+                bytes: 0,
+                commands_per_second: 0,
                 leader: *first,
                 voters: plan.founders.clone(),
                 changing: false,
@@ -160,6 +162,18 @@ impl ReplicaOps for FakeHosting {
             (*partition, group.clone())
         });
         seen.collect()
+    }
+
+    fn report(&self, _: &crate::catalog::Catalog) -> crate::controller::Report {
+        crate::controller::Report::default()
+    }
+
+    fn split(
+        &self,
+        _: longhaul_types::PartitionMap,
+        _: Vec<NodeId>,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        async { Err("these groups have no rows".to_owned()) }.boxed()
     }
 
     fn add_learner(

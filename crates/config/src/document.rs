@@ -129,9 +129,7 @@ pub fn reference_page() -> String {
     for section in SECTIONS {
         section_table(&mut page, section);
     }
-    page.push_str(
-        "\n## Environment variables of other products\n\n| variable | sets |\n|---|---|\n",
-    );
+    page.push_str("\n## Further environment variables\n\n| variable | sets |\n|---|---|\n");
     for (variable, path) in ALIASES {
         let _ = writeln!(page, "| `{variable}` | `{path}` |");
     }

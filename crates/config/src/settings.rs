@@ -57,7 +57,7 @@ settings! {
     /// This node as a member of a cluster; see docs/operate/cluster.md. A node without peers forms a cluster of its
     /// own.
     cluster: Cluster {
-        /// Number of partitions that instances are divided into. Fixed when the cluster is formed.
+        /// Number of partitions with which the cluster is formed. Splits add more; leave it as it is then.
         partitions: u32 = 8, that_is("a power of two from 1 to 1024", is_partition_count);
         /// Number of partitions of a new cluster, if `cluster.partitions` is not set; 0 for its default. A cluster or a backup with
         /// another number keeps that. `longhaul cluster init` and the chart set it.
@@ -86,6 +86,13 @@ settings! {
         /// How long a node may be down before its replicas are created again on other nodes, if there are enough of
         /// them.
         replace_after: Duration = "10m";
+        /// Whether the cluster splits partitions by itself: when its nodes need more, and when one exceeds `cluster.split_size`. Set
+        /// it alike on all nodes. `longhaul partition split` works in any case.
+        auto_split: bool = true;
+        /// Size of a partition's files above which it is split.
+        split_size: ByteCount = "32GiB", at_least("1MiB");
+        /// How long a node must have been busier than the others before it leads fewer or other partitions; `0s` for never.
+        balance_after: Duration = "5m";
         /// Bytes per second at which this node sends snapshots to replicas that are new or far behind, to all of them together. It
         /// has to be above the rate at which a partition's log grows.
         snapshot_rate: ByteCount = "64MiB", at_least("64KiB");

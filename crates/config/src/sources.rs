@@ -232,7 +232,8 @@ impl Loaded {
         for (variable, value) in &environment {
             // Variables without `__` are usually not settings: Kubernetes sets some that are named after a service.
             if !variable.starts_with(keys::VARIABLE_PREFIX) || !variable.contains("__") {
-                let meant = misspelt::meant(variable);
+                let is_alias = keys::ALIASES.iter().any(|(alias, _)| alias == variable);
+                let meant = misspelt::meant(variable).filter(|_| !is_alias);
                 self.warnings.extend(meant.map(|meant| {
                     Problem(format!(
                         "the environment variable {variable} sets nothing; did you mean {meant}?"

@@ -9,6 +9,7 @@ use crate::effects::{Outcome, Reply};
 use crate::instance::InboxKind;
 use crate::now::Now;
 use crate::requests::RequestId;
+use crate::split;
 use crate::tables::{TableFault, Tables};
 
 /// Applies one committed command. The same state and the same command give the same outcome on every replica.
@@ -32,6 +33,7 @@ pub fn apply(
     }
     let mut context = Context::new(tables, now);
     let reply = match command {
+        command if split::has_moved(context.tables.partition(), &command) => Reply::Moved,
         Command::Once { request, command } => once(&mut context, request, *command)?,
         command => apply_inner(&mut context, command)?,
     };
@@ -129,6 +131,7 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
             source,
             first,
             messages,
+            ..
         } => delivery::receive(context, source, first, messages)?,
         Command::AckOutbox { target, through } => {
             context.tables.remove_outbox(target, through);
@@ -147,6 +150,8 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
         }
         Command::EndTerminating(keys) => terminate::end_overdue(context, keys)?,
         Command::Blobs { hub, change } => blobs::change(context, hub, change)?,
+        Command::Route(map) => split::route(context, &map)?,
+        Command::Split { .. } => Reply::Refused,
         // Proposers never nest `Once`. If it happens, the inner request is deduplicated, too.
         Command::Once { request, command } => once(context, request, *command)?,
     })

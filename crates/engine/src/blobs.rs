@@ -178,7 +178,7 @@ fn has_arrived(
     tombstone: &Tombstone,
 ) -> Result<bool, TableFault> {
     for sharer in tombstone.sharers.iter().filter(|it| it.sent > 0) {
-        let home = tables.partition().count.partition_of(hub, &sharer.id);
+        let home = tables.partition().map.partition_of(hub, &sharer.id);
         if tables
             .outbox(home, 0, 1)?
             .iter()

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionId, Timestamp};
+use longhaul_types::{
+    ExecutionId, HubId, InstanceId, NodeId, PartitionId, PartitionMap, Timestamp,
+};
 
 use crate::FeatureLevel;
 use crate::blobs::BlobChange;
@@ -149,6 +151,8 @@ pub enum Command {
     Deliver {
         /// The sending partition.
         source: PartitionId,
+        /// How often this partition's range was halved, as far as the sender knows.
+        halvings: u8,
         /// Number of the first message.
         first: u64,
         /// The messages.
@@ -181,6 +185,16 @@ pub enum Command {
         hub: HubId,
         /// The change.
         change: BlobChange,
+    },
+    /// Follows the splits of other partitions: see [`crate::split`]. Needs [`FeatureLevel::V0_3`].
+    Route(PartitionMap),
+    /// Splits the partition, if the command is alone in its entry and the partition knows all earlier splits. The caller of
+    /// [`crate::apply()`] does that, with [`crate::split::halves`]. Needs [`FeatureLevel::V0_3`].
+    Split {
+        /// The map after the split.
+        map: PartitionMap,
+        /// The first voters of the child.
+        voters: Vec<NodeId>,
     },
 }
 

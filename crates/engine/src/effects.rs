@@ -37,6 +37,8 @@ pub enum Reply {
     NotFailed(Status),
     /// The instance has ended, is in a critical section, or lacks the step to rewind from; nothing changed.
     Refused,
+    /// The partition was split, and does not own all that the command is for; nothing changed.
+    Moved,
     /// Instances and entities were deleted.
     Purged {
         /// Number of deleted instances and entities.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use longhaul_types::{HubId, InstanceId};
+use longhaul_types::{HashRange, HubId, InstanceId};
 
 /// Identifies an instance or an entity by its task hub and its id. Orders by hub, then by id byte by byte.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,6 +18,12 @@ impl InstanceKey {
     #[must_use]
     pub fn new(hub: HubId, id: InstanceId) -> Self {
         Self { hub, id }
+    }
+
+    /// Returns its hash, which decides its partition.
+    #[must_use]
+    pub fn hashed(&self) -> HashRange {
+        HashRange::of(self.hub, &self.id)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, HubId, PartitionCount, PartitionId, Timestamp};
+use longhaul_types::{ExecutionId, HashRange, HubId, PartitionId, PartitionMap, Timestamp};
 
 use crate::FeatureLevel;
 use crate::entity::Entity;
@@ -11,6 +11,7 @@ use crate::instance::Instance;
 use crate::key::InstanceKey;
 use crate::lists::{InlineLimit, List, ListRow};
 use crate::message::Message;
+use crate::outbox::Inherited;
 use crate::requests::RecentRequests;
 
 /// The storage under a partition is broken; the replica must stop.
@@ -28,12 +29,14 @@ pub struct TableFault {
 pub struct PartitionState {
     /// This partition.
     pub id: PartitionId,
-    /// Number of partitions in the cluster.
-    pub count: PartitionCount,
+    /// The partitions of the cluster. Splits of other partitions are missing until [`crate::Command::Route`] adds them.
+    pub map: PartitionMap,
     /// Time of the last batch; never goes back.
     pub clock: Timestamp,
     /// Number of the last message put into the outbox, by target.
     pub sent: BTreeMap<PartitionId, u64>,
+    /// The messages that were in the outbox when this partition or its ancestors were split off, by target, oldest first.
+    pub inherited: BTreeMap<PartitionId, Vec<Inherited>>,
     /// Number of the last message received, by source.
     pub received: BTreeMap<PartitionId, u64>,
     /// Requests of [`crate::Command::Once`] that took effect.
@@ -49,10 +52,11 @@ pub struct PartitionState {
 impl PartitionState {
     /// Creates the state of a new partition.
     #[must_use]
-    pub fn new(id: PartitionId, count: PartitionCount) -> Self {
+    pub fn new(id: PartitionId, map: impl Into<PartitionMap>) -> Self {
         Self {
             id,
-            count,
+            map: map.into(),
+            inherited: BTreeMap::new(),
             clock: Timestamp::EPOCH,
             sent: BTreeMap::new(),
             received: BTreeMap::new(),
@@ -61,6 +65,17 @@ impl PartitionState {
             purges_blobs: BTreeSet::new(),
             tombstones: 0,
         }
+    }
+
+    /// Returns the hashes that the partition owns.
+    ///
+    /// # Panics
+    /// If it is not in its own map.
+    #[must_use]
+    pub fn range(&self) -> HashRange {
+        self.map
+            .range(self.id)
+            .expect("a partition is in its own map")
     }
 }
 

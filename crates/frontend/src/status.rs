@@ -68,9 +68,11 @@ pub(crate) fn of_reply(reply: Reply, id: &InstanceId) -> Result<(), Status> {
         Reply::ContradictoryReuse => Err(START_REUSE.refuse(&REUSE_CONTRADICTORY, "").into()),
         Reply::NotEnded(status) => Err(RESTART_STATE.refuse(&NOT_ENDED, name_of(status)).into()),
         Reply::NotFailed(status) => Err(REWIND_STATE.refuse(&NOT_FAILED, name_of(status)).into()),
-        Reply::Stale | Reply::Refused | Reply::Purged { .. } | Reply::Received { .. } => {
-            Err(fault("unexpected reply to a client's command"))
-        }
+        Reply::Stale
+        | Reply::Refused
+        | Reply::Purged { .. }
+        | Reply::Moved
+        | Reply::Received { .. } => Err(fault("unexpected reply to a client's command")),
     }
 }
 

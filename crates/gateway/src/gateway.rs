@@ -191,7 +191,7 @@ impl Gateway {
         let spec = node.spec();
         self.about.formed.get_or_init(|| Formed {
             cluster: hex(&spec.cluster_id),
-            partitions: spec.partitions.get(),
+            partitions: node.partitions.map().count(),
         });
         self.jobs
             .push(self.gate.follow(node.catalog.clone(), data.path()));

@@ -212,6 +212,11 @@ impl Dashboard {
         &self.0.setup.about
     }
 
+    /// Returns the present number of partitions, which grows with each split.
+    pub(crate) fn partition_count(&self) -> u16 {
+        self.router().partitions().map().count()
+    }
+
     pub(crate) fn connecting(&self) -> Connecting {
         self.0.setup.connecting
     }

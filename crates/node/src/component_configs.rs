@@ -61,6 +61,9 @@ impl Components {
             partition: partition_config(config, machine),
             controller: controller::Config {
                 replace_after: config.cluster.replace_after,
+                auto_split: config.cluster.auto_split,
+                split_bytes: config.cluster.split_size.0,
+                balance_after: config.cluster.balance_after,
                 ..controller::Config::default()
             },
             worker_protocol: Box::new(move |partitions, payload_limits| WorkerProtocol {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use longhaul_cluster::controller::DiskSpace;
 use longhaul_engine::TableFault;
 use longhaul_storage::{RocksStore, Store};
 use longhaul_wal::{Identity, OpenError, RealFiles, Wal};
@@ -25,8 +26,8 @@ pub trait Disk: Send + Sync {
         config: &longhaul_storage::Config,
     ) -> Result<Arc<dyn Store>, TableFault>;
 
-    /// Returns the free space of the file system with `dir`, if it is known.
-    fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+    /// Returns the size of the file system with `dir`, if it is known.
+    fn space(&self, _dir: &Path) -> Option<DiskSpace> {
         None
     }
 }
@@ -47,8 +48,12 @@ impl Disk for RealDisk {
         Ok(Arc::new(RocksStore::open(dir, config)?))
     }
 
-    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+    fn space(&self, dir: &Path) -> Option<DiskSpace> {
         let disk = rustix::fs::statvfs(dir).ok()?;
-        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+        let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+        Some(DiskSpace {
+            bytes: bytes(disk.f_blocks),
+            free_bytes: bytes(disk.f_bavail),
+        })
     }
 }

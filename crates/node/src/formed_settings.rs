@@ -19,7 +19,7 @@ pub fn check(loaded: &Loaded, spec: &ClusterSpec) -> anyhow::Result<Option<Findi
     if let Some(by) = source_of("cluster.partitions").filter(|_| u32::from(formed) != asked) {
         anyhow::bail!(
             "the cluster was formed with {formed} partitions, but {by} asks for {asked}; drop the setting, \
-             choose another data directory with --data, or restore a backup with `longhaul restore --partitions {asked}`"
+             or choose another data directory with --data. `longhaul partition split` and `longhaul restore --partitions {asked}` change the number"
         );
     }
     let (formed, asked) = (spec.replicas, loaded.config.cluster.replicas);

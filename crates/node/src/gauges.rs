@@ -9,7 +9,6 @@ use std::sync::{Arc, Weak};
 
 use longhaul_partition::{Figures, Partition, Partitions, WorkKind};
 use longhaul_replication::Progress;
-use longhaul_types::PartitionId;
 use longhaul_wal::Wal;
 use metrics::{Gauge, gauge};
 
@@ -25,6 +24,8 @@ type PartitionGauge = (&'static str, fn(&Replica) -> u64);
 struct Replica {
     figures: Figures,
     progress: Progress,
+    file_bytes: u64,
+    is_splitting: bool,
 }
 
 impl Replica {
@@ -32,11 +33,19 @@ impl Replica {
         Self {
             figures: partition.figures(),
             progress: partition.group().progress(),
+            file_bytes: partition.file_bytes(),
+            is_splitting: partition.is_splitting(),
         }
     }
 }
 
-const OF_PARTITIONS: [PartitionGauge; 8] = [
+const OF_PARTITIONS: [PartitionGauge; 10] = [
+    ("longhaul_partition_file_bytes", |replica| {
+        replica.file_bytes
+    }),
+    ("longhaul_partition_splitting", |replica| {
+        u64::from(replica.is_splitting)
+    }),
     ("longhaul_partition_leader", |replica| {
         u64::from(replica.figures.leads)
     }),
@@ -63,6 +72,8 @@ const OF_PARTITIONS: [PartitionGauge; 8] = [
     }),
 ];
 
+const PARTITIONS: &str = "longhaul_partitions";
+const SHARE: &str = "longhaul_partition_hash_ratio";
 const WORK_ITEMS_OUT: &str = "longhaul_work_items_out";
 const WORK_ITEMS_PARKED: &str = "longhaul_work_items_parked";
 const WAL_BYTES: &str = "longhaul_wal_bytes";
@@ -78,7 +89,6 @@ struct Sources {
     partitions: Partitions,
     /// Weak, so that the gauges do not keep the log open when the node stops.
     wal: Weak<Wal>,
-    of_partitions: Vec<[Gauge; OF_PARTITIONS.len()]>,
     work_items_out: Gauge,
     work_items_parked: [Gauge; WorkKind::ALL.len()],
     wal_bytes: Gauge,
@@ -99,12 +109,7 @@ impl NodeGauges {
         memory: MemoryGauges,
         work: WorkGauges,
     ) -> Self {
-        let register = |partition: PartitionId| {
-            let id = partition.to_string();
-            OF_PARTITIONS.map(|(name, _)| gauge!(name, "partition" => id.clone()))
-        };
         Self(Arc::new(Sources {
-            of_partitions: partitions.count().all().map(register).collect(),
             partitions: partitions.clone(),
             wal: Arc::downgrade(wal),
             work_items_out: gauge!(WORK_ITEMS_OUT),
@@ -127,17 +132,21 @@ impl NodeGauges {
         sources.work.refresh();
         sources.memory.refresh();
         let mut parked = [0; WorkKind::ALL.len()];
-        let all = sources.partitions.count().all();
-        for (partition, gauges) in all.zip(&sources.of_partitions) {
+        let map = sources.partitions.map();
+        gauge!(PARTITIONS).set(map.count());
+        for partition in map.all() {
             // A partition without a replica on this node counts as zero.
             let runtime = sources.partitions.hosted(partition);
             let replica = runtime.as_ref().map(Replica::of).unwrap_or_default();
             for (sum, of_partition) in parked.iter_mut().zip(replica.figures.parked) {
                 *sum += of_partition;
             }
-            for (gauge, (_, value)) in gauges.iter().zip(OF_PARTITIONS) {
-                gauge.set(value(&replica) as f64);
+            let id = partition.to_string();
+            for (name, value) in OF_PARTITIONS {
+                gauge!(name, "partition" => id.clone()).set(value(&replica) as f64);
             }
+            let bits = map.range(partition).map_or(0, |range| range.bits());
+            gauge!(SHARE, "partition" => id).set(0.5_f64.powi(bits.into()));
         }
         sources
             .work_items_out

@@ -79,7 +79,7 @@ impl HeldLogs {
             partition: self.files.store.file_bytes(id),
             partition_log: self.files.wal.group(group_of(id)).bytes(),
             node_log: self.files.wal.bytes_in_use(),
-            free: self.disk.free_bytes(&self.log_dir),
+            free: self.disk.space(&self.log_dir).map(|it| it.free_bytes),
         };
         let Some(reason) = sizes.excess(self.bytes_max) else {
             return Ok(false);

@@ -26,6 +26,7 @@ mod full_disk;
 pub mod gauges;
 mod held_logs;
 pub mod hubs;
+mod leader_ops;
 mod machine;
 pub mod membership;
 pub mod memory;

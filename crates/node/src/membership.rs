@@ -338,7 +338,7 @@ pub(crate) fn replicas(catalog: &watch::Receiver<Arc<Catalog>>) -> longhaul_rout
             return longhaul_routing::Placement::default();
         };
         let mut nodes = plan.voters.clone();
-        nodes.sort_by_key(|node| plan.wanted.iter().position(|it| it == node));
+        nodes.sort_by_key(|node| plan.leaders().position(|it| it == *node));
         let lost = catalog.is_lost(partition);
         longhaul_routing::Placement { nodes, lost }
     })

@@ -25,10 +25,11 @@ use crate::data_dir::DataDir;
 use crate::files::Files;
 use crate::gauges::{HubNames, MemoryGauges, NodeGauges, WorkGauges};
 use crate::hubs::{Creation, HubError, HubRegistry, payload_limits};
+use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, CatalogDecisions, Connections, Endpoints, Member, MetaParts};
 use crate::readiness::Readiness;
-use crate::replicas::{LeaderOps, Replicas};
+use crate::replicas::Replicas;
 use crate::restore::first_start;
 use crate::second_cluster::SecondCluster;
 use crate::upgrade;
@@ -71,6 +72,7 @@ pub struct Node {
     pub second_cluster: SecondCluster,
     pub(crate) files: Files,
     background: Background,
+    led: LeaderOps,
     /// Allows the features of this release when all nodes run it.
     _upgrading: AbortOnDropHandle<()>,
     /// Starts and removes replicas when the catalog changes.
@@ -125,7 +127,7 @@ impl Node {
             components,
             ..
         } = setup;
-        let (id, led) = (member.identity.node, LeaderOps::default());
+        let (id, led) = (member.identity.node, LeaderOps::new(machine, data));
         let parts = MetaParts {
             log: files.wal.group(longhaul_cluster::meta::GROUP),
             connections: connections.clone(),
@@ -185,6 +187,7 @@ impl Node {
             files,
             second_cluster: SecondCluster::default(),
             background: Background::default(),
+            led,
             _upgrading: upgrading,
             following,
             links,
@@ -246,8 +249,9 @@ impl Node {
         }
     }
 
-    /// Transfers the leadership of partitions to other nodes, as far as their replicas accept it.
+    /// Transfers the leadership of partitions to other nodes, as far as their replicas accept it, because this one stops.
     pub async fn hand_over(&self) {
+        self.led.announce_stop();
         let partitions = self.partitions.all_hosted();
         let groups = partitions.iter().map(Partition::group);
         // The meta group transfers its leadership when it stops.
@@ -269,7 +273,7 @@ impl Node {
         drop(self.router);
         self.partitions.stop().await;
         self.meta.stop().await;
-        drop((self.meta, self.hubs));
+        drop((self.meta, self.hubs, self.led));
         drop(self.partitions);
         if let Err(fault) = self.files.close().await {
             // The fault was reported when it happened.

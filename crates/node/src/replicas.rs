@@ -1,20 +1,15 @@
-//! Starts and removes this node's replicas as the catalog says, and changes the groups that this node leads for the
-//! controller.
+//! Starts and removes this node's replicas as the catalog says.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use longhaul_cluster::catalog::{Catalog, Plan};
-use longhaul_cluster::controller;
-use longhaul_cluster::meta::ReplicaOps;
 use longhaul_engine::tables::PartitionState;
-use longhaul_partition::{OutboxTransport, Partition, Partitions, ReplicaSetup, StartError};
-use longhaul_replication::{Group, GroupId, NodeId, StartError as GroupStartError};
+use longhaul_partition::{OutboxTransport, Partitions, ReplicaSetup, StartError};
+use longhaul_replication::{GroupId, NodeId, StartError as GroupStartError};
 use longhaul_storage::PartitionTables;
-use longhaul_types::PartitionId;
+use longhaul_types::{PartitionId, PartitionMap};
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -45,7 +40,9 @@ pub(crate) struct Replicas {
 impl Replicas {
     /// Reconciles the replicas with the catalog, now and after every change. Returns when the catalog is closed.
     pub(crate) async fn follow(self, mut catalog: watch::Receiver<Arc<Catalog>>) {
+        let mut splits = self.partitions.splits();
         loop {
+            splits.mark_unchanged();
             let newest = catalog.borrow_and_update().clone();
             let done = self.reconcile(&newest).await;
             if let Err(error) = &done {
@@ -56,6 +53,8 @@ impl Replicas {
             }
             tokio::select! {
                 changed = catalog.changed() => if changed.is_err() { return },
+                // A replica that is far behind may have made rows for a child that has moved away since.
+                _ = splits.changed() => self.absent.lock().retain(|id| !newest.plans[usize::from(id.0)].founders.contains(&self.node)),
                 () = tokio::time::sleep(RETRY_PAUSE), if done.is_err() => {}
             }
         }
@@ -65,11 +64,20 @@ impl Replicas {
     /// and returns the last one.
     pub(crate) async fn reconcile(&self, catalog: &Catalog) -> anyhow::Result<()> {
         let (mut outcome, mut failed) = (Ok(()), 0);
-        for (partition, plan) in catalog.spec.partitions.all().zip(&catalog.plans) {
+        self.partitions.learn(&catalog.map);
+        let map = catalog.next_map().unwrap_or_else(|| catalog.map.clone());
+        if let Some(parent) = catalog
+            .splitting
+            .and_then(|parent| self.partitions.hosted(parent))
+        {
+            parent.prepare_split(&map);
+        }
+        for (partition, plan) in catalog.all_plans() {
             let here = self.partitions.hosted(partition).is_some();
             let done = match plan.holds(self.node) {
                 true if here || self.diverged.lock().contains(&partition) => Ok(()),
-                true => self.start(catalog, partition, plan).await,
+                true if self.awaits_split(&map, partition, plan) => Ok(()),
+                true => self.start(catalog, &map, partition, plan).await,
                 false => self.remove(partition).await,
             };
             if done.is_err() {
@@ -83,6 +91,23 @@ impl Replicas {
         }
         self.update_metrics(failed);
         outcome
+    }
+
+    /// Returns whether a replica here still has to apply the split that gives `child` its first rows. Until then the child must
+    /// not begin empty, because these rows may be all that is left of its instances.
+    fn awaits_split(&self, map: &PartitionMap, child: PartitionId, plan: &Plan) -> bool {
+        let Some(range) = map
+            .range(child)
+            .filter(|_| plan.founders.contains(&self.node))
+        else {
+            return false;
+        };
+        let mut ancestors = std::iter::successors(map.parent(child), |id| map.parent(*id));
+        ancestors.any(|id| {
+            self.partitions
+                .hosted(id)
+                .is_some_and(|it| it.range().covers(range))
+        })
     }
 
     fn share_of_memory(&self, catalog: &Catalog) -> memory::ReplicaShare {
@@ -99,17 +124,18 @@ impl Replicas {
     async fn start(
         &self,
         catalog: &Catalog,
+        map: &PartitionMap,
         partition: PartitionId,
         plan: &Plan,
     ) -> anyhow::Result<()> {
         self.absent.lock().remove(&partition);
-        let (store, count) = (self.files.store.clone(), catalog.spec.partitions);
+        let (store, first_map) = (self.files.store.clone(), map.with_only(partition.0 + 1));
         let resident_bytes_max = self.share_of_memory(catalog).instances;
         let tables = self.files.blocking.run(move || {
             let rows = store.partition(partition)?;
             PartitionTables::open(
                 rows,
-                PartitionState::new(partition, count),
+                PartitionState::new(partition, first_map),
                 resident_bytes_max,
             )
         });
@@ -121,7 +147,7 @@ impl Replicas {
             store: Some(self.files.store.clone()),
             outbox_transport: self.outbox_transport.clone(),
         };
-        match self.partitions.host(partition, replica).await {
+        let hosted = match self.partitions.host(partition, replica).await {
             Err(StartError::Replica(_, GroupStartError::Diverged { .. })) => {
                 self.diverged.lock().insert(partition);
                 tracing::error!(
@@ -133,8 +159,18 @@ impl Replicas {
             }
             hosted => hosted?,
         };
+        if let Some(parent) = map.parent(partition) {
+            // The group has begun with the split. The node that has the leases of its workers should lead it first.
+            if self
+                .partitions
+                .hosted(parent)
+                .is_some_and(|it| it.leadership().borrow().is_leader)
+            {
+                let group = hosted.group().clone();
+                tokio::spawn(async move { group.campaign_first().await });
+            }
         // Only the first founder initialises the group, and always with the same voters.
-        if plan.founders.first() == Some(&self.node) {
+        } else if plan.founders.first() == Some(&self.node) {
             let founders = BTreeSet::from_iter(plan.founders.iter().copied());
             self.partitions.found(partition, founders).await?;
         }
@@ -164,102 +200,4 @@ impl Replicas {
 /// Returns the Raft group of a partition. The numbers of these groups follow that of the meta group.
 pub(crate) fn group_of(partition: PartitionId) -> GroupId {
     GroupId(longhaul_cluster::meta::GROUP.0 + 1 + u32::from(partition.0))
-}
-
-/// Lets the controller change the groups that this node leads. Has no partitions at first, because the meta group
-/// starts before them.
-#[derive(Clone, Default)]
-pub(crate) struct LeaderOps(Arc<Mutex<Option<Partitions>>>);
-
-impl LeaderOps {
-    pub(crate) fn serve(&self, partitions: Partitions) {
-        *self.0.lock() = Some(partitions);
-    }
-
-    fn partitions(&self) -> Option<Partitions> {
-        self.0.lock().clone()
-    }
-
-    fn change<F>(
-        &self,
-        partition: PartitionId,
-        act: impl FnOnce(Partition) -> F + Send + 'static,
-    ) -> BoxFuture<'static, Result<(), String>>
-    where
-        F: Future<Output = Result<(), longhaul_replication::ChangeError>> + Send,
-    {
-        let hosted = self.partitions().and_then(|it| it.hosted(partition));
-        async move {
-            let hosted = hosted
-                .ok_or_else(|| format!("this node has no replica of partition {partition}"))?;
-            act(hosted).await.map_err(|error| error.to_string())
-        }
-        .boxed()
-    }
-}
-
-impl ReplicaOps for LeaderOps {
-    fn led(&self) -> Vec<(PartitionId, controller::Group)> {
-        let hosted = self.partitions().map(|it| it.all_hosted());
-        let led = hosted.into_iter().flatten().filter_map(|partition| {
-            let leads = partition.leadership().borrow().is_leader;
-            leads.then(|| (partition.id(), as_led(&partition)))
-        });
-        led.collect()
-    }
-
-    fn add_learner(
-        &self,
-        partition: PartitionId,
-        node: NodeId,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        self.change(partition, move |it| async move {
-            it.group().add_learner(node).await
-        })
-    }
-
-    fn change_voters(
-        &self,
-        partition: PartitionId,
-        voters: Vec<NodeId>,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        self.change(partition, move |it| async move {
-            change_voters(it.group(), voters).await
-        })
-    }
-
-    fn transfer_leader(
-        &self,
-        partition: PartitionId,
-        to: NodeId,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        self.change(partition, move |it| async move {
-            it.group().transfer_leader(to).await
-        })
-    }
-}
-
-/// Changes the voters of a group. Removes learners that do not become voters, because their moves were cancelled.
-async fn change_voters(
-    group: &Group,
-    voters: Vec<NodeId>,
-) -> Result<(), longhaul_replication::ChangeError> {
-    let learners = group.membership().learners.into_keys();
-    let given_up: Vec<NodeId> = learners.filter(|node| !voters.contains(node)).collect();
-    group.change_voters(voters.into_iter().collect()).await?;
-    for node in given_up {
-        group.remove_learner(node).await?;
-    }
-    Ok(())
-}
-
-fn as_led(partition: &Partition) -> controller::Group {
-    let membership = partition.group().membership();
-    controller::Group {
-        leader: partition.group().node(),
-        voters: membership.voters.into_iter().collect(),
-        changing: membership.changing,
-        learners: membership.learners,
-        behind: partition.group().behind(),
-    }
 }

@@ -34,15 +34,15 @@ use longhaul_storage::records::{Position, decode_partition_row, put_partition_ro
 use longhaul_storage::repartition::repartition;
 use longhaul_storage::rows::{RowBatch, Rows};
 use longhaul_storage::{Store, keys};
-use longhaul_types::{HubId, HubName, PartitionCount, PartitionId};
+use longhaul_types::{HubId, HubName, PartitionId, PartitionMap};
 
 use crate::component_configs::{Components, storage_config};
 use crate::data_dir::{DataDir, Restoring};
 use crate::files::Files;
+use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, Endpoints, MetaParts};
 use crate::peer_port::NoPeerPort;
-use crate::replicas::LeaderOps;
 
 /// Size of the batches in which rows are written.
 const BATCH_BYTES: usize = 4 << 20;
@@ -52,6 +52,8 @@ const OLD_PARTITIONS: &str = "old-partitions";
 
 /// A backup that is complete and undamaged.
 pub struct Backup {
+    /// Its partitions.
+    pub map: PartitionMap,
     dir: PathBuf,
     /// Its contents.
     pub manifest: Manifest,
@@ -72,6 +74,7 @@ impl Backup {
             let commands = encoded.as_deref().map(longhaul_cluster::decode_commands);
             anyhow::Ok(Self {
                 dir: dir.to_owned(),
+                map: map_of(dir, &manifest)?,
                 manifest,
                 keys_and_settings: commands.transpose()?,
             })
@@ -81,10 +84,10 @@ impl Backup {
 }
 
 /// Restores `backup` into the configured data directory, which must have no data. After an error, it still has none.
-/// The new cluster has this number of `partitions`.
+/// The new cluster is formed with this number of `partitions`; without one, it gets those of the backup, with their splits.
 pub async fn restore(
     backup: &Backup,
-    partitions: u32,
+    partitions: Option<u32>,
     config: &Config,
     machine: &Machine,
 ) -> anyhow::Result<()> {
@@ -99,9 +102,9 @@ pub async fn restore(
     let mut alone = config.clone();
     alone.node.data_dir = restoring.draft();
     alone.cluster.peers.clear();
-    alone.cluster.partitions = partitions;
+    alone.cluster.partitions = partitions.unwrap_or(backup.map.first().get().into());
     alone.cluster.replicas = manifest.cluster.replicas;
-    match fill(backup, &alone, machine).await {
+    match fill(backup, partitions.is_none(), &alone, machine).await {
         Ok(()) => Ok(restoring.finish()?),
         Err(error) => {
             // If this fails too, the next restore removes the rest.
@@ -124,8 +127,32 @@ fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
     }
 }
 
+/// Returns the partitions of a backup. The newest one knows all splits, and its own row is the first in its file.
+fn map_of(dir: &Path, manifest: &Manifest) -> anyhow::Result<PartitionMap> {
+    let newest = manifest
+        .partitions
+        .last()
+        .context("the backup has no partition")?;
+    let first = RowReader::new(BufReader::new(File::open(dir.join(&newest.file.name))?)).next()?;
+    let (_, row) = first
+        .filter(|(key, _)| key == keys::PARTITION)
+        .context("the row with the partition's metadata is missing")?;
+    let map = decode_partition_row(row.into())?.state.map;
+    ensure!(
+        u32::from(map.count()) == manifest.cluster.partitions,
+        "its rows are those of a cluster with {} partitions",
+        map.count()
+    );
+    Ok(map)
+}
+
 /// Creates a cluster in an empty directory, with the content of the backup.
-async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Result<()> {
+async fn fill(
+    backup: &Backup,
+    keeps_splits: bool,
+    config: &Config,
+    machine: &Machine,
+) -> anyhow::Result<()> {
     let manifest = &backup.manifest;
     let mut data = DataDir::open(&config.node.data_dir, machine.fresh_directory())?;
     let endpoints = Endpoints {
@@ -133,7 +160,7 @@ async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Re
         clients: config.listen.grpc.clone(),
     };
     let mut spec = membership::cluster_spec(config, &*machine.randomness)?;
-    let count = spec.partitions;
+    let (old, count) = (backup.map.clone(), spec.partitions);
     first_start::name_backup(&mut spec.cluster_id, manifest.fingerprint());
     let (member, port) =
         membership::become_member(config, &mut data, endpoints, spec, machine).await?;
@@ -146,22 +173,18 @@ async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Re
     );
     let storage = storage_config(config, &machine.memory, 0);
     let imported = files.blocking.run(move || {
-        let old = u16::try_from(partitions.len())
-            .ok()
-            .and_then(PartitionCount::new);
-        let old = old.context("the number of the backup's partitions is not a power of two")?;
-        if old == count {
+        if keeps_splits || old == count.into() {
             return import_all(&*store, &from, &partitions, node);
         }
         let as_backed_up = disk.open_store(
             &dir,
             &longhaul_storage::Config {
-                first_partitions: old.get(),
+                first_partitions: old.count(),
                 ..storage
             },
         )?;
         import_all(&*as_backed_up, &from, &partitions, node)?;
-        repartition(&*as_backed_up, old, &*store, count)?;
+        repartition(&*as_backed_up, &old, &*store, count)?;
         drop(as_backed_up);
         Ok(std::fs::remove_dir_all(&dir)?)
     });
@@ -175,11 +198,11 @@ async fn fill(backup: &Backup, config: &Config, machine: &Machine) -> anyhow::Re
     let parts = MetaParts {
         log: files.wal.group(meta::GROUP),
         connections: member.connect(port, &components)?,
-        hosting: Arc::new(LeaderOps::default()),
+        hosting: Arc::new(LeaderOps::new(machine, &data)),
     };
     let meta = member.join_meta(&components, &data, parts, machine).await?;
     let catalog = membership::first_catalog(&meta).await?;
-    let made = fill_catalog(&meta, backup).await;
+    let made = fill_catalog(&meta, backup, keeps_splits).await;
     meta.stop().await;
     drop((catalog, meta, member));
     made?;
@@ -234,10 +257,13 @@ fn import(rows: &dyn Rows, path: &Path, id: PartitionId, first: &Applied) -> any
     Ok(rows.write(batch)?)
 }
 
-async fn fill_catalog(meta: &Meta, backup: &Backup) -> anyhow::Result<()> {
+async fn fill_catalog(meta: &Meta, backup: &Backup, keeps_splits: bool) -> anyhow::Result<()> {
     make_hubs(meta, &backup.manifest.hubs).await?;
     for command in backup.keys_and_settings.iter().flatten() {
         decide(meta, command.clone()).await?;
+    }
+    if keeps_splits && !backup.map.parents().is_empty() {
+        decide(meta, Command::RestoreSplits(backup.map.parents().to_vec())).await?;
     }
     Ok(())
 }

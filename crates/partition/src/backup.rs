@@ -29,6 +29,11 @@ impl Shipping {
         }
     }
 
+    /// Takes over the pause of another outbox.
+    pub(crate) fn hold_like(&self, other: &Self) {
+        self.held_until.send_replace(*other.held_until.borrow());
+    }
+
     /// Waits until the outbox is not paused, and begins a delivery.
     pub(crate) async fn begin(&self) -> UnderWay<'_> {
         loop {

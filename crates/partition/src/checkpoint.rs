@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::TableFault;
-use longhaul_replication::{Group, GroupLog, Stopped};
+use longhaul_replication::{Group, Stopped};
 use longhaul_storage::tables::{Checkpoint, Durability};
 use tokio::sync::watch;
 
@@ -32,7 +32,7 @@ pub(crate) struct Frozen {
     /// The [`Core::generation`] of the tables.
     generation: u64,
     /// Index of the entry.
-    index: Option<u64>,
+    pub(crate) index: Option<u64>,
     /// Bytes of log whose changes are durable in storage once these are.
     covered: u64,
 }
@@ -50,11 +50,6 @@ impl Frozen {
             index: core.tables.applied().map(|it| it.index),
             covered: core.bytes_since_durable,
         }
-    }
-
-    /// Returns whether the log of this node has stored the entry durably.
-    pub(crate) fn is_durable_in(&self, log: &GroupLog) -> bool {
-        self.index <= log.durable_index()
     }
 
     /// Writes the changes in one atomic batch. The log must have stored the entry durably. Blocks.

@@ -231,7 +231,10 @@ impl Partition {
     ) -> Result<ComputedOutcome, ProposeError> {
         let Some(lease) = self.activity_lease(key, lease) else {
             self.refuse_stale(key.hub, WorkKind::Activity).await?;
-            return Ok(ComputedOutcome::Unknown);
+            return match self.range().covers(key.hashed()) {
+                true => Ok(ComputedOutcome::Unknown),
+                false => Err(ProposeError::Moved),
+            };
         };
         let expected = lease.activity.task_id;
         if task_id != expected {

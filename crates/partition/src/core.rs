@@ -4,22 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use longhaul_engine::{FeatureLevel, Now, Reply, TableFault};
+use longhaul_engine::{FeatureLevel, Now, Reply, TableFault, Tables};
 use longhaul_replication::Leadership;
-use longhaul_storage::PartitionTables;
-use longhaul_types::{PartitionCount, PartitionId};
-use parking_lot::Mutex;
+use longhaul_storage::{PartitionTables, Rows, Store};
+use longhaul_types::{HashRange, NodeId, PartitionId};
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::backup::Shipping;
 use crate::calls::Calls;
-use crate::clock::{Clock, Randomness};
+use crate::clock::{Clock, Randomness, fresh_number};
 use crate::config::Config;
-use crate::dispatch::{ReadyCounts, Tokens};
+use crate::dispatch::{Dispatcher, ReadyCounts, RedeliveryPolicy, Tokens};
 use crate::errors::ProposeError;
-use crate::leader::{Leader, Notifications};
+use crate::leader::{EarlierLeases, Leader, Notifications};
 use crate::outbox::OutboxTransport;
 use crate::proposer::Queue;
+use crate::rate::Rate;
+use crate::split::{KnownMap, Splitting};
 use crate::time::{PartitionTime, Reading};
 use crate::worker_streams::{Reminder, WeakWorkerStreams};
 
@@ -56,8 +58,15 @@ impl Core {
 
 pub(crate) struct Shared {
     pub(crate) id: PartitionId,
-    /// Number of partitions in the cluster.
-    pub(crate) count: PartitionCount,
+    pub(crate) node: NodeId,
+    /// The partitions of the cluster, as far as this node knows them.
+    pub(crate) map: KnownMap,
+    /// The hashes that the tables own, as of the last applied entry.
+    pub(crate) range: RwLock<HashRange>,
+    /// The store of the tables. Without one, snapshots and splits are refused.
+    pub(crate) store: Option<Arc<dyn Store>>,
+    pub(crate) splitting: Splitting,
+    pub(crate) commands: Rate,
     pub(crate) config: Config,
     /// The level that all nodes support. The leader raises the partition to it with its next entry.
     pub(crate) allowed_level: Arc<Mutex<FeatureLevel>>,
@@ -96,6 +105,67 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// Creates the state of a leader, and reads the first page of its work. A small partition is so never seen without it.
+    pub(crate) fn begin_leadership(
+        &self,
+        core: &mut Core,
+        term: u64,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        let earlier = match self
+            .worker_streams
+            .upgrade()
+            .is_some_and(|it| it.may_hold_leases())
+        {
+            true => EarlierLeases::Possible,
+            false => EarlierLeases::None,
+        };
+        let (policy, seed) = (
+            RedeliveryPolicy::of(&self.config),
+            fresh_number(&*self.randomness),
+        );
+        let state = core.tables.partition();
+        let first = state.map.with_only(0).at(state.range());
+        let dispatcher = Dispatcher::new(
+            self.id,
+            self.ready.clone(),
+            self.tokens.clone(),
+            policy,
+            seed,
+        )
+        .descending_from(first);
+        let leader = Leader::new(
+            term,
+            dispatcher,
+            &mut core.tables,
+            earlier,
+            self.now(),
+            notifications,
+        )?;
+        let leader = core.leader.insert(leader);
+        leader
+            .read_page(
+                &mut core.tables,
+                self.config.rebuild_page,
+                self.now(),
+                notifications,
+            )
+            .map(drop)
+    }
+
+    /// Uses other rows from now on. Returns the earlier tables, which should be dropped without the lock.
+    pub(crate) fn replace_tables(
+        &self,
+        core: &mut Core,
+        rows: Arc<dyn Rows>,
+    ) -> Result<PartitionTables, TableFault> {
+        let tables = core.tables.reopen(rows)?;
+        *self.range.write() = tables.partition().range();
+        core.generation += 1;
+        core.bytes_since_written = 0;
+        Ok(std::mem::replace(&mut core.tables, tables))
+    }
+
     /// Drops the state of a leader. The leases of its workers are kept for the next leader.
     pub(crate) fn end_leadership(&self, mut leader: Leader) {
         let leases = leader.dispatcher.release_all();

@@ -15,6 +15,9 @@ pub enum ProposeError {
     /// It had no effect. The caller may try again, here or on another node.
     #[error("not applied: {0}")]
     NotApplied(&'static str),
+    /// It had no effect, because the partition was split. The caller has to find the half that it is for.
+    #[error("not applied: the partition was split")]
+    Moved,
     /// It had no effect, because too many commands are waiting.
     #[error("not applied: the partition has too much work waiting")]
     Overloaded,

@@ -10,13 +10,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::checkpoint;
-use crate::clock::fresh_number;
-use crate::core::{Core, Shared};
-use crate::dispatch::{Dispatcher, RedeliveryPolicy};
-use crate::leader::{EarlierLeases, Leader, Notifications};
+use crate::core::Shared;
+use crate::leader::Notifications;
 use crate::outbox;
 use crate::partition::{OVERDUE_INTERVAL, Partition};
-use crate::proposer;
+use crate::{proposer, split};
 
 /// Maximum number of durable timers in one command.
 const TIMERS_PER_COMMAND_MAX: usize = 256;
@@ -65,6 +63,7 @@ impl Jobs {
             tokio::spawn(take_back_overdue(partition.clone())),
             tokio::spawn(remind_streams(partition.clone())),
             tokio::spawn(outbox::run(shared.clone())),
+            tokio::spawn(split::prepare(shared.clone())),
         ];
         Self {
             proposer: tokio::spawn(proposer::run(shared.clone(), group.clone())),
@@ -108,6 +107,7 @@ impl Jobs {
             partition.shared.end_leadership(leader);
         }
         drop(calls);
+        split::give_up(shared).await;
     }
 }
 
@@ -127,40 +127,16 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
         let mut notifications = Notifications::default();
         let outcome = {
             let mut core = shared.core.lock();
-            let Core { tables, leader, .. } = &mut *core;
-            if let Some(over) = leader.take_if(|it| !now.is_leader || it.term != now.term) {
+            if let Some(over) = core
+                .leader
+                .take_if(|it| !now.is_leader || it.term != now.term)
+            {
                 taking_over = pending().boxed();
                 shared.end_leadership(over);
             }
-            if now.is_leader && leader.is_none() {
-                let worker_streams = shared.worker_streams.upgrade();
-                let earlier = match worker_streams.is_some_and(|it| it.may_hold_leases()) {
-                    true => EarlierLeases::Possible,
-                    false => EarlierLeases::None,
-                };
-                taking_over = take_over(&partition, earlier).boxed();
-                Leader::new(
-                    now.term,
-                    Dispatcher::new(
-                        shared.id,
-                        shared.ready.clone(),
-                        shared.tokens.clone(),
-                        RedeliveryPolicy::of(&shared.config),
-                        fresh_number(&*shared.randomness),
-                    ),
-                    tables,
-                    earlier,
-                    shared.now(),
-                    &mut notifications,
-                )
-                .and_then(|new| {
-                    // At once, so that a small partition is never seen without its work.
-                    let limit = shared.config.rebuild_page;
-                    leader
-                        .insert(new)
-                        .read_page(tables, limit, shared.now(), &mut notifications)
-                        .map(drop)
-                })
+            if now.is_leader && core.leader.is_none() {
+                taking_over = take_over(&partition).boxed();
+                shared.begin_leadership(&mut core, now.term, &mut notifications)
             } else {
                 Ok(())
             }
@@ -176,6 +152,8 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
         tell.send_if_modified(|told| std::mem::replace(told, now) != now);
         loop {
             tokio::select! {
+                biased;
+                () = shared.splitting.replaced_leader.notified() => taking_over = take_over(&partition).boxed(),
                 changed = leadership.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,
@@ -187,9 +165,13 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
 }
 
 /// Takes over the work and the leases of earlier leaders.
-async fn take_over(partition: &Partition, earlier: EarlierLeases) {
+async fn take_over(partition: &Partition) {
     let leases = async {
-        if earlier == EarlierLeases::Possible {
+        if partition
+            .shared
+            .with_leader(|leader, _, _| Ok(leader.awaits_leases()))
+            == Some(true)
+        {
             partition.offer_withheld().await;
         }
     };
@@ -258,5 +240,6 @@ async fn take_back_overdue(partition: Partition) {
         partition.take_back_overdue();
         partition.offer_slow_turns();
         partition.take_back_reconnecting();
+        partition.shared.commands.update(OVERDUE_INTERVAL);
     }
 }

@@ -7,25 +7,25 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use longhaul_engine::{Tables, apply};
+use longhaul_engine::{Command, Reply, Tables, apply};
 use longhaul_replication::{
     Applied, Checkpoint, GroupLog, Machine, MachineFault, Position, Relief, Snapshot, StagedState,
     Staging,
 };
-use longhaul_storage::Store;
 use longhaul_storage::records::decode_batch;
 use longhaul_types::{PartitionId, Timestamp};
 
 use crate::checkpoint::Frozen;
 use crate::core::{Core, Shared};
+use crate::errors::ProposeError;
 use crate::leader::{CommandTarget, Notifications};
-use crate::relief;
-use crate::transfer;
+use crate::{relief, split, transfer};
 
 pub(crate) struct PartitionMachine {
     shared: Arc<Shared>,
     log: GroupLog,
-    store: Option<Arc<dyn Store>>,
+    /// The part of the last entry that is still to be applied.
+    rest: Option<Relief>,
     metrics: ApplyMetrics,
     /// The value of [`Core::unwritten_bytes`] after the last entry.
     unwritten: u64,
@@ -40,14 +40,13 @@ struct ApplyMetrics {
 }
 
 impl PartitionMachine {
-    /// Creates the state machine of the replica that has this log. Snapshots of other replicas are installed in
-    /// `store`; without a store they are refused.
-    pub(crate) fn new(shared: Arc<Shared>, log: GroupLog, store: Option<Arc<dyn Store>>) -> Self {
+    /// Creates the state machine of the replica that has this log.
+    pub(crate) fn new(shared: Arc<Shared>, log: GroupLog) -> Self {
         Self {
             metrics: ApplyMetrics::register(shared.id),
             shared,
             log,
-            store,
+            rest: None,
             unwritten: 0,
             outcome: 0,
         }
@@ -116,6 +115,12 @@ impl Machine for PartitionMachine {
     fn apply(&mut self, position: Position, commands: Bytes) -> Result<(), MachineFault> {
         let bytes = commands.len() as u64;
         let batch = decode_batch(commands).map_err(MachineFault::new)?;
+        if let [Command::Split { map, voters }] = &batch.commands[..]
+            && let Some(rest) = split::apply(&self.shared, &self.log, position, map, voters)?
+        {
+            (self.rest, self.outcome) = (Some(rest), 0);
+            return Ok(());
+        }
         let count = batch.commands.len() as u64;
         let mut notifications = Notifications::default();
         let mut answers = Vec::new();
@@ -175,12 +180,21 @@ impl Machine for PartitionMachine {
         }
         self.metrics.entries.increment(1);
         self.metrics.commands.increment(count);
+        self.shared.commands.add(count);
         for (caller, reply) in answers {
             // The caller may have gone.
-            drop(caller.send(Ok(reply)));
+            drop(caller.send(if reply == Reply::Moved {
+                Err(ProposeError::Moved)
+            } else {
+                Ok(reply)
+            }));
         }
         self.shared.wake(notifications);
         Ok(())
+    }
+
+    fn rest_of_entry(&mut self) -> Option<Relief> {
+        self.rest.take()
     }
 
     fn apply_membership(
@@ -233,7 +247,7 @@ impl Machine for PartitionMachine {
     }
 
     fn staging(&self) -> Arc<dyn Staging> {
-        transfer::staging(self.shared.id, self.store.clone())
+        transfer::staging(self.shared.id, self.shared.store.clone())
     }
 
     fn install(&mut self, applied: Applied, state: StagedState) -> Result<(), MachineFault> {
@@ -250,11 +264,14 @@ impl Machine for PartitionMachine {
         let rows = arrived.install().map_err(MachineFault::new)?;
         let replaced = {
             let mut core = self.shared.core.lock();
-            let tables = core.tables.reopen(rows).map_err(MachineFault::new)?;
-            self.follow_time(tables.partition().clock);
+            let replaced = self
+                .shared
+                .replace_tables(&mut core, rows)
+                .map_err(MachineFault::new)?;
+            self.follow_time(core.tables.partition().clock);
+            self.shared.map.follow(&core.tables.partition().map);
             core.bytes_since_durable = 0;
-            core.bytes_since_written = 0;
-            std::mem::replace(&mut core.tables, tables)
+            replaced
         };
         // Dropped without the lock, because there is much memory to free.
         drop(replaced);
@@ -268,7 +285,7 @@ impl Machine for PartitionMachine {
     }
 }
 
-fn storage_position(position: Position) -> longhaul_storage::records::Position {
+pub(crate) fn storage_position(position: Position) -> longhaul_storage::records::Position {
     longhaul_storage::records::Position {
         term: position.term,
         index: position.index,

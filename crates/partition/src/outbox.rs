@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
-use longhaul_engine::message::Message;
+use longhaul_engine::outbox::{self, Delivery, Part};
 use longhaul_engine::{Command, FeatureLevel, Reply, Tables};
 use longhaul_types::{PartitionId, Timestamp, limits};
 use tokio::sync::{oneshot, watch};
@@ -28,14 +28,8 @@ const ACK_MESSAGES: usize = 64;
 
 /// Delivers messages to the leaders of other partitions.
 pub trait OutboxTransport: Send + Sync + 'static {
-    /// Delivers messages numbered from `first`. Returns the number of the last message that the target has received.
-    fn deliver(
-        &self,
-        source: PartitionId,
-        target: PartitionId,
-        first: u64,
-        messages: Vec<Message>,
-    ) -> BoxFuture<'static, Result<u64, ProposeError>>;
+    /// Delivers messages. Returns the number of the last message that the target has received from their source.
+    fn deliver(&self, delivery: Delivery) -> BoxFuture<'static, Result<u64, ProposeError>>;
 
     /// Returns whether all nodes of the cluster support this version of the inter-node protocol. Commands and fields
     /// that are new in a version are put into the log only if they do.
@@ -74,18 +68,15 @@ async fn deliver(
     delivered: &watch::Sender<usize>,
 ) -> PartitionId {
     let (source, mut received, mut since) = (shared.id, None, None);
-    while let Some((first, messages)) = next(shared, target, received.take(), since) {
-        let count = messages.len();
+    while let Some((delivery, part)) = next(shared, target, received.take(), since) {
+        let (first, count) = (delivery.first, delivery.messages.len());
         // If these are all messages in the outbox, any further one is newer than this time.
-        let later = (count < limits::DELIVERY_MESSAGES_MAX).then(|| shared.now().at);
+        let later = (count < limits::DELIVERY_MESSAGES_MAX && part.source == source)
+            .then(|| shared.now().at);
         let _under_way = shared.shipping.begin().await;
-        match shared
-            .outbox_transport
-            .deliver(source, target, first, messages)
-            .await
-        {
+        match shared.outbox_transport.deliver(delivery).await {
             Ok(through) if through + 1 >= first => {
-                (received, since) = (Some(through), later);
+                (received, since) = (Some(part.delivered(through)), later);
                 delivered.send_modify(|all| *all += count);
                 continue;
             }
@@ -96,6 +87,7 @@ async fn deliver(
                 through,
                 "the target lacks messages that it had confirmed; retrying in 50 ms"
             ),
+            Err(ProposeError::Moved) if follow_splits(shared).await => continue,
             Err(error) => {
                 tracing::debug!(%source, %target, %error, "could not deliver messages; retrying in 50 ms")
             }
@@ -103,6 +95,22 @@ async fn deliver(
         tokio::time::sleep(RETRY_DELAY).await;
     }
     target
+}
+
+/// Makes the partition follow the splits that this node knows. Returns whether there were any that it had not followed.
+async fn follow_splits(shared: &Shared) -> bool {
+    let map = shared.map.0.borrow().clone();
+    if map.count() <= shared.core.lock().tables.partition().map.count() {
+        return false;
+    }
+    let (caller, outcome) = oneshot::channel();
+    // If the queue refuses the command, it drops the caller.
+    drop(
+        shared
+            .queue
+            .push(Command::Route(map), Some(caller), usize::MAX),
+    );
+    matches!(outcome.await, Ok(Ok(Reply::Done)))
 }
 
 /// Removes delivered messages from the outbox. Never returns.
@@ -159,33 +167,27 @@ fn acknowledgements(lanes: &[(PartitionId, u64)], level: FeatureLevel) -> Vec<Co
     }
 }
 
-/// Returns the next messages to deliver, and the number of the first one. Returns `None` if there are none, or if this
-/// replica does not lead. `received` is the target's answer to the last delivery. `since` is a time before which none of the next
+/// Returns the next messages to deliver. Returns `None` if there are none, or if this
+/// replica does not lead. `received` is the number in the outbox of the last message that has arrived. `since` is a time before which none of the next
 /// messages was added, if one is known.
 fn next(
     shared: &Shared,
     target: PartitionId,
     received: Option<u64>,
     since: Option<Timestamp>,
-) -> Option<(u64, Vec<Message>)> {
+) -> Option<(Delivery, Part)> {
     shared.with_leader(|leader, tables, _| {
         leader
             .delivered
             .extend(received.map(|through| (target, through)));
         let after = leader.delivered.get(&target).copied().unwrap_or(0);
-        let rows = tables.outbox(target, after, limits::DELIVERY_MESSAGES_MAX)?;
-        let Some((first, _)) = rows.first() else {
-            leader.outbox.remove(&target);
-            return Ok(None);
-        };
-        let first = *first;
-        if let Some(since) = since {
-            leader.outbox.insert(target, since);
+        let next = outbox::next(tables, target, after)?;
+        match (&next, since) {
+            (None, _) => drop(leader.outbox.remove(&target)),
+            (Some(_), Some(since)) => drop(leader.outbox.insert(target, since)),
+            (Some(_), None) => {}
         }
-        Ok(Some((
-            first,
-            rows.into_iter().map(|(_, message)| message).collect(),
-        )))
+        Ok(next)
     })?
 }
 
@@ -202,6 +204,7 @@ pub(crate) fn received(reply: &Reply) -> u64 {
         | Reply::NotEnded(_)
         | Reply::NotFailed(_)
         | Reply::Refused
+        | Reply::Moved
         | Reply::Purged { .. } => unreachable!("the reply to a delivery is `Received`"),
     }
 }

@@ -9,7 +9,7 @@ use longhaul_replication::{
     Group, GroupConfig, GroupFault, GroupLog, GroupSetup, Leadership, Network, NodeId, destroy_log,
 };
 use longhaul_storage::{PartitionTables, Store};
-use longhaul_types::{HubId, PartitionCount, PartitionId};
+use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 
@@ -24,12 +24,14 @@ use crate::machine::PartitionMachine;
 use crate::outbox::OutboxTransport;
 use crate::partition::Partition;
 use crate::proposer::Queue;
+use crate::rate::Rate;
+use crate::split::{KnownMap, Splitting};
 use crate::time::PartitionTime;
 use crate::worker_streams::{Reminder, WorkerStreams};
 
 /// Settings and services that the partitions of a node use.
 pub struct Setup {
-    /// Number of partitions in the cluster.
+    /// Number of partitions with which the cluster was formed.
     pub count: PartitionCount,
     /// This node.
     pub node: NodeId,
@@ -55,7 +57,7 @@ pub struct ReplicaSetup {
     pub tables: PartitionTables,
     /// Its part of the node's log; empty in the same case.
     pub log: GroupLog,
-    /// The store of the tables, which takes snapshots of other replicas. Without a store, snapshots are refused.
+    /// The store of the tables, which takes snapshots of other replicas. Without a store, snapshots and splits are refused.
     pub store: Option<Arc<dyn Store>>,
     /// Delivers messages to the leaders of other partitions.
     pub outbox_transport: Arc<dyn OutboxTransport>,
@@ -107,6 +109,7 @@ impl WeakPartitions {
 
 struct Directory {
     setup: Setup,
+    map: KnownMap,
     tokens: Tokens,
     allowed_level: Arc<Mutex<FeatureLevel>>,
     worker_streams: WorkerStreams,
@@ -125,6 +128,7 @@ impl Partitions {
     #[must_use]
     pub fn new(setup: Setup) -> Self {
         Self(Arc::new(Directory {
+            map: KnownMap(watch::Sender::new(setup.count.into())),
             tokens: Tokens::new(&setup.token_key),
             allowed_level: Arc::new(Mutex::new(setup.config.level)),
             worker_streams: WorkerStreams::default(),
@@ -143,32 +147,21 @@ impl Partitions {
         id: PartitionId,
         replica: ReplicaSetup,
     ) -> Result<Partition, StartError> {
-        let ReplicaSetup {
-            tables,
-            log,
-            store,
-            outbox_transport,
-        } = replica;
+        let log = replica.log.clone();
         let directory = &*self.0;
         let _one_at_a_time = directory.changing.lock().await;
         if self.hosted(id).is_some() {
             return Err(StartError::Hosted(id));
         }
         let (leadership, leadership_changes) = watch::channel(Leadership::default());
-        let shared = directory.shared(
-            id,
-            tables,
-            log.bytes(),
-            leadership_changes,
-            outbox_transport,
-        );
+        let shared = directory.shared(id, replica, leadership_changes);
         let setup = &directory.setup;
         let on_fault = setup.on_fault.clone();
         let group = Group::start(GroupSetup {
             id: log.id(),
             node: setup.node,
             config: setup.group_config.clone(),
-            machine: Box::new(PartitionMachine::new(shared.clone(), log.clone(), store)),
+            machine: Box::new(PartitionMachine::new(shared.clone(), log.clone())),
             log,
             network: setup.network.clone(),
             seed: fresh_number(&*setup.randomness),
@@ -183,6 +176,11 @@ impl Partitions {
         };
         directory.hosted.write().insert(id, hosted);
         directory.update_worker_streams();
+        let map = partition.shared.core.lock().tables.partition().map.clone();
+        if let Some(parent) = map.parent(id).and_then(|parent| self.hosted(parent)) {
+            partition.shared.shipping.hold_like(&parent.shared.shipping);
+        }
+        self.learn(&map);
         Ok(partition)
     }
 
@@ -254,10 +252,21 @@ impl Partitions {
         WeakPartitions(Arc::downgrade(&self.0))
     }
 
-    /// Returns the number of partitions in the cluster.
+    /// Returns the partitions of the cluster, as far as this node knows them.
     #[must_use]
-    pub fn count(&self) -> PartitionCount {
-        self.0.setup.count
+    pub fn map(&self) -> PartitionMap {
+        self.0.map.0.borrow().clone()
+    }
+
+    /// Returns a channel that tells of each longer map, and of each split that a replica here has applied.
+    #[must_use]
+    pub fn splits(&self) -> watch::Receiver<PartitionMap> {
+        self.0.map.0.subscribe()
+    }
+
+    /// Takes a map that is longer than the known one. All its splits must be committed.
+    pub fn learn(&self, map: &PartitionMap) {
+        self.0.map.learn(map);
     }
 
     /// Lets leaders on this node raise their partitions to a level. All nodes must support it, from now on for good.
@@ -278,16 +287,12 @@ impl Partitions {
         &self.0.worker_streams
     }
 
-    /// Returns the partition and the lease of a completion token, or `None` if the token was not created for this hub
+    /// Returns the lease of a completion token, or `None` if the token was not created for this hub
     /// and kind of work. The partition need not be hosted here.
     #[must_use]
-    pub fn open_token(
-        &self,
-        hub: HubId,
-        kind: WorkKind,
-        token: &str,
-    ) -> Option<(PartitionId, LeaseId)> {
-        self.0.tokens.open(self.count(), hub, kind, token)
+    pub fn open_token(&self, hub: HubId, kind: WorkKind, token: &str) -> Option<LeaseId> {
+        let (_, lease) = self.0.tokens.open(self.0.setup.count, hub, kind, token)?;
+        Some(lease)
     }
 
     /// Returns the instance that a completion token names. Does not check whether the token is genuine.
@@ -336,18 +341,27 @@ impl Directory {
     fn shared(
         &self,
         id: PartitionId,
-        tables: PartitionTables,
-        log_bytes: u64,
+        replica: ReplicaSetup,
         leadership: watch::Receiver<Leadership>,
-        outbox_transport: Arc<dyn OutboxTransport>,
     ) -> Arc<Shared> {
+        let ReplicaSetup {
+            tables,
+            log,
+            store,
+            outbox_transport,
+        } = replica;
         let setup = &self.setup;
         let kept_bytes = setup.config.durable_checkpoint_bytes;
         let stored = tables.partition().clock;
         setup.clock.recall(stored);
         Arc::new(Shared {
             id,
-            count: setup.count,
+            node: setup.node,
+            map: self.map.clone(),
+            range: RwLock::new(tables.partition().range()),
+            store,
+            splitting: Splitting::default(),
+            commands: Rate::default(),
             config: setup.config.clone(),
             allowed_level: self.allowed_level.clone(),
             clock: setup.clock.clone(),
@@ -361,7 +375,7 @@ impl Directory {
                 generation: 0,
                 leader: None,
                 calls: BTreeMap::new(),
-                bytes_since_durable: log_bytes.saturating_sub(kept_bytes),
+                bytes_since_durable: log.bytes().saturating_sub(kept_bytes),
                 bytes_since_written: 0,
             }),
             queue: Queue::new(),

@@ -31,16 +31,24 @@ pub(crate) async fn freeze(shared: &Shared) -> Frozen {
 /// Writes the changes so far, after the checkpoint that is being written, if there is one.
 pub(crate) async fn run(shared: Arc<Shared>, log: GroupLog) -> Result<(), MachineFault> {
     let frozen = freeze(&shared).await;
-    if !frozen.is_durable_in(&log) {
-        let (done, durable) = oneshot::channel();
-        // The receiver is gone only if the replica has stopped.
-        log.append(Vec::new(), Box::new(move |result| drop(done.send(result))));
-        let flushed = durable.await.map_err(MachineFault::new)?;
-        flushed.map_err(MachineFault::new)?;
-    }
+    flush_log(&log, frozen.index).await?;
     let thread = shared.config.checkpoint_thread;
     let written = thread.run(move || frozen.write(&shared)).await;
     written
+        .map_err(MachineFault::new)?
+        .map_err(MachineFault::new)
+}
+
+/// Waits until the log holds the entry with this index durably.
+pub(crate) async fn flush_log(log: &GroupLog, index: Option<u64>) -> Result<(), MachineFault> {
+    if index <= log.durable_index() {
+        return Ok(());
+    }
+    let (done, durable) = oneshot::channel();
+    // The receiver is gone only if the replica has stopped.
+    log.append(Vec::new(), Box::new(move |result| drop(done.send(result))));
+    durable
+        .await
         .map_err(MachineFault::new)?
         .map_err(MachineFault::new)
 }

@@ -1,9 +1,7 @@
 //! The interface of a partition for the management of replicas, and for the outboxes of other partitions.
 
-use longhaul_engine::Command;
-use longhaul_engine::message::Message;
+use longhaul_engine::outbox::Delivery;
 use longhaul_replication::{Group, Leadership, Position, Stopped};
-use longhaul_types::PartitionId;
 use tokio::sync::watch;
 
 use crate::errors::ProposeError;
@@ -41,23 +39,28 @@ impl Partition {
         self.shared.core.lock().tables.removed_bytes()
     }
 
-    /// Receives messages from the outbox of another partition, numbered from `first`. Returns the number of the last
+    /// Returns the size of the replica's files in bytes.
+    #[must_use]
+    pub fn file_bytes(&self) -> u64 {
+        self.shared
+            .store
+            .as_ref()
+            .map_or(0, |store| store.file_bytes(self.id()))
+    }
+
+    /// Returns how many commands this replica has applied per second, in about the last half minute.
+    #[must_use]
+    pub fn commands_per_second(&self) -> u64 {
+        self.shared.commands.per_second()
+    }
+
+    /// Receives messages from the outbox of another partition. Returns the number of the last
     /// message that this partition has.
     ///
     /// # Errors
     /// [`ProposeError`]: the same messages may be sent again.
-    pub async fn deliver(
-        &self,
-        source: PartitionId,
-        first: u64,
-        messages: Vec<Message>,
-    ) -> Result<u64, ProposeError> {
-        let command = Command::Deliver {
-            source,
-            first,
-            messages,
-        };
-        let reply = self.propose(command).await?;
+    pub async fn deliver(&self, delivery: Delivery) -> Result<u64, ProposeError> {
+        let reply = self.propose(delivery.into()).await?;
         Ok(outbox::received(&reply))
     }
 }

@@ -12,7 +12,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 impl Partition {
     /// Returns the leases of this partition that streams of this node hold.
     pub(crate) fn leases_here(&self, leases: &StreamLeases) -> Vec<StreamLease> {
-        leases.of_partition(self.id(), self.shared.count)
+        leases.in_range(self.range())
     }
 
     /// Returns the leases that no other node knows.
@@ -72,14 +72,15 @@ impl Partition {
     /// Waits until this leader knows which items are leased. Before that, it may not know an item that a worker
     /// abandons.
     pub async fn leases_known(&self) {
-        let is_waiting = || {
-            let waiting = self
-                .shared
-                .with_leader(|leader, _, _| Ok(leader.is_withholding()));
-            waiting.unwrap_or(false)
-        };
-        while is_waiting() {
+        while self.is_withholding() {
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
+    }
+
+    /// Returns whether this replica leads, and does not know the leases of earlier leaders yet.
+    fn is_withholding(&self) -> bool {
+        self.shared
+            .with_leader(|leader, _, _| Ok(leader.is_withholding()))
+            .unwrap_or(false)
     }
 }

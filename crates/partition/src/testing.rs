@@ -9,10 +9,9 @@ use std::collections::BTreeSet;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_engine::message::Message;
+use longhaul_engine::outbox::Delivery;
 use longhaul_replication::GroupLog;
 use longhaul_storage::PartitionTables;
-use longhaul_types::PartitionId;
 use std::sync::Arc;
 
 #[cfg(test)]
@@ -33,7 +32,7 @@ pub async fn start_single_node(
     let partitions = Partitions::new(setup);
     let outbox_transport: Arc<dyn OutboxTransport> =
         Arc::new(LocalTransport(partitions.downgrade()));
-    for (id, (tables, log)) in partitions.count().all().zip(replicas) {
+    for (id, (tables, log)) in partitions.map().all().zip(replicas) {
         let replica = ReplicaSetup {
             tables,
             log,
@@ -55,17 +54,11 @@ pub async fn start_single_node(
 pub struct LocalTransport(pub WeakPartitions);
 
 impl OutboxTransport for LocalTransport {
-    fn deliver(
-        &self,
-        source: PartitionId,
-        target: PartitionId,
-        first: u64,
-        messages: Vec<Message>,
-    ) -> BoxFuture<'static, Result<u64, ProposeError>> {
-        let target = self.0.upgrade().and_then(|it| it.hosted(target));
+    fn deliver(&self, delivery: Delivery) -> BoxFuture<'static, Result<u64, ProposeError>> {
+        let target = self.0.upgrade().and_then(|it| it.hosted(delivery.target));
         async move {
             let target = target.ok_or(ProposeError::NotApplied("the node is stopping"))?;
-            target.deliver(source, first, messages).await
+            target.deliver(delivery).await
         }
         .boxed()
     }

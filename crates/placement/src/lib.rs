@@ -76,7 +76,18 @@ impl Placement {
     /// it. The result is its own result, so it tells whether a placement has to change.
     #[must_use]
     pub fn from_present(present: &[Vec<NodeId>], factor: usize, candidates: &[Candidate]) -> Self {
-        let mut replicas = rebalance::rebalance(present, factor, &sorted(candidates));
+        Self::avoiding(&[], present, factor, candidates)
+    }
+
+    /// Does the same, but gives the `full` nodes a further replica only if no other node can take it.
+    #[must_use]
+    pub fn avoiding(
+        full: &[NodeId],
+        present: &[Vec<NodeId>],
+        factor: usize,
+        candidates: &[Candidate],
+    ) -> Self {
+        let mut replicas = rebalance::rebalance(present, factor, &sorted(candidates), full);
         leaders::level(&mut replicas);
         Self { replicas }
     }

@@ -15,9 +15,14 @@ pub(crate) fn rebalance(
     present: &[Vec<NodeId>],
     factor: usize,
     candidates: &[Candidate],
+    full: &[NodeId],
 ) -> Vec<Vec<NodeId>> {
     let factor = factor.min(candidates.len());
     let mut layout = Layout::new(present, factor, candidates);
+    layout.is_full = candidates
+        .iter()
+        .map(|it| full.contains(&it.node))
+        .collect();
     for partition in 0..present.len() {
         while layout.replicas[partition].len() < factor {
             let to = layout.best_for(&layout.replicas[partition]);
@@ -42,6 +47,8 @@ struct Layout {
     /// By node: the first node of its zone, and the number of its replicas.
     zones: Vec<usize>,
     loads: Vec<usize>,
+    /// By node: whether its disk is full.
+    is_full: Vec<bool>,
     /// For each pair of nodes, the number of partitions that they share.
     shared: Vec<Vec<u16>>,
 }
@@ -57,6 +64,7 @@ impl Layout {
             replicas: vec![Vec::new(); present.len()],
             zones: candidates.iter().enumerate().map(zone).collect(),
             loads: vec![0; candidates.len()],
+            is_full: Vec::new(),
             shared: vec![vec![0; candidates.len()]; candidates.len()],
         };
         let index = |node: &NodeId| candidates.binary_search_by_key(node, |it| it.node).ok();
@@ -109,6 +117,7 @@ impl Layout {
         let others = (0..self.loads.len()).filter(|node| !replicas.contains(node));
         others.min_by_key(|&node| {
             (
+                self.is_full[node],
                 self.in_zone(node, replicas),
                 self.loads[node],
                 self.strangers(node, replicas),
@@ -125,7 +134,7 @@ impl Layout {
         if crowd == 1 {
             return None;
         }
-        let to = self.best_for(replicas)?;
+        let to = self.best_for(replicas).filter(|to| !self.is_full[*to])?;
         (self.in_zone(to, replicas) + 1 < crowd).then_some((from, to))
     }
 
@@ -133,7 +142,7 @@ impl Layout {
     fn levelling_move(&self) -> Option<(usize, usize, usize)> {
         let most = self.loads.iter().copied().max()?;
         let mut emptier: Vec<usize> = (0..self.loads.len())
-            .filter(|it| self.loads[*it] + 2 <= most)
+            .filter(|it| self.loads[*it] + 2 <= most && !self.is_full[*it])
             .collect();
         emptier.sort_by_key(|node| self.loads[*node]);
         emptier.into_iter().find_map(|to| self.best_move_to(to))

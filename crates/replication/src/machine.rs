@@ -31,6 +31,12 @@ pub trait Machine: Send + 'static {
     /// A fault stops the replica permanently. A rejected command is not a fault.
     fn apply(&mut self, position: Position, commands: Bytes) -> Result<(), MachineFault>;
 
+    /// Returns a future if applying the last entry takes more than [`Machine::apply`] may wait for. The entry counts as applied
+    /// once the future has ended.
+    fn rest_of_entry(&mut self) -> Option<Relief> {
+        None
+    }
+
     /// Records a change of the group's members. `membership` is opaque. It must be stored together with `position`,
     /// because [`Machine::applied`] returns both.
     ///

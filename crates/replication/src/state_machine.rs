@@ -186,6 +186,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             self.apply_entry(entry)
                 .map_err(|fault| self.faults.report_machine(fault))?;
+            if let Some(rest) = self.machine.get_mut().rest_of_entry() {
+                rest.await
+                    .map_err(|fault| self.faults.report_machine(fault))?;
+            }
             if let Some(responder) = responder {
                 responder.send(());
             }

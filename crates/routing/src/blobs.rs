@@ -7,10 +7,11 @@ use futures::future::try_join_all;
 use longhaul_engine::blobs::{self, BlobChange, Disposition, Tombstone};
 use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply};
 use longhaul_partition::NeededBlobs;
-use longhaul_types::{HubId, PartitionId};
+use longhaul_types::{HashRange, HubId, PartitionId};
 
 use crate::calls::blobs::{FindNeededBlobs, Tombstones};
 use crate::errors::{ProposeError, ReadError};
+use crate::partition_client::PartitionClient;
 use crate::router::Router;
 
 /// Identifies a tombstone within its task hub.
@@ -78,7 +79,7 @@ impl Router {
         hub: HubId,
         limit: usize,
     ) -> Result<DueTombstones, ReadError> {
-        let partitions = self.all();
+        let partitions = self.with_tombstones();
         let asked = partitions
             .iter()
             .map(|it| it.call(Tombstones { hub, limit }));
@@ -110,6 +111,15 @@ impl Router {
         Ok(sorted)
     }
 
+    /// Returns clients that do not follow splits, because a parent keeps its tombstones.
+    fn with_tombstones(&self) -> Vec<PartitionClient> {
+        self.partitions()
+            .map()
+            .all()
+            .map(|id| self.partition(id))
+            .collect()
+    }
+
     async fn needed_blobs(
         &self,
         hub: HubId,
@@ -121,11 +131,11 @@ impl Router {
             .flat_map(|(_, it)| &it.sharers)
             .map(|it| &it.id)
             .collect();
-        let (partitions, count) = (self.all(), self.partitions().count());
+        let partitions = self.all();
         let asked = partitions.iter().map(|client| {
             let there = sharers
                 .iter()
-                .filter(|id| count.partition_of(hub, id) == client.id());
+                .filter(|id| client.reaches(HashRange::of(hub, id)));
             client.call(FindNeededBlobs {
                 hub,
                 references: references.clone(),
@@ -149,7 +159,7 @@ impl Router {
         hub: HubId,
         outcomes: &[(TombstoneId, Disposition)],
     ) -> Result<(), ProposeError> {
-        let partitions = self.all();
+        let partitions = self.with_tombstones();
         let proposed = partitions.iter().filter_map(|client| {
             let there = outcomes
                 .iter()

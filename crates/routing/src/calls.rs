@@ -7,6 +7,7 @@ pub(crate) mod entities;
 pub(crate) mod history;
 pub(crate) mod hubs;
 pub(crate) mod instances;
+mod pages;
 pub(crate) mod propose;
 pub(crate) mod queries;
 
@@ -18,17 +19,47 @@ use longhaul_engine::search::Order;
 use longhaul_partition::Partition;
 pub(crate) use longhaul_proto::routing::v1::request::Operation as Request;
 pub(crate) use longhaul_proto::routing::v1::response::Outcome as Response;
+use longhaul_types::{HashRange, PartitionId};
 
 use crate::codec::Malformed;
 use crate::completions::{CompletionHandler, ForwardedCompletion};
 use crate::errors::Failure;
 
+/// The partition that an attempt at a call is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Target {
+    pub(crate) id: PartitionId,
+    /// How often its range was halved, as far as the caller knows; `None` if the range does not matter.
+    pub(crate) halvings: Option<u8>,
+}
+
 /// The replica on this node that handles a call.
 pub(crate) struct Leader<'a> {
     pub(crate) partition: &'a Partition,
+    /// See [`Target::halvings`].
+    pub(crate) halvings: Option<u8>,
     pub(crate) completions: &'a dyn CompletionHandler,
     /// Size limit for the part of a history in one reply, in bytes.
     pub(crate) page_bytes: usize,
+}
+
+impl Leader<'_> {
+    /// Performs a call, unless the partition has another range than the caller knows, before the call or after it.
+    pub(crate) async fn serve<C: Call>(&self, call: C) -> Result<C::Reply, Failure> {
+        let has_moved = || {
+            self.halvings
+                .is_some_and(|it| it != self.partition.halvings())
+        };
+        if has_moved() {
+            return Err(Failure::Moved(None));
+        }
+        let is_checked = call.keys().is_some();
+        let outcome = call.perform(self).await;
+        match !is_checked && has_moved() {
+            true => Err(Failure::Moved(None)),
+            false => outcome,
+        }
+    }
 }
 
 /// A call to the leader of one partition. It may be repeated, so it must be idempotent.
@@ -41,6 +72,21 @@ pub(crate) trait Call: Clone + Send + Sync + 'static {
         self,
         leader: &Leader<'_>,
     ) -> impl Future<Output = Result<Self::Reply, Failure>> + Send;
+
+    /// Returns the range of the keys in a command that the partition checks when it applies it.
+    fn keys(&self) -> Option<HashRange> {
+        None
+    }
+
+    /// Returns the call for one half of its range, because several partitions own that.
+    fn for_half(&self, _half: HashRange) -> Self {
+        self.clone()
+    }
+
+    /// Joins the replies of the two halves. Calls about one key are never divided.
+    fn join(&self, lower: Self::Reply, _upper: Self::Reply) -> Self::Reply {
+        lower
+    }
 
     fn encode(&self) -> Request;
 
@@ -64,7 +110,7 @@ impl<C: Call> Received for C {
         self: Box<Self>,
         leader: &'a Leader<'_>,
     ) -> BoxFuture<'a, Result<Response, Failure>> {
-        async move { self.perform(leader).await.map(C::encode_reply) }.boxed()
+        async move { leader.serve(*self).await.map(C::encode_reply) }.boxed()
     }
 }
 

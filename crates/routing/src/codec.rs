@@ -13,7 +13,7 @@ use longhaul_types::PartitionId;
 use prost::Message;
 
 use self::values::required;
-use crate::calls::{self, Call, Received, Request, Response};
+use crate::calls::{self, Call, Received, Request, Response, Target};
 use crate::errors::Failure;
 
 /// The reason why a message from another node cannot be decoded.
@@ -34,9 +34,11 @@ pub(crate) enum Malformed {
 }
 
 /// Encodes a call, after a byte with the kind of the request.
-pub(crate) fn encode_request(kind: u8, partition: PartitionId, call: Request) -> Bytes {
+pub(crate) fn encode_request(kind: u8, target: Target, call: Request) -> Bytes {
     let request = wire::Request {
-        partition: partition.0.into(),
+        partition: target.id.0.into(),
+        halvings: target.halvings.unwrap_or(0).into(),
+        any_range: target.halvings.is_none(),
         operation: Some(call),
     };
     let mut out = BytesMut::with_capacity(1 + request.encoded_len());
@@ -46,11 +48,16 @@ pub(crate) fn encode_request(kind: u8, partition: PartitionId, call: Request) ->
 }
 
 /// Decodes a call, without the byte before it.
-pub(crate) fn decode_request(bytes: Bytes) -> Result<(PartitionId, Box<dyn Received>), Malformed> {
+pub(crate) fn decode_request(bytes: Bytes) -> Result<(Target, Box<dyn Received>), Malformed> {
     let request = wire::Request::decode(bytes)?;
     let partition = u16::try_from(request.partition).map_err(|_| Malformed::Value("partition"))?;
     let call = calls::decode(required(request.operation, "operation")?)?;
-    Ok((PartitionId(partition), call))
+    let halvings = u8::try_from(request.halvings).map_err(|_| Malformed::Value("halvings"))?;
+    let target = Target {
+        id: PartitionId(partition),
+        halvings: Some(halvings).filter(|_| !request.any_range),
+    };
+    Ok((target, call))
 }
 
 /// Encodes the result of a call.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use longhaul_types::NodeId;
+use longhaul_types::{NodeId, PartitionMap};
 
 /// The reason why a command has no reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -55,6 +55,8 @@ pub enum ReadError {
 
 const LOST: &str = "the partition of this instance has lost the data of a majority of its replicas";
 
+pub(crate) const BEING_SPLIT: &str = "the partition is being split";
+
 const NOT_LED: &str = "no leader of the partition was found";
 
 /// The reason why one attempt at a call has failed.
@@ -76,6 +78,9 @@ pub(crate) enum Failure {
         disk: Cow<'static, str>,
         waits: bool,
     },
+    /// The partition has another range than the caller knows. Only calls that may be repeated have had an effect. The map is
+    /// that of the called node.
+    Moved(Option<PartitionMap>),
     /// The attempt may have had an effect.
     Unknown(Cow<'static, str>),
     /// Retries cannot succeed, because the partition can never have a leader again.
@@ -90,6 +95,7 @@ impl From<longhaul_partition::ProposeError> for Failure {
         match &error {
             Local::NotLeader { leader } => Self::NotLeader { leader: *leader },
             Local::NotApplied(why) => Self::Unavailable((*why).into()),
+            Local::Moved => Self::Moved(None),
             Local::Overloaded => Self::Overloaded,
             Local::Full { pending, max } => Self::Full {
                 pending: *pending,
@@ -119,6 +125,7 @@ impl From<Failure> for ProposeError {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::NotLeader { .. } => Self::NotApplied(NOT_LED.into()),
+            Failure::Moved(_) => Self::NotApplied(BEING_SPLIT.into()),
             Failure::Unavailable(why) => Self::NotApplied(why),
             Failure::Overloaded => Self::Overloaded,
             Failure::Full { pending, max } => Self::Full { pending, max },
@@ -133,6 +140,7 @@ impl From<Failure> for ReadError {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::NotLeader { .. } => Self::Unavailable(NOT_LED.into()),
+            Failure::Moved(_) => Self::Unavailable(BEING_SPLIT.into()),
             Failure::Unavailable(why) | Failure::Unknown(why) => Self::Unavailable(why),
             Failure::Overloaded | Failure::Full { .. } => {
                 Self::Unavailable("the partition has too much work waiting".into())

@@ -52,6 +52,8 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::FireTimers(_)
         | Command::EndTerminating(_)
         | Command::RaiseFeatureLevel(_)
+        | Command::Route(_)
+        | Command::Split { .. }
         | Command::Once { .. } => false,
     }
 }

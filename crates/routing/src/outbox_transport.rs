@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_engine::message::Message;
-use longhaul_engine::{Command, Reply};
+use longhaul_engine::Reply;
+use longhaul_engine::outbox::Delivery;
 use longhaul_partition::OutboxTransport;
-use longhaul_types::PartitionId;
 
 use crate::calls::propose::Propose;
 use crate::errors::Failure;
@@ -28,18 +27,8 @@ impl Router {
 
     /// Makes one attempt, and a second one if the called node names another leader. More are not needed, because an
     /// outbox repeats its messages by itself.
-    async fn deliver(
-        &self,
-        source: PartitionId,
-        target: PartitionId,
-        first: u64,
-        messages: Vec<Message>,
-    ) -> Result<u64, Failure> {
-        let deliver = Propose(Command::Deliver {
-            source,
-            first,
-            messages,
-        });
+    async fn deliver(&self, delivery: Delivery) -> Result<u64, Failure> {
+        let (target, deliver) = (delivery.target, Propose(delivery.into()));
         let limit = RetryLimit::Timeout(Duration::ZERO);
         match self.partition(target).run(deliver, limit).await? {
             Reply::Received { through } => Ok(through),
@@ -53,10 +42,7 @@ impl Router {
 impl OutboxTransport for RouterTransport {
     fn deliver(
         &self,
-        source: PartitionId,
-        target: PartitionId,
-        first: u64,
-        messages: Vec<Message>,
+        delivery: Delivery,
     ) -> BoxFuture<'static, Result<u64, longhaul_partition::ProposeError>> {
         let router = self.0.upgrade().map(Router);
         async move {
@@ -65,7 +51,7 @@ impl OutboxTransport for RouterTransport {
                     "the node is starting or stopping",
                 ));
             };
-            let delivered = router.deliver(source, target, first, messages).await;
+            let delivered = router.deliver(delivery).await;
             delivered.map_err(|failure| undelivered(&failure))
         }
         .boxed()
@@ -84,6 +70,7 @@ fn undelivered(failure: &Failure) -> longhaul_partition::ProposeError {
         Failure::NotLeader { leader } => Local::NotLeader { leader: *leader },
         Failure::Unavailable(_) => Local::NotApplied("the target's leader cannot be reached"),
         Failure::Lost => Local::NotApplied("the target has lost its data"),
+        Failure::Moved(_) => Local::Moved,
         Failure::Overloaded => Local::Overloaded,
         Failure::Full { pending, max } => Local::Full {
             pending: *pending,

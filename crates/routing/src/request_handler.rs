@@ -10,7 +10,7 @@ use longhaul_partition::Partitions;
 use longhaul_peer::{RpcCaller, RpcCallerId, RpcEndpoint, RpcError, RpcHandler};
 use longhaul_types::NodeId;
 
-use crate::calls::Leader;
+use crate::calls::{Leader, Target};
 use crate::claims::{self, Claims};
 use crate::codec;
 use crate::completions::CompletionHandler;
@@ -51,7 +51,7 @@ impl RequestHandler {
 
     fn call(&self, request: Bytes, pass_on: bool) -> BoxFuture<'static, Bytes> {
         let fail = |failure| ready(codec::encode_response(Err(failure))).boxed();
-        let (id, call) = match codec::decode_request(request.clone()) {
+        let (Target { id, halvings }, call) = match codec::decode_request(request.clone()) {
             Ok(decoded) => decoded,
             Err(malformed) => {
                 tracing::error!(%malformed, "could not decode the call of another node");
@@ -67,14 +67,18 @@ impl RequestHandler {
                 (leader, _) => fail(Failure::NotLeader { leader }),
             };
         };
-        let completions = self.completions.clone();
+        let (completions, partitions) = (self.completions.clone(), self.partitions.clone());
         async move {
             let leader = Leader {
                 partition: &partition,
+                halvings,
                 completions: &*completions,
                 page_bytes: HISTORY_PAGE_BYTES,
             };
-            codec::encode_response(call.serve(&leader).await)
+            codec::encode_response(call.serve(&leader).await.map_err(|failure| match failure {
+                Failure::Moved(_) => Failure::Moved(Some(partitions.map())),
+                failure => failure,
+            }))
         }
         .boxed()
     }

@@ -90,7 +90,7 @@ impl RetryState {
                     return RetryDecision::Now;
                 }
             }
-            Failure::Unavailable(_) => {}
+            Failure::Unavailable(_) | Failure::Moved(_) => {}
             Failure::Unknown(_) | Failure::DiskFull { waits: true, .. } => {
                 self.unknown = Some(failure.clone());
             }

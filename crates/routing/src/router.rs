@@ -16,7 +16,7 @@ use crate::claims::{Claims, Encoder};
 use crate::completions::CompletionHandler;
 use crate::errors::ProposeError;
 use crate::leader_cache::{LeaderCache, Replicas};
-use crate::partition_client::PartitionClient;
+use crate::partition_client::{PartitionClient, Scope};
 use crate::request_handler::RequestHandler;
 
 /// The parameters of [`Router::new`].
@@ -99,19 +99,21 @@ impl Router {
     /// Returns a client for the partition of an instance.
     #[must_use]
     pub fn client(&self, key: &InstanceKey) -> PartitionClient {
-        let count = self.0.partitions.count();
-        self.partition(count.partition_of(key.hub, &key.id))
+        PartitionClient::new(self.clone(), Scope::Range(key.hashed()))
     }
 
-    /// Returns clients for all partitions, in the order of their ids.
+    /// Returns clients for all partitions, in the order of their ids. Together they reach all instances, also after further splits.
     #[must_use]
     pub fn all(&self) -> Vec<PartitionClient> {
-        let count = self.0.partitions.count();
-        count.all().map(|id| self.partition(id)).collect()
+        let map = self.0.partitions.map();
+        let ranges = map.all().filter_map(|id| map.range(id));
+        ranges
+            .map(|range| PartitionClient::new(self.clone(), Scope::Range(range)))
+            .collect()
     }
 
     pub(crate) fn partition(&self, id: PartitionId) -> PartitionClient {
-        PartitionClient::new(self.clone(), id)
+        PartitionClient::new(self.clone(), Scope::Partition(id))
     }
 
     /// Returns a client for the partition of a completion token, and the token's lease. Returns `None` if the token was
@@ -123,8 +125,11 @@ impl Router {
         kind: WorkKind,
         token: &str,
     ) -> Option<(PartitionClient, LeaseId)> {
-        let (id, lease) = self.0.partitions.open_token(hub, kind, token)?;
-        Some((self.partition(id), lease))
+        let lease = self.0.partitions.open_token(hub, kind, token)?;
+        Some((
+            self.client(&self.0.partitions.instance_of_token(hub, token)?),
+            lease,
+        ))
     }
 
     /// Returns the replicas of this node.
@@ -188,7 +193,7 @@ impl Router {
                 .hosted(id)
                 .and_then(|it| it.leadership().borrow().leader),
         };
-        let all = partitions.count().all();
+        let all = partitions.map().all();
         all.map(|id| (id, leader(id))).collect()
     }
 

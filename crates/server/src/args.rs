@@ -175,7 +175,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "ROLE", default_value = "none", value_parser = Anonymous::parse)]
     pub anonymous: Anonymous,
 
-    /// Number of partitions, a power of two up to 1024; choose at least 4 for each node that the cluster will ever have
+    /// First number of partitions, a power of two up to 1024; the cluster splits them as it grows
     /// [default: 32, or 4 for each node if that is more]
     #[arg(long, value_name = "N", value_parser = partition_count)]
     pub partitions: Option<u32>,

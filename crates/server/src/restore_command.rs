@@ -30,28 +30,36 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let backup = Backup::verified(&backup::chosen(&args.backup))?;
-    let partitions = partitions(args, &backup, &loaded)?;
-    runtime.block_on(restore(&backup, partitions, &loaded.config, &machine))?;
+    check_partitions(args, &backup, &loaded)?;
+    runtime.block_on(restore(&backup, args.partitions, &loaded.config, &machine))?;
+    let partitions = args
+        .partitions
+        .unwrap_or(backup.manifest.cluster.partitions);
     std::io::stdout().write_all(summary(&backup, partitions, &loaded.config).as_bytes())?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the number of partitions of the new cluster.
-fn partitions(args: &RestoreArgs, backup: &Backup, loaded: &Loaded) -> anyhow::Result<u32> {
+/// Checks that the configuration fits the number of partitions with which the new cluster is formed.
+fn check_partitions(args: &RestoreArgs, backup: &Backup, loaded: &Loaded) -> anyhow::Result<()> {
     let (has, set) = (
-        backup.manifest.cluster.partitions,
+        u32::from(backup.map.first().get()),
         loaded.config.cluster.partitions,
     );
     let partitions = args.partitions.unwrap_or(has);
+    let before = if backup.map.parents().is_empty() {
+        ""
+    } else {
+        " before its splits"
+    };
     if partitions == set || *loaded.origin("cluster.partitions") == Origin::Default {
-        return Ok(partitions);
+        return Ok(());
     }
     match args.partitions {
         Some(asked) => bail!(
             "--partitions is {asked}, but cluster.partitions is {set}; correct or drop the setting"
         ),
         None => bail!(
-            "the backup has {has} partitions, but cluster.partitions is {set}; drop the setting, or change the number with --partitions {set}"
+            "the backup has {has} partitions{before}, but cluster.partitions is {set}; drop the setting, or change the number with --partitions {set}"
         ),
     }
 }

@@ -144,7 +144,7 @@ impl Server {
             grpc = %self.ports().grpc,
             data = %self.data.path().display(),
             cluster = hex(&spec.cluster_id),
-            partitions = spec.partitions.get(),
+            partitions = self.node.partitions.map().count(),
             after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX),
             "{}",
             match self.gateway.readiness.not_ready() {

@@ -26,6 +26,10 @@ pub mod list;
 pub mod outbox;
 pub mod text;
 
+use longhaul_engine::InstanceKey;
+
+use crate::records::Corrupt;
+
 /// The kind of a row, which is the first byte of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
@@ -80,6 +84,26 @@ impl Kind {
 
 /// The key of the partition's own row.
 pub const PARTITION: &[u8] = &[Kind::Partition as u8];
+
+/// Returns the instance or entity to which a row belongs; `None` for the rows of the partition itself and of its outbox. The
+/// rows about a task hub's blobs have an owner with an empty id.
+///
+/// # Errors
+/// [`Corrupt`] if the key is malformed.
+pub fn owner(key: &[u8]) -> Result<Option<InstanceKey>, Corrupt> {
+    Ok(Some(
+        match Kind::of(key).ok_or(Corrupt::MalformedKey("row"))? {
+            Kind::Partition | Kind::Outbox => return Ok(None),
+            kind @ (Kind::Instance | Kind::Entity | Kind::Active) => instance::decode(kind, key)?,
+            kind @ (Kind::Created | Kind::Finished) => {
+                let entry = index::decode(kind, key)?;
+                InstanceKey::new(entry.hub, entry.id)
+            }
+            Kind::History => history::RunKey::decode(key)?.instance,
+            Kind::List => list::decode(key)?.0,
+        },
+    ))
+}
 
 /// Returns the first key after all keys with this prefix; `None` if there is no such key.
 #[must_use]

@@ -13,6 +13,7 @@
 
 pub mod config;
 pub mod conformance;
+mod division;
 mod fault;
 pub mod keys;
 pub mod mem;
@@ -25,6 +26,7 @@ pub mod testing;
 pub mod transfer;
 
 pub use config::Config;
+pub use division::{Division, Whole};
 pub use fault::is_full;
 pub use mem::MemStore;
 pub use rocks::RocksStore;

@@ -14,7 +14,7 @@ use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 pub use rows::MemRows;
 
-use crate::rows::{CompleteRows, Rows, StagedRows, Store};
+use crate::rows::{CompleteRows, Halves, Rows, StagedRows, Store};
 
 /// The rows of all partitions of a node. Clones share them, as successive processes share a disk.
 #[derive(Clone, Default)]
@@ -61,6 +61,19 @@ impl Store for MemStore {
             store: self.clone(),
             partition,
             rows: BTreeMap::new(),
+        }))
+    }
+
+    fn halves(
+        &self,
+        parent: PartitionId,
+        child: PartitionId,
+    ) -> Result<Box<dyn Halves>, TableFault> {
+        let halves = [parent, child].map(|id| (id, Arc::new(MemRows::of(BTreeMap::new()))));
+        Ok(Box::new(MemHalves {
+            store: self.clone(),
+            halves,
+            replaced: None,
         }))
     }
 
@@ -124,5 +137,33 @@ impl CompleteRows for MemStaged {
             old.retire();
         }
         Ok(new)
+    }
+}
+
+struct MemHalves {
+    store: MemStore,
+    halves: [(PartitionId, Arc<MemRows>); 2],
+    replaced: Option<Arc<MemRows>>,
+}
+
+impl Halves for MemHalves {
+    fn rows(&self) -> [Arc<dyn Rows>; 2] {
+        self.halves.clone().map(|(_, rows)| rows as Arc<dyn Rows>)
+    }
+
+    fn install(&mut self, with_child: bool) -> Result<(), TableFault> {
+        let [(parent, lower), (child, upper)] = self.halves.clone();
+        let partitions = &mut self.store.node.lock().partitions;
+        self.replaced = partitions.insert(parent, lower);
+        if with_child {
+            partitions.entry(child).or_insert(upper);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for MemHalves {
+    fn drop(&mut self) {
+        self.replaced.iter().for_each(|rows| rows.retire());
     }
 }

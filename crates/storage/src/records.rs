@@ -44,4 +44,7 @@ pub use instance::{decode_instance, put_instance};
 pub use instance_counts::InstanceCounts;
 pub use list::{decode_list_row, put_list_row};
 pub use message::{decode_message, put_message};
-pub use partition::{PartitionRow, Position, decode_partition_row, put_partition_row};
+pub use partition::{
+    PartitionRow, Position, decode_partition_row, map as map_from_wire, map_to_wire,
+    put_partition_row,
+};

@@ -4,18 +4,18 @@
 //! row refers to a partition, and each goes to the new partition of its instance. Ids of recent requests are dropped.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_engine::lists::{List, ListRow};
 use longhaul_engine::tables::{PartitionState, TableFault, Tables};
-use longhaul_engine::{Command, InstanceKey, Reply, apply, blobs};
-use longhaul_types::{PartitionCount, PartitionId, limits};
+use longhaul_engine::{Command, Reply, apply, blobs, outbox};
+use longhaul_types::{PartitionCount, PartitionId, PartitionMap};
 
 use crate::fault::fault;
-use crate::keys::{self, Kind};
+use crate::keys;
 use crate::records::{self, Corrupt, PartitionRow};
 use crate::rows::{RowBatch, Rows, Store};
 use crate::tables::PartitionTables;
@@ -30,7 +30,7 @@ const BATCHES_BYTES: usize = 32 << 20;
 /// [`TableFault`] if a store is broken, or messages are missing.
 pub fn repartition(
     from: &dyn Store,
-    old: PartitionCount,
+    old: &PartitionMap,
     to: &dyn Store,
     new: PartitionCount,
 ) -> Result<(), TableFault> {
@@ -78,12 +78,19 @@ pub fn repartition(
 }
 
 /// Delivers messages, and those that they cause, until all outboxes are empty. Returns the states of the partitions.
-fn deliver_all(
-    store: &dyn Store,
-    count: PartitionCount,
-) -> Result<Vec<PartitionState>, TableFault> {
-    let open = |id| PartitionTables::open(store.partition(id)?, PartitionState::new(id, count), 0);
-    let mut all: Vec<PartitionTables> = count.all().map(open).collect::<Result<_, _>>()?;
+fn deliver_all(store: &dyn Store, map: &PartitionMap) -> Result<Vec<PartitionState>, TableFault> {
+    let open = |id| {
+        PartitionTables::open(
+            store.partition(id)?,
+            PartitionState::new(id, map.clone()),
+            0,
+        )
+    };
+    let mut all: Vec<PartitionTables> = map.all().map(open).collect::<Result<_, _>>()?;
+    for tables in &mut all {
+        let now = tables.partition().clock;
+        apply(tables, now, Command::Route(map.clone()))?;
+    }
     loop {
         let lanes = all
             .iter()
@@ -108,25 +115,13 @@ fn deliver_some(
     target: PartitionId,
 ) -> Result<bool, TableFault> {
     let (sender, receiver) = (usize::from(source.0), usize::from(target.0));
-    let rows = all[sender].outbox(target, 0, limits::DELIVERY_MESSAGES_MAX)?;
-    let Some(&(first, _)) = rows.first() else {
+    let Some((delivery, part)) = outbox::next(&mut all[sender], target, 0)? else {
         return Ok(false);
     };
-    let now = all[sender].partition().clock;
-    let messages = rows.into_iter().map(|(_, message)| message).collect();
-    match apply(
-        &mut all[receiver],
-        now,
-        Command::Deliver {
-            source,
-            first,
-            messages,
-        },
-    )?
-    .reply
-    {
+    let (now, first) = (all[sender].partition().clock, delivery.first);
+    match apply(&mut all[receiver], now, delivery.into())?.reply {
         Reply::Received { through } if through >= first => {
-            all[sender].remove_outbox(target, through)
+            all[sender].remove_outbox(target, part.delivered(through))
         }
         _ => {
             return Err(fault(
@@ -174,7 +169,7 @@ impl Writer {
         key: &[u8],
         value: &[u8],
     ) -> Result<Option<usize>, Corrupt> {
-        let Some(owner) = owner(key)? else {
+        let Some(owner) = keys::owner(key)? else {
             return Ok(None);
         };
         // The rows about blobs belong to no instance, and are looked for in all partitions.
@@ -205,21 +200,4 @@ impl Writer {
         }
         Ok(Some(target))
     }
-}
-
-/// Returns the instance or entity to which a row belongs; `None` for the row of the partition itself.
-fn owner(key: &[u8]) -> Result<Option<InstanceKey>, Corrupt> {
-    Ok(Some(match Kind::of(key) {
-        Some(Kind::Partition) => return Ok(None),
-        Some(kind @ (Kind::Instance | Kind::Entity | Kind::Active)) => {
-            keys::instance::decode(kind, key)?
-        }
-        Some(kind @ (Kind::Created | Kind::Finished)) => {
-            let entry = keys::index::decode(kind, key)?;
-            InstanceKey::new(entry.hub, entry.id)
-        }
-        Some(Kind::History) => keys::history::RunKey::decode(key)?.instance,
-        Some(Kind::List) => keys::list::decode(key)?.0,
-        Some(Kind::Outbox) | None => return Err(Corrupt::MalformedKey("row of an instance")),
-    }))
 }

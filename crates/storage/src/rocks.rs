@@ -12,6 +12,7 @@
 //! ingested into a new one while the old one is still complete.
 
 mod disk_full;
+mod halves;
 mod node_metadata;
 mod options;
 mod rows;
@@ -35,7 +36,7 @@ pub use rows::RocksRows;
 
 use crate::config::Config;
 use crate::fault::fault;
-use crate::rows::{Rows, StagedRows, Store};
+use crate::rows::{Halves, Rows, StagedRows, Store};
 use disk_full::Room;
 pub(crate) use disk_full::says_full;
 use options::Tuning;
@@ -181,6 +182,17 @@ impl Store for RocksStore {
         let number = self.database.stagings.fetch_add(1, Ordering::Relaxed);
         let database = Arc::clone(&self.database);
         Ok(Box::new(RocksStaged::begin(database, partition, number)?))
+    }
+
+    fn halves(
+        &self,
+        parent: PartitionId,
+        child: PartitionId,
+    ) -> Result<Box<dyn Halves>, TableFault> {
+        Ok(Box::new(halves::RocksHalves::create(
+            Arc::clone(&self.database),
+            [parent, child],
+        )?))
     }
 
     fn partitions(&self) -> Result<Vec<PartitionId>, TableFault> {

@@ -74,7 +74,7 @@ pub trait Rows: Send + Sync {
 /// A snapshot of the rows of one partition replica. Drop it soon, because the store keeps older versions of rows for
 /// it.
 ///
-/// A view may fail after [`CompleteRows::install`] has replaced the rows.
+/// A view stays readable after the rows were replaced or removed.
 pub trait RowsView: Send + Sync {
     /// Returns the value of a row.
     ///
@@ -123,6 +123,16 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// [`TableFault`] if they cannot be stored.
     fn stage(&self, partition: PartitionId) -> Result<Box<dyn StagedRows>, TableFault>;
+
+    /// Creates empty rows for the two halves of `parent`. They are stored separately until they are installed.
+    ///
+    /// # Errors
+    /// [`TableFault`] if they cannot be stored.
+    fn halves(
+        &self,
+        parent: PartitionId,
+        child: PartitionId,
+    ) -> Result<Box<dyn Halves>, TableFault>;
 
     /// Returns the partitions that were opened in this store and not removed, even if they have no rows.
     ///
@@ -206,4 +216,18 @@ pub trait CompleteRows: Send {
     /// # Errors
     /// [`TableFault`] if the store is broken.
     fn install(self: Box<Self>) -> Result<Arc<dyn Rows>, TableFault>;
+}
+
+/// The rows into which those of a partition are divided. When this is dropped, the rows that are not in use are removed: the
+/// halves, or after [`Halves::install`] the parent's earlier ones. That may take a while.
+pub trait Halves: Send {
+    /// Returns the rows of the parent's half and of the child's.
+    fn rows(&self) -> [Arc<dyn Rows>; 2];
+
+    /// Puts the flushed rows into use, durably and atomically: a crash leaves one whole partition or two halves. The child's are
+    /// left out unless `with_child` is set, and if the store has rows of the child already.
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken.
+    fn install(&mut self, with_child: bool) -> Result<(), TableFault>;
 }

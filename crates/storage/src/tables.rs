@@ -42,6 +42,7 @@ use longhaul_types::{ExecutionId, PartitionId};
 pub use query_snapshot::QuerySnapshot;
 pub use reading::Reading;
 
+use crate::division::{ChangeLog, Whole};
 use crate::fault::fault;
 use crate::keys;
 use crate::records::{self, InstanceCounts, PartitionRow, Position};
@@ -56,6 +57,7 @@ use record::Record;
 /// The tables of one partition.
 pub struct PartitionTables {
     rows: Arc<dyn Rows>,
+    changes: ChangeLog,
     /// The partition's row as of the last log entry, without the counts of `counters`.
     row: PartitionRow,
     residents: Residents,
@@ -120,9 +122,9 @@ impl PartitionTables {
                 instance_counts: Some(InstanceCounts::default()),
             },
         };
-        if (row.state.id, row.state.count) != (new.id, new.count) {
-            let found = format!("{} of {}", row.state.id, row.state.count.get());
-            let expected = format!("{} of {}", new.id, new.count.get());
+        if (row.state.id, row.state.map.first()) != (new.id, new.map.first()) {
+            let found = format!("{} of {}", row.state.id, row.state.map.first().get());
+            let expected = format!("{} of {}", new.id, new.map.first().get());
             return Err(fault(
                 "partition row",
                 format!("the rows are of partition {found}, not of partition {expected}"),
@@ -141,6 +143,7 @@ impl PartitionTables {
             removed_bytes: 0,
             outbox: Outbox::open(&*rows, &row.state)?,
             rows,
+            changes: ChangeLog::default(),
             row,
             changed: false,
             checkpointing: false,
@@ -155,8 +158,7 @@ impl PartitionTables {
     /// # Errors
     /// As [`PartitionTables::open`].
     pub fn reopen(&self, rows: Arc<dyn Rows>) -> Result<Self, TableFault> {
-        let PartitionState { id, count, .. } = self.row.state;
-        let new = PartitionState::new(id, count);
+        let new = PartitionState::new(self.row.state.id, self.row.state.map.clone());
         Self::open(rows, new, self.residents.bytes_max())
     }
 
@@ -225,6 +227,15 @@ impl PartitionTables {
     #[must_use]
     pub fn rows(&self) -> &Arc<dyn Rows> {
         &self.rows
+    }
+
+    /// Returns the rows for a [`crate::Division`].
+    #[must_use]
+    pub fn whole(&self) -> Whole {
+        Whole {
+            rows: Arc::clone(&self.rows),
+            changes: self.changes.clone(),
+        }
     }
 
     /// Returns a handle that makes written checkpoints durable.

@@ -2,16 +2,20 @@
 //!
 //! Parse, order, hash and print; no other behaviour. No clock, no randomness, no I/O.
 
+mod hash_range;
 mod hub;
 mod ids;
 pub mod limits;
 mod node;
 mod partition;
+mod partition_map;
 pub mod text;
 mod timestamp;
 
+pub use hash_range::HashRange;
 pub use hub::{HubId, HubName, InvalidHubName};
 pub use ids::{ExecutionId, InstanceId, InvalidInstanceId};
 pub use node::NodeId;
 pub use partition::{PartitionCount, PartitionId};
+pub use partition_map::PartitionMap;
 pub use timestamp::Timestamp;

@@ -1,5 +1,8 @@
 //! Every limit, with its unit and reason, in one place.
 
+/// Maximum number of partitions in a cluster.
+pub const PARTITIONS_MAX: u16 = 1024;
+
 /// Characters of an instance id. Source: Azure's scheduler refuses longer ones.
 pub const INSTANCE_ID_CHARS_MAX: usize = 100;
 

@@ -2,9 +2,7 @@
 
 use std::fmt;
 
-use xxhash_rust::xxh3::Xxh3;
-
-use crate::{HubId, InstanceId};
+use crate::{HashRange, HubId, InstanceId};
 
 /// Number of a partition, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -16,7 +14,7 @@ impl fmt::Display for PartitionId {
     }
 }
 
-/// Number of partitions in the cluster: a power of two, fixed when the cluster is created.
+/// Number of partitions with which a cluster is formed: a power of two. Splits add further ones: see [`crate::PartitionMap`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionCount(u16);
 
@@ -24,7 +22,7 @@ impl PartitionCount {
     /// Returns `None` unless `count` is a power of two from 1 to 1024.
     #[must_use]
     pub fn new(count: u16) -> Option<Self> {
-        (count.is_power_of_two() && count <= 1024).then_some(Self(count))
+        (count.is_power_of_two() && count <= crate::limits::PARTITIONS_MAX).then_some(Self(count))
     }
 
     /// Returns the number.
@@ -38,18 +36,10 @@ impl PartitionCount {
         (0..self.0).map(PartitionId)
     }
 
-    /// Returns the partition of an instance: the top bits of
-    /// `xxh3_64(hub id (4 bytes, little-endian), 0, instance id)`.
-    ///
-    /// Part of the on-disk format: the tests hold vectors that must never change.
+    /// Returns the partition of an instance before any split: the top bits of its hash.
     #[must_use]
     pub fn partition_of(self, hub: HubId, instance: &InstanceId) -> PartitionId {
-        let mut hasher = Xxh3::new();
-        hasher.update(&hub.0.to_le_bytes());
-        hasher.update(&[0]);
-        hasher.update(instance.as_str().as_bytes());
-        // Ranges, not a remainder, so that a partition can be split without touching the others.
-        let top = (u128::from(hasher.digest()) * u128::from(self.0)) >> 64;
+        let top = (u128::from(HashRange::of(hub, instance).first()) * u128::from(self.0)) >> 64;
         PartitionId(u16::try_from(top).expect("below the partition count"))
     }
 }

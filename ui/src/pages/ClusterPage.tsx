@@ -3,7 +3,7 @@ import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
 import { change } from "../api/client";
 import { cluster } from "../api/queries";
-import type { Cluster, ClusterNode } from "../api/types";
+import type { Cluster, ClusterNode, ClusterPartition } from "../api/types";
 import { Matrix, type Move } from "../cluster/Matrix";
 import { command } from "../logic/cli";
 import { bytes, compact } from "../logic/numbers";
@@ -53,6 +53,15 @@ function Parts({ data, isCurrent }: { data: Cluster; isCurrent: boolean }) {
           </span>
         </div>
         <Matrix nodes={present} partitions={data.partitions} onMove={(move) => setAsked({ kind: "leader", move })} />
+        <details>
+          <summary>Ranges, sizes and load</summary>
+          <DataTable
+            label="Partitions"
+            columns={PARTITION_COLUMNS}
+            rows={data.partitions}
+            rowKey={(it) => String(it.id)}
+          />
+        </details>
       </section>
       <section>
         <div className="section-head">
@@ -69,6 +78,25 @@ function Parts({ data, isCurrent }: { data: Cluster; isCurrent: boolean }) {
     </>
   );
 }
+
+const PARTITION_COLUMNS: Column<ClusterPartition>[] = [
+  { id: "id", title: "Partition", value: (it) => it.id, cell: (it) => it.id },
+  { id: "range", title: "Range", value: (it) => it.range, cell: (it) => <span className="mono">{it.range}</span> },
+  { id: "size", title: "Size", number: true, value: (it) => it.bytes, cell: (it) => bytes(it.bytes) },
+  {
+    id: "load",
+    title: "Commands per second",
+    number: true,
+    value: (it) => it.commandsPerSecond,
+    cell: (it) => compact(it.commandsPerSecond),
+  },
+  {
+    id: "split",
+    title: "Split",
+    wide: true,
+    cell: (it) => it.splittingInto !== undefined && `splitting off partition ${it.splittingInto}`,
+  },
+];
 
 function nodeColumns(several: boolean, ask: (node: ClusterNode, state: NodeState) => void): Column<ClusterNode>[] {
   return [

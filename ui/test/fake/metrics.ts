@@ -255,6 +255,10 @@ export function cluster(): Cluster {
     ],
     partitions: Array.from({ length: 8 }, (_, id) => ({
       id,
+      range: `${(id * 2).toString(16)}000-${(id * 2 + 1).toString(16)}fff`,
+      bytes: (id + 1) * 40_000_000,
+      commandsPerSecond: 120 + id,
+      ...(id === 2 ? { splittingInto: 8 } : {}),
       ...(id === 6 ? {} : { leader: (id % 3) + 1 }),
       voters: [1, 2, 3],
       wanted: id === 5 ? [1, 2, 4] : [1, 2, 3],

@@ -66,6 +66,8 @@ test("a task hub is created, and deleted only after confirmation", async () => {
 
 test("a leadership is transferred, and an unsafe removal is refused with the reason", async () => {
   const { page, close } = await visit(world.browser, world.server.url, "/cluster");
+  await page.getByText("Ranges, sizes and load").click();
+  await page.getByRole("row", { name: /4000-5fff.*122.*splitting off partition 8/ }).waitFor();
   await page.getByRole("button", { name: "Make node-2 the leader of partition 0" }).click();
   await page.getByRole("dialog").getByText("longhaul partition transfer-leader 0 --to=2").waitFor();
   await page.getByRole("dialog").getByRole("button", { name: "Transfer" }).click();

@@ -217,7 +217,7 @@ impl World {
     }
 
     fn home(&self, key: &InstanceKey) -> usize {
-        let count = self.partitions[0].partition.count;
+        let count = self.partitions[0].partition.map.first();
         usize::from(count.partition_of(key.hub, &key.id).0)
     }
 
@@ -415,6 +415,7 @@ impl World {
             return;
         };
         let command = Command::Deliver {
+            halvings: 0,
             source: self.partitions[from].partition.id,
             first: *first,
             messages: rows.iter().map(|(_, message)| message.clone()).collect(),

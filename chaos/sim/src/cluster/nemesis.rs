@@ -23,6 +23,8 @@ pub(super) struct Nemesis {
     between: u64,
     rng: Rng,
     next: Duration,
+    /// Splits have a schedule of their own, so that other faults strike in the middle of them.
+    next_split: Option<Duration>,
     /// Cuts, each with the time at which it ends.
     passing: Vec<(Duration, Vec<(HostId, HostId)>)>,
     /// Whether a disk is lost already.
@@ -32,7 +34,16 @@ pub(super) struct Nemesis {
 impl Nemesis {
     pub(super) fn new(plan: &ClusterPlan, now: Duration, rng: &mut Rng) -> Self {
         Self {
-            kinds: plan.troubles.clone(),
+            kinds: plan
+                .troubles
+                .iter()
+                .copied()
+                .filter(|it| *it != Trouble::Split)
+                .collect(),
+            next_split: plan
+                .troubles
+                .contains(&Trouble::Split)
+                .then(|| now + Rng::new(plan.seed, "first split").millis(0, 1_500)),
             between: plan.between,
             rng: Rng::new(rng.roll(), "troubles"),
             next: now
@@ -55,6 +66,10 @@ impl Nemesis {
         self.passing = passing;
         for (_, ways) in over {
             mend(simulation, &ways);
+        }
+        if self.next_split.is_some_and(|next| next <= now) {
+            self.next_split = Some(now + self.rng.millis(20, 1_500));
+            self.strike(Trouble::Split, simulation);
         }
         if now < self.next {
             return;
@@ -120,6 +135,7 @@ impl Nemesis {
             Trouble::Loss => self.lose(simulation),
             Trouble::Wipe => self.wipe(simulation),
             Trouble::Zone => self.fail_zone(simulation),
+            Trouble::Split => simulation.split(self.rng.pick(&simulation.partitions())),
         }
     }
 

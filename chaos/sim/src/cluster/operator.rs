@@ -1,10 +1,11 @@
-//! Adds, drains and decommissions nodes, as an operator does, and records the moves that the controller makes.
+//! Adds, drains and decommissions nodes and splits partitions, as an operator does, and records the moves that the controller makes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use longhaul_cluster::catalog::{Catalog, Command, MemberState, Plan};
 use longhaul_cluster::controller::Contact;
+use longhaul_types::PartitionId;
 
 use super::host::Host;
 use super::network::HostId;
@@ -14,6 +15,9 @@ use crate::trace_event::{InjectedFault, TraceEvent};
 /// Time after which a command that has had no effect is repeated.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 
+/// Number of partitions from which on the operator splits none.
+const PARTITIONS_MAX: usize = 7;
+
 /// The operator's wishes.
 #[derive(Default)]
 pub(super) struct Operator {
@@ -22,6 +26,8 @@ pub(super) struct Operator {
     next: Duration,
     /// The plans as the leader of the meta group had them last.
     plans: Vec<Plan>,
+    /// Number of the splits that have ended.
+    pub(super) splits: u16,
 }
 
 impl Operator {
@@ -67,6 +73,19 @@ impl Simulation {
         }));
     }
 
+    /// Asks for the split of a partition once. Unlike the Admin service, this does not check that its replicas are up.
+    pub(super) fn split(&mut self, parent: PartitionId) {
+        let leader = self
+            .processes()
+            .find(|(_, it)| it.meta.leadership().borrow().is_leader);
+        if let Some((number, process)) = leader.filter(|_| self.partitions().len() < PARTITIONS_MAX)
+        {
+            let command = Command::BeginSplit(process.catalog().next_split(parent));
+            let running = self.hosts[number].running.as_ref().expect("it is up");
+            drop(running.spawn(async move { drop(process.meta.propose(command).await) }));
+        }
+    }
+
     /// Sends the commands that the catalog does not show yet.
     pub(super) fn operate(&mut self) {
         let leader = self
@@ -77,6 +96,13 @@ impl Simulation {
         };
         let catalog = process.catalog();
         self.note_moves(&catalog);
+        for (parent, child) in catalog.map.splits().skip(self.operator.splits.into()) {
+            self.operator.splits += 1;
+            self.world
+                .note(TraceEvent::InjectedFault(InjectedFault::Split(
+                    parent.0, child.0,
+                )));
+        }
         if self.now < self.operator.next {
             return;
         }

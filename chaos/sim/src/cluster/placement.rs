@@ -47,6 +47,22 @@ impl Simulation {
                 process.id
             );
         }
+        must!(
+            catalog.splitting.is_none() && catalog.plans.len() == self.partitions().len(),
+            "a split has not ended"
+        );
+        let (members, partitions) = (catalog.members.present().count(), catalog.plans.len());
+        let wanted = if members > self.plan.replicas {
+            4 * members
+        } else {
+            members
+        };
+        must!(
+            !self.plan.auto_split
+                || members > running.len()
+                || partitions >= wanted.next_power_of_two(),
+            "{members} nodes share {partitions} partitions"
+        );
         for (node, member) in catalog.members.present() {
             must!(
                 member.state != MemberState::Leaving,
@@ -104,9 +120,9 @@ impl Simulation {
             plan.moving.is_none() && plan.wanted.iter().all(|it| hosting.contains(it)),
             "{plan:?} is not carried out"
         );
-        let wanted = plan.wanted.iter().find(|it| is_active(nodes[it]));
+        let wanted = plan.leaders().find(|it| is_active(nodes[it]));
         must!(
-            wanted == Some(&leader.group().node()),
+            wanted == Some(leader.group().node()),
             "{wanted:?} does not lead"
         );
         Ok(())

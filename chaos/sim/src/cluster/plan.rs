@@ -39,6 +39,8 @@ pub enum Trouble {
     Wipe,
     /// All machines of a zone lose power, or are cut off from the other zones.
     Zone,
+    /// An operator splits a partition.
+    Split,
 }
 
 /// The faults that need no zones.
@@ -82,6 +84,8 @@ pub(crate) struct ClusterPlan {
     pub(crate) keeps_log: bool,
     /// Whether leaders keep the entries that other replicas need.
     pub(crate) holds_log: bool,
+    /// The setting `cluster.auto_split`.
+    pub(crate) auto_split: bool,
     /// Whether there is one worker, on the first host, instead of any numbers of them.
     pub(crate) has_one_worker: bool,
     /// Whether the faults begin while the cluster forms.
@@ -138,10 +142,15 @@ impl ClusterPlan {
             troubles,
             last_blackout: rng.percent(30),
             holds_log: rng.percent(40),
+            auto_split: false,
             has_one_worker: false,
         };
         if plan.zones > 0 && rng.percent(70) {
             plan.troubles.push(Trouble::Zone);
+        }
+        if rng.percent(60) {
+            plan.troubles.push(Trouble::Split);
+            plan.auto_split = plan.nodes <= 4 && rng.percent(5);
         }
         (plan, Plan::small(seed))
     }

@@ -61,6 +61,7 @@ fn config(world: &World, plan: &ClusterPlan, host: HostId) -> Config {
     cluster.replicas = u32::try_from(plan.replicas).expect("few");
     cluster.election_timeout = plan.election_timeout;
     cluster.replace_after = plan.replace_after;
+    cluster.auto_split = plan.auto_split;
     if world.sabotage() != Sabotage::ClustersOfOne {
         let first = (1..=plan.nodes).map(HostId).map(|host| Peer {
             name: host.name(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_types::{PartitionCount, PartitionId};
+use longhaul_types::PartitionId;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -180,8 +180,9 @@ impl Simulation {
 
     /// Returns all partitions.
     pub(super) fn partitions(&self) -> Vec<PartitionId> {
-        let count = PartitionCount::new(self.world.plan().partitions);
-        count.expect("a power of two").all().collect()
+        (0..self.world.plan().partitions + self.operator.splits)
+            .map(PartitionId)
+            .collect()
     }
 
     /// Advances the simulation by one step.

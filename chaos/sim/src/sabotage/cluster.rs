@@ -7,16 +7,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_engine::message::Message;
+use longhaul_engine::outbox::Delivery;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{InstanceKey, InstanceView, TableFault};
 use longhaul_partition::{OutboxTransport, ProposeError};
 use longhaul_storage::PartitionTables;
 use longhaul_storage::keys::Kind;
-use longhaul_storage::rows::{CompleteRows, Rows, StagedRows, Store};
+use longhaul_storage::rows::{CompleteRows, Halves, Rows, StagedRows, Store};
 use longhaul_types::{PartitionCount, PartitionId};
 use parking_lot::Mutex;
 
+use super::splits::{AnyRange, SabotagedHalves};
 use super::{Sabotage, sabotaged};
 use crate::disk::Disk;
 use crate::node::DATA;
@@ -36,6 +37,7 @@ pub(crate) fn outbox_transport(
                 ways: Arc::default(),
             })
         }
+        Sabotage::OutdatedDelivery => Arc::new(AnyRange(outbox_transport)),
         _ => outbox_transport,
     }
 }
@@ -58,13 +60,13 @@ struct Way {
 const BAD_ONE_IN: u64 = 3;
 
 impl OutboxTransport for BadCourier {
-    fn deliver(
-        &self,
-        source: PartitionId,
-        target: PartitionId,
-        first: u64,
-        mut messages: Vec<Message>,
-    ) -> BoxFuture<'static, Result<u64, ProposeError>> {
+    fn deliver(&self, mut delivery: Delivery) -> BoxFuture<'static, Result<u64, ProposeError>> {
+        let Delivery {
+            source,
+            target,
+            first,
+            ..
+        } = delivery;
         let (sabotage, outbox_transport) = (self.sabotage, self.outbox_transport.clone());
         let ways = self.ways.clone();
         async move {
@@ -74,12 +76,12 @@ impl OutboxTransport for BadCourier {
                 .copied()
                 .unwrap_or_default();
             way.deliveries += 1;
-            let count = i64::try_from(messages.len()).expect("few");
+            let count = i64::try_from(delivery.messages.len()).expect("few");
             let bad = way.deliveries.is_multiple_of(BAD_ONE_IN);
             if sabotage == Sabotage::SentInReverse {
-                messages.reverse();
+                delivery.messages.reverse();
             }
-            let through = first + messages.len() as u64 - 1;
+            let through = first + delivery.messages.len() as u64 - 1;
             let answer = match sabotage {
                 Sabotage::NeverSent if bad => {
                     way.ahead -= count;
@@ -88,12 +90,18 @@ impl OutboxTransport for BadCourier {
                 _ => {
                     let at = first.saturating_add_signed(way.ahead);
                     let received = outbox_transport
-                        .deliver(source, target, at, messages.clone())
+                        .deliver(Delivery {
+                            first: at,
+                            ..delivery.clone()
+                        })
                         .await?;
                     let answer = received.saturating_add_signed(-way.ahead);
                     if sabotage == Sabotage::SentAgain && bad {
                         let again = outbox_transport
-                            .deliver(source, target, received + 1, messages)
+                            .deliver(Delivery {
+                                first: received + 1,
+                                ..delivery
+                            })
                             .await;
                         way.ahead += again.map_or(0, |_| count);
                     }
@@ -152,6 +160,17 @@ impl Store for SabotagedStore {
             inner: self.inner.stage(partition)?,
             taken: 0,
         }))
+    }
+
+    fn halves(
+        &self,
+        parent: PartitionId,
+        child: PartitionId,
+    ) -> Result<Box<dyn Halves>, TableFault> {
+        Ok(Box::new(SabotagedHalves(
+            self.world.sabotage(),
+            self.inner.halves(parent, child)?,
+        )))
     }
 
     fn partitions(&self) -> Result<Vec<PartitionId>, TableFault> {

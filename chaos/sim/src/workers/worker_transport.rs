@@ -437,7 +437,13 @@ impl WorkerTransport {
             return true;
         };
         let key = claimed.key();
-        let id = self.partitions.count().partition_of(key.hub, &key.id);
+        // The replica that has leased the item may not have applied a split that this node knows of.
+        let owner = self
+            .partitions
+            .all_hosted()
+            .into_iter()
+            .rfind(|it| it.range().covers(key.hashed()) && it.figures().leads);
+        let id = owner.map_or_else(|| self.partitions.map().at(key.hashed()), |it| it.id());
         if let Some(partition) = self.partitions.hosted(id) {
             let leadership = *partition.leadership().borrow();
             self.world.observe(process, id, &leadership);

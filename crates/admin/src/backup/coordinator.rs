@@ -27,7 +27,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::super::cluster_source::{Cluster, Leaders};
 use super::super::nodes::{NodeFailure, Nodes};
-use super::{LastBackup, hubs};
+use super::{LastBackup, hubs, splits};
 
 /// How long one attempt holds back messages between partitions, at most.
 const HOLD: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ const PIN_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a node may take for any other request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of attempts to take copies that are consistent with each other.
-const ATTEMPTS: usize = 5;
+const ATTEMPTS: usize = 10;
 /// Pause between two attempts, so that leaders can be elected.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
 /// How often nodes are told that the backup continues. They release their views after 60 s without a request.
@@ -96,7 +96,7 @@ impl Coordinator {
         parts: &mpsc::Sender<Result<wire::BackupPart, Status>>,
     ) -> Result<(), Status> {
         let before = self.catalog().await?;
-        let views = self.pin_all(&before).await?;
+        let views = self.pin_all().await?;
         let keeping = tokio::spawn(renew_pins(
             views.nodes.clone(),
             views.backup,
@@ -126,7 +126,7 @@ impl Coordinator {
         let spec = &after.spec;
         wire::BackupBegin {
             cluster_id: hex(&spec.cluster_id),
-            partition_count: spec.partitions.get().into(),
+            partition_count: views.copies.len() as u32,
             replicas: spec.replicas.into(),
             taken_at_ms: (self.clock_ms)(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -143,13 +143,13 @@ impl Coordinator {
     }
 
     /// Has the leaders pin views that are consistent with each other.
-    async fn pin_all(&self, catalog: &Catalog) -> Result<PinnedViews, Status> {
+    async fn pin_all(&self) -> Result<PinnedViews, Status> {
         let mut reason = String::new();
         for attempt in 0..ATTEMPTS {
             if attempt > 0 {
                 tokio::time::sleep(ATTEMPT_PAUSE).await;
             }
-            match self.attempt(catalog).await {
+            match self.attempt(&*self.catalog().await?).await {
                 Ok(views) => match consistency::inconsistency(&views.numbers()) {
                     None => return Ok(views),
                     Some(inconsistent) => reason = inconsistent.to_string(),
@@ -176,17 +176,40 @@ impl Coordinator {
             copies: Vec::new(),
         };
         self.hold(&members, HOLD).await;
-        let leaders = (self.leaders)();
-        let partitions = catalog.spec.partitions.all().zip(&catalog.plans);
-        let pins = partitions.map(|(partition, plan)| {
-            let known = leaders.get(&partition).copied().flatten();
-            let candidates = known.into_iter().chain(plan.voters.iter().copied());
-            self.pin(views.backup, partition, candidates.collect())
-        });
-        let pinned = try_join_all(pins).await;
+        let pinned = self.pin_each(views.backup, catalog).await;
         self.hold(&members, Duration::ZERO).await;
         views.copies = pinned?;
         Ok(views)
+    }
+
+    /// Pins a view of each partition. That includes the child of a split in progress, if its parent has made the split by then.
+    async fn pin_each(
+        &self,
+        backup: u64,
+        catalog: &Catalog,
+    ) -> Result<Vec<(NodeId, wire::PartitionCopy)>, String> {
+        let leaders = (self.leaders)();
+        let pin = |partition: PartitionId| {
+            let known = leaders.get(&partition).copied().flatten();
+            let voters = catalog.plans[usize::from(partition.0)]
+                .voters
+                .iter()
+                .copied();
+            self.pin(backup, partition, known.into_iter().chain(voters).collect())
+        };
+        let mut map = catalog.map.clone();
+        let mut copies = try_join_all(map.all().map(pin)).await?;
+        if let Some((split, next)) = catalog.split().zip(catalog.next_map())
+            && splits::knows(&copies[usize::from(split.parent.0)].1, &next)
+        {
+            copies.push(pin(split.child).await?);
+            map = next;
+        }
+        splits::align(
+            &mut Vec::from_iter(copies.iter_mut().map(|(_, copy)| copy)),
+            &map,
+        )?;
+        Ok(copies)
     }
 
     /// Asks all nodes to hold back messages between partitions for `time`; zero ends the hold. Nodes that do not

@@ -65,12 +65,9 @@ impl Copies {
 
     /// Pins a view of the present state of a partition, if this node leads it.
     pub(crate) async fn pin(&self, backup: u64, partition: u32) -> Answer {
-        let runtime = self
-            .partitions
-            .count()
-            .all()
-            .find(|it| u32::from(it.0) == partition);
-        let runtime = runtime.and_then(|id: PartitionId| self.partitions.hosted(id));
+        let runtime = u16::try_from(partition)
+            .ok()
+            .and_then(|id| self.partitions.hosted(PartitionId(id)));
         let Some(runtime) = runtime else {
             return Answer::NotLeader(wire::NotLeader { leader: None });
         };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use longhaul_backup::rows;
+use longhaul_engine::outbox;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_storage::RowsView;
 use longhaul_storage::keys;
@@ -80,15 +81,26 @@ fn describe(view: &dyn RowsView, row: &PartitionRow) -> Result<wire::PartitionCo
     for (partition, received) in &row.state.received {
         with(&mut exchanged, *partition).received = *received;
     }
-    for (partition, sent) in &row.state.sent {
-        let out = with(&mut exchanged, *partition);
-        out.sent = *sent;
-        out.acknowledged = match first_in_outbox(view, *partition)? {
-            Some(first) => first - 1,
-            None => *sent,
-        };
+    let mut inherited = Vec::new();
+    for (&target, &sent) in &row.state.sent {
+        let removed = first_in_outbox(view, target)?.map_or(sent, |first| first - 1);
+        for part in outbox::parts(&row.state, target) {
+            let acknowledged = part.count_through(removed);
+            if part.source == row.state.id {
+                let out = with(&mut exchanged, target);
+                (out.sent, out.acknowledged) = (part.count_through(sent), acknowledged);
+            } else {
+                inherited.push(wire::InheritedMessages {
+                    source: part.source.0.into(),
+                    target: target.0.into(),
+                    acknowledged,
+                });
+            }
+        }
     }
     Ok(wire::PartitionCopy {
+        known_partitions: row.state.map.count().into(),
+        inherited,
         id: row.state.id.0.into(),
         term: applied.term,
         index: applied.index,
@@ -96,7 +108,7 @@ fn describe(view: &dyn RowsView, row: &PartitionRow) -> Result<wire::PartitionCo
     })
 }
 
-fn with(
+pub(super) fn with(
     exchanged: &mut BTreeMap<PartitionId, wire::Exchanged>,
     partition: PartitionId,
 ) -> &mut wire::Exchanged {

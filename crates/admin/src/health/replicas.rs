@@ -51,7 +51,7 @@ impl Observed<'_> {
             ),
             _ => (
                 Severity::Warning,
-                "start the nodes of other zones that are down; replicas then move there by themselves",
+                "replicas move to the other zones by themselves while the nodes there are up",
             ),
         };
         let meta_voters = self
@@ -78,6 +78,21 @@ impl Observed<'_> {
         findings.collect()
     }
 
+    /// Reports the split in progress.
+    pub(super) fn split(&self) -> Option<wire::Finding> {
+        let mut partitions = self.cluster.partitions.iter();
+        let (parent, child) = partitions.find_map(|it| Some((it.id, it.splitting_into?)))?;
+        let what = format!(
+            "partition {parent} is being split, and gives half of its instances to partition {child}"
+        );
+        Some(finding(
+            Severity::Note,
+            "partition-splitting",
+            what,
+            "it serves meanwhile; the split ends by itself while a majority of its replicas is up",
+        ))
+    }
+
     /// Reports a cluster in which nodes lead no partition, or in which some lead twice as many as others.
     pub(super) fn few_partitions(&self) -> Option<wire::Finding> {
         let nodes = self
@@ -92,10 +107,7 @@ impl Observed<'_> {
         } else {
             return None;
         };
-        let advice = format!(
-            "restore a backup into a new cluster with more: `longhaul restore --partitions {}`",
-            longhaul_config::partitions_for(nodes)
-        );
+        let advice = "the cluster splits them once all nodes have been up for 30 s; with cluster.auto_split = false, run `longhaul partition split`";
         let noun = if partitions == 1 {
             "partition"
         } else {

@@ -234,7 +234,7 @@ fn a_cluster_that_has_outgrown_its_partitions_is_told_how_to_get_more() {
         )
     );
     assert!(
-        advice.ends_with("`longhaul restore --partitions 64`"),
+        advice.ends_with("run `longhaul partition split`"),
         "{advice}"
     );
 }

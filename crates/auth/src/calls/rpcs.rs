@@ -105,6 +105,7 @@ pub const RPCS: &[Service] = &[
             ("Health", OBSERVE),
             ("SetNodeState", OPERATE),
             ("TransferLeader", OPERATE),
+            ("SplitPartition", OPERATE),
             ("GetWork", OBSERVE),
             ("GetCourse", OBSERVE),
             ("Backup", OWN),

@@ -104,6 +104,14 @@ impl Connection {
         answer(&self.url, call).await
     }
 
+    /// Begins to split a partition. Returns the number of the new one.
+    pub(super) async fn split_partition(&mut self, partition: u32) -> Result<u32, Failure> {
+        let call = self
+            .client
+            .split_partition(wire::SplitPartitionRequest { partition });
+        Ok(answer(&self.url, call).await?.child)
+    }
+
     /// Starts a backup and returns the stream of its parts. The caller converts errors of the stream with [`refused`].
     pub(super) async fn backup(&mut self) -> Result<tonic::Streaming<wire::BackupPart>, Failure> {
         let begun = self.client.backup(wire::BackupRequest {}).await;

@@ -65,6 +65,11 @@ pub(super) fn partition(partition: &wire::Partition) -> Value {
     let learners = partition.learners.iter();
     json!({
         "id": partition.id,
+        "range": tables::range(partition),
+        "share": partition.range.map(|it| 0.5_f64.powf(it.bits.into())),
+        "bytes": partition.bytes,
+        "commands_per_second": partition.commands_per_second,
+        "splitting_into": partition.splitting_into,
         "leader": partition.leader,
         "voters": partition.voters,
         "wanted": partition.wanted,

@@ -1,4 +1,6 @@
-//! `longhaul partition`: lists partitions and transfers their leadership.
+//! `longhaul partition`: lists and splits partitions, and transfers their leadership.
+
+use std::time::Duration;
 
 use clap::Subcommand;
 use longhaul_proto::admin::v1 as wire;
@@ -8,15 +10,31 @@ use wire::transfer_leader_request::To;
 use super::cluster::{open, show};
 use super::{Failure, FailureKind, Outcome, Session, Target, WatchedTarget, json, tables};
 
+/// How often the end of a split is looked for.
+const SPLIT_POLL: Duration = Duration::from_millis(100);
+
 /// Subcommands of `longhaul partition`.
 #[derive(Debug, Subcommand)]
 pub enum PartitionCommand {
-    /// List the partitions: the leader, the nodes with replicas, and the nodes that replicas are moving to
+    /// List the partitions: range, size, load, leader and replicas of each, and the moves and splits in progress
     List(WatchedTarget),
     /// Show one partition
     Get {
         /// Number of the partition
         partition: u32,
+
+        /// The cluster
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Halve a partition while it serves, and wait until both halves do; this cannot be undone
+    Split {
+        /// Number of the partition
+        partition: u32,
+
+        /// Return once the split has begun
+        #[arg(long)]
+        no_wait: bool,
 
         /// The cluster
         #[command(flatten)]
@@ -60,6 +78,38 @@ pub(super) async fn execute(
             };
             let table = || tables::partitions(&cluster);
             session.print(target.output, table, || json::partition(found))?;
+        }
+        PartitionCommand::Split {
+            partition,
+            no_wait,
+            target,
+        } => {
+            let mut connection = open(&target).await?;
+            let child = connection.split_partition(partition).await?;
+            let goes_on = |failure: Failure| {
+                let message = format!(
+                    "{}; the split has begun and goes on, see `longhaul partition list`",
+                    failure.message
+                );
+                Failure::new(failure.kind, message)
+            };
+            while !no_wait && connection.cluster().await.map_err(goes_on)?.partition_count <= child
+            {
+                tokio::time::sleep(SPLIT_POLL).await;
+            }
+            let table = || match no_wait {
+                true => {
+                    format!("partition {partition} is being split into {partition} and {child}")
+                }
+                false => format!(
+                    "partition {partition} was split into {partition} and {child}; both serve"
+                ),
+            };
+            session.print(
+                target.output,
+                table,
+                || json!({ "partition": partition, "child": child, "done": !no_wait }),
+            )?;
         }
         PartitionCommand::TransferLeader {
             partition,

@@ -11,7 +11,14 @@ pub(super) async fn execute(
     target: Target,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    let cluster = open(&target).await?.cluster().await?;
+    let mut connection = open(&target).await?;
+    let mut cluster = connection.cluster().await?;
+    // A node answers pings long before it has opened its replicas, but reports its condition only after that.
+    let started = connection.health().await?.conditions;
+    for node in &mut cluster.nodes {
+        node.contact
+            .take_if(|_| !started.is_empty() && started.iter().all(|it| it.node != node.id));
+    }
     let id = match name {
         Some(name) => node::find(&cluster, &name)?.id,
         None => cluster.answered_by,

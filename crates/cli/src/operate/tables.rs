@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use longhaul_proto::admin::v1 as wire;
+use longhaul_types::HashRange;
 
 use super::cluster;
 use crate::document::Document;
-use crate::text::coarse;
+use crate::text::{self, coarse};
 
 /// `longhaul cluster status`.
 pub(super) fn status(cluster: &wire::Cluster) -> Document {
@@ -108,21 +109,56 @@ pub(super) fn partitions(cluster: &wire::Cluster) -> Document {
             partition
                 .leader
                 .map_or("-".to_owned(), |it| name_of(cluster, it)),
-            names(cluster, &partition.voters),
+            replicas(cluster, partition),
             match same(&partition.voters, &partition.wanted) {
                 true => "as they are".to_owned(),
                 false => names(cluster, &partition.wanted),
             },
             movement(cluster, partition),
+            range(partition).unwrap_or_else(|| "-".to_owned()),
+            text::bytes(partition.bytes),
+            partition.commands_per_second.to_string(),
         ]
     });
-    let heading = ["PARTITION", "LEADER", "REPLICAS", "WANTED", "MOVE"];
+    let heading = [
+        "PARTITION",
+        "LEADER",
+        "REPLICAS",
+        "WANTED",
+        "MOVE",
+        "RANGE",
+        "SIZE",
+        "CMDS/S",
+    ];
     Document::table(&heading, rows.collect())
+}
+
+fn replicas(cluster: &wire::Cluster, partition: &wire::Partition) -> String {
+    let behind = partition
+        .behind
+        .iter()
+        .map(|it| it.node)
+        .filter(|node| partition.voters.contains(node));
+    match (
+        names(cluster, &partition.voters),
+        &Vec::from_iter(behind)[..],
+    ) {
+        (all, []) => all,
+        (all, behind) => format!("{all} (behind: {})", names(cluster, behind)),
+    }
+}
+
+/// Returns the hashes of a partition, unless the server is of an earlier release.
+pub(super) fn range(partition: &wire::Partition) -> Option<String> {
+    let range = partition.range?;
+    Some(HashRange::around(range.first, u8::try_from(range.bits).ok()?).to_string())
 }
 
 fn movement(cluster: &wire::Cluster, partition: &wire::Partition) -> String {
     let Some(change) = partition.r#move else {
-        return "-".to_owned();
+        return partition
+            .splitting_into
+            .map_or("-".to_owned(), |child| format!("splitting off {child}"));
     };
     let comes = change.add.map(|it| format!("to {}", name_of(cluster, it)));
     let goes = change

@@ -31,10 +31,12 @@ pub enum Phase {
 pub struct Plan {
     /// Nodes whose replicas vote. Empty until the partition has been placed.
     pub voters: Vec<NodeId>,
-    /// The first voters, which never change. The first of them initialises the group.
+    /// The first voters, which never change. The first of them initialises the group, unless a split has made it.
     pub founders: Vec<NodeId>,
     /// Nodes that should have the replicas in the end; the first should lead.
     pub wanted: Vec<NodeId>,
+    /// The wanted node that should lead in place of the first one, because of the load.
+    pub lead: Option<NodeId>,
     /// The move in progress.
     pub moving: Option<(Move, Phase)>,
 }
@@ -44,6 +46,16 @@ impl Plan {
     #[must_use]
     pub fn holds(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learner() == Some(node)
+    }
+
+    /// Returns the wanted nodes in the order in which they should lead.
+    pub fn leaders(&self) -> impl Iterator<Item = NodeId> {
+        self.lead.into_iter().chain(
+            self.wanted
+                .iter()
+                .copied()
+                .filter(|node| Some(*node) != self.lead),
+        )
     }
 
     /// Returns the node that gets a replica in the move in progress.
@@ -103,7 +115,7 @@ impl Plan {
             self.voters.clone_from(&wanted);
             self.founders.clone_from(&wanted);
         }
-        self.wanted = wanted;
+        (self.wanted, self.lead) = (wanted, None);
         let given_up = self.moving.is_some_and(|(change, phase)| {
             let unwanted = change.add.is_some_and(|node| !self.wanted.contains(&node));
             phase == Phase::CatchingUp && unwanted
@@ -113,7 +125,7 @@ impl Plan {
         }
     }
 
-    /// Begins a move, which must be among the first `choices` of [`Plan::next_moves`]. This function and the two below return false, and change nothing, if the call does not follow
+    /// Begins a move, which must be among the first `choices` of [`Plan::next_moves`]. This function and the three below return false, and change nothing, if the call does not follow
     /// from the plan.
     pub(super) fn begin(&mut self, change: Move, choices: usize) -> bool {
         if self.moving.is_some_and(|(begun, _)| begun == change) {
@@ -129,6 +141,13 @@ impl Plan {
         }
         self.moving = Some((change, Phase::CatchingUp));
         true
+    }
+
+    pub(super) fn lead_at(&mut self, node: NodeId) -> bool {
+        self.wanted
+            .contains(&node)
+            .then(|| self.lead = Some(node))
+            .is_some()
     }
 
     pub(super) fn switch(&mut self, add: Option<NodeId>) -> bool {

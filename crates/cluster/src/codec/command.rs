@@ -8,9 +8,10 @@ use prost::Message;
 use super::{
     DecodeFault, array, decode, hub_name, hubs::set_hub, hubs::set_hub_message, ids, keys::key,
     keys::key_id, keys::key_message, keys::revoke, keys::revoke_message, move_message, move_of,
-    needed, nodes, partition, partition_count, state::member_state, state::member_state_message,
+    needed, nodes, numbers, partition, partition_count, partitions, state::member_state,
+    state::member_state_message,
 };
-use crate::catalog::{Addresses, ClusterSpec, Command, Join};
+use crate::catalog::{Addresses, ClusterSpec, Command, Join, Split};
 use crate::meta::RequestId;
 
 pub(crate) fn encode_entry(request: RequestId, command: &Command) -> Bytes {
@@ -95,6 +96,15 @@ fn command_message(command: &Command) -> proto::Command {
             partition: partition.0.into(),
             voters: ids(voters),
         }),
+        Command::BeginSplit(split) => Kind::BeginSplit(split_message(*split)),
+        Command::EndSplit(split) => Kind::EndSplit(split_message(*split)),
+        Command::RestoreSplits(parents) => Kind::RestoreSplits(proto::Splits {
+            parents: numbers(parents),
+        }),
+        Command::Lead { partition, node } => Kind::Lead(proto::Lead {
+            partition: partition.0.into(),
+            node: node.0,
+        }),
         Command::CreateHub(name) => Kind::CreateHub(name.as_str().to_owned()),
         Command::RecreateHub(name) => Kind::RecreateHub(name.as_str().to_owned()),
         Command::DeleteHub(name) => Kind::DeleteHub(name.as_str().to_owned()),
@@ -143,6 +153,13 @@ fn command(message: proto::Command) -> Result<Command, DecodeFault> {
             partition: partition(message.partition)?,
             voters: nodes(message.voters),
         },
+        Kind::BeginSplit(message) => Command::BeginSplit(split(message)?),
+        Kind::EndSplit(message) => Command::EndSplit(split(message)?),
+        Kind::RestoreSplits(message) => Command::RestoreSplits(partitions(message.parents)?),
+        Kind::Lead(message) => Command::Lead {
+            partition: partition(message.partition)?,
+            node: NodeId(message.node),
+        },
         Kind::SetHub(message) => set_hub(message)?,
         Kind::CreateHub(name) => Command::CreateHub(hub_name(&name)?),
         Kind::RecreateHub(name) => Command::RecreateHub(hub_name(&name)?),
@@ -153,6 +170,20 @@ fn command(message: proto::Command) -> Result<Command, DecodeFault> {
         Kind::EndSessions(since) => Command::EndSessions(since),
         Kind::RaiseProtocol(version) => Command::RaiseProtocol(version),
         Kind::Revoke(message) => Command::Revoke(revoke(message)?),
+    })
+}
+
+fn split_message(Split { parent, child }: Split) -> proto::Split {
+    proto::Split {
+        parent: parent.0.into(),
+        child: child.0.into(),
+    }
+}
+
+fn split(message: proto::Split) -> Result<Split, DecodeFault> {
+    Ok(Split {
+        parent: partition(message.parent)?,
+        child: partition(message.child)?,
     })
 }
 

@@ -7,7 +7,7 @@ use longhaul_proto::cluster::v1 as proto;
 use longhaul_types::{NodeId, PartitionId};
 
 use super::{DecodeFault, ids, nodes, partition};
-use crate::controller::{Contact, Group};
+use crate::controller::{Contact, DiskSpace, Group, Report};
 
 pub(crate) fn groups_message<'a>(
     groups: impl IntoIterator<Item = (&'a PartitionId, &'a Group)>,
@@ -18,6 +18,8 @@ pub(crate) fn groups_message<'a>(
         leader: group.leader.0,
         voters: ids(&group.voters),
         changing: group.changing,
+        bytes: group.bytes,
+        commands_per_second: group.commands_per_second,
         learners: group.learners.iter().map(learner_message).collect(),
         behind: group
             .behind
@@ -30,6 +32,29 @@ pub(crate) fn groups_message<'a>(
     });
     proto::Groups {
         groups: groups.collect(),
+        node: None,
+    }
+}
+
+pub(crate) fn report_message(report: Report) -> proto::NodeReport {
+    let DiskSpace { bytes, free_bytes } = report.disk.unwrap_or_default();
+    proto::NodeReport {
+        disk_bytes: bytes,
+        disk_free_bytes: free_bytes,
+        is_stopping: report.is_stopping,
+        prepared: report.prepared.map(|it| it.0.into()),
+    }
+}
+
+pub(crate) fn report(message: proto::NodeReport) -> Report {
+    let disk = DiskSpace {
+        bytes: message.disk_bytes,
+        free_bytes: message.disk_free_bytes,
+    };
+    Report {
+        is_stopping: message.is_stopping,
+        disk: Some(disk).filter(|it| it.bytes > 0),
+        prepared: message.prepared.and_then(|it| partition(it).ok()),
     }
 }
 
@@ -47,6 +72,8 @@ pub(crate) fn groups(message: proto::Groups) -> Result<Vec<(PartitionId, Group)>
             leader: NodeId(group.leader),
             voters: nodes(group.voters),
             changing: group.changing,
+            bytes: group.bytes,
+            commands_per_second: group.commands_per_second,
             learners: learners.map(|it| (NodeId(it.node), it.lag)).collect(),
             behind: group
                 .behind

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_proto::cluster::v1 as proto;
 use longhaul_replication::{Applied, Position};
-use longhaul_types::NodeId;
+use longhaul_types::{NodeId, PartitionMap};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -131,6 +131,8 @@ fn catalog_message(catalog: &Catalog) -> proto::Catalog {
         keys: catalog.keys.by_id.values().map(key_message).collect(),
         sessions_since: catalog.keys.sessions_since,
         protocol: catalog.protocol,
+        split_parents: super::numbers(catalog.map.parents()),
+        splitting: catalog.splitting.map(|it| it.0.into()),
         revocations: catalog
             .keys
             .revocations
@@ -143,7 +145,10 @@ fn catalog_message(catalog: &Catalog) -> proto::Catalog {
 
 fn catalog(message: proto::Catalog) -> Result<Catalog, DecodeFault> {
     let spec = spec(&needed("the settings of a cluster", message.founding)?)?;
-    if message.plans.len() != usize::from(spec.partitions.get()) {
+    let map = PartitionMap::new(spec.partitions, super::partitions(message.split_parents)?);
+    let map = needed("a valid list of splits", map)?;
+    let splitting = message.splitting.map(super::partition).transpose()?;
+    if message.plans.len() != usize::from(map.count()) + usize::from(splitting.is_some()) {
         let reason = format!("there are {} of them", message.plans.len());
         return Err(DecodeFault::new("the plans of partitions", reason));
     }
@@ -154,6 +159,8 @@ fn catalog(message: proto::Catalog) -> Result<Catalog, DecodeFault> {
     });
     Ok(Catalog {
         spec,
+        map,
+        splitting,
         members: Members {
             all: members.collect::<Result<_, _>>()?,
         },
@@ -191,6 +198,7 @@ fn plan_message(plan: &Plan) -> proto::Plan {
         moving: plan.moving.as_ref().map(|(change, _)| move_message(change)),
         switching: matches!(plan.moving, Some((_, Phase::Switching))),
         founders: ids(&plan.founders),
+        lead: plan.lead.map(|node| node.0),
     }
 }
 
@@ -202,6 +210,7 @@ fn plan(message: proto::Plan) -> Plan {
     Plan {
         voters: nodes(message.voters),
         founders: nodes(message.founders),
+        lead: message.lead.map(NodeId),
         wanted: nodes(message.wanted),
         moving: message.moving.map(|change| (move_of(&change), phase)),
     }

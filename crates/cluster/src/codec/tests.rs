@@ -201,12 +201,15 @@ fn state() -> State {
         Some((change, phase))
     };
     let plan = |moving| Plan {
+        lead: None,
         voters: vec![NodeId(2), NodeId(1)],
         founders: vec![NodeId(1), NodeId(3)],
         wanted: vec![NodeId(4)],
         moving,
     };
     let catalog = Catalog {
+        map: spec().partitions.into(),
+        splitting: None,
         protocol: 0,
         spec: spec(),
         members: Members {

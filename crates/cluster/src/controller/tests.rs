@@ -1,5 +1,7 @@
 //! The controller with simulated nodes that join, crash and leave, lost steps and outdated observations.
 
+mod growth;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -37,6 +39,10 @@ struct World {
     /// Number of passes for which each node has been up or down.
     since: BTreeMap<NodeId, u32>,
     groups: BTreeMap<PartitionId, Group>,
+    reports: BTreeMap<NodeId, Report>,
+    config: Config,
+    busy: BusyNodes,
+    now: tokio::time::Instant,
     names: u8,
     /// Number of zones; 0 for none.
     zones: u8,
@@ -57,6 +63,10 @@ impl World {
             up: BTreeMap::new(),
             since: BTreeMap::new(),
             groups: BTreeMap::new(),
+            reports: BTreeMap::new(),
+            config: Config::default(),
+            busy: BusyNodes::default(),
+            now: tokio::time::Instant::now(),
             names: 0,
             zones: 0,
             survives: usize::MAX,
@@ -138,6 +148,19 @@ impl World {
         Observed {
             nodes: self.up.iter().map(contact).collect(),
             groups: led.collect(),
+            reports: self
+                .up
+                .keys()
+                .map(|node| (*node, self.report(*node)))
+                .collect(),
+            busy: BTreeMap::new(),
+        }
+    }
+
+    fn report(&self, node: NodeId) -> Report {
+        Report {
+            prepared: self.catalog.split().map(|it| it.child),
+            ..self.reports.get(&node).copied().unwrap_or_default()
         }
     }
 
@@ -156,7 +179,12 @@ impl World {
                 }
             }
         }
-        let steps = steps(&self.catalog, &self.observed(), &Config::default());
+        let mut observed = self.observed();
+        self.now += LOOK;
+        observed.busy = self
+            .busy
+            .update(&self.catalog, &observed, &self.config, self.now);
+        let steps = steps(&self.catalog, &observed, &self.config);
         let survives = std::mem::replace(&mut self.survives, usize::MAX);
         for step in steps.into_iter().take(survives) {
             self.take(step);
@@ -170,6 +198,8 @@ impl World {
         for (partition, plan) in partitions.zip(&self.catalog.plans) {
             if let Some(first) = plan.voters.first() {
                 self.groups.entry(partition).or_insert_with(|| Group {
+                    bytes: 0,
+                    commands_per_second: 0,
                     leader: *first,
                     voters: plan.voters.clone(),
                     changing: false,
@@ -202,6 +232,13 @@ impl World {
                     "{to} cannot lead {partition}"
                 );
                 group.leader = to;
+            }
+            Step::Split { partition, map, .. } => {
+                let parent = self.groups.get_mut(&partition).expect("it has a leader");
+                (parent.bytes, parent.commands_per_second) =
+                    (parent.bytes / 2, parent.commands_per_second / 2);
+                let child = parent.clone();
+                self.groups.insert(PartitionId(map.count() - 1), child);
             }
         }
     }

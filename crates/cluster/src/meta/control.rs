@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use longhaul_peer::{ConnectionEvents, RpcCaller, RpcCallerId, RpcHandler};
 use longhaul_proto::cluster::v1::{self as proto, answer, request};
 use longhaul_replication::{ProposeError, ReadError};
-use longhaul_types::NodeId;
+use longhaul_types::{NodeId, PartitionMap};
 use prost::Message;
 
 use super::{Inner, RequestId};
@@ -110,7 +110,27 @@ impl Inner {
             request::Kind::Led(_) => {
                 let led = self.hosting.led();
                 let led = led.iter().map(|(partition, group)| (partition, group));
-                answer::Kind::Groups(codec::groups_message(led))
+                let node = self
+                    .current()
+                    .map(|catalog| codec::report_message(self.hosting.report(&catalog)));
+                answer::Kind::Groups(proto::Groups {
+                    node,
+                    ..codec::groups_message(led)
+                })
+            }
+            request::Kind::Split(asked) => {
+                let parents = codec::partitions(asked.parents)?;
+                let map = self
+                    .current()
+                    .and_then(|it| PartitionMap::new(it.spec.partitions, parents));
+                outcome(
+                    self.hosting
+                        .split(
+                            codec::needed("a valid split", map)?,
+                            codec::nodes(asked.voters),
+                        )
+                        .await,
+                )
             }
             request::Kind::AddLearner(asked) => {
                 let partition = codec::partition(asked.partition)?;
@@ -242,6 +262,11 @@ impl Inner {
             voters: codec::ids(&status.voters),
             contacts: codec::contacts_message(&status.contacts),
             groups: codec::groups_message(&status.groups).groups,
+            reports: status
+                .reports
+                .iter()
+                .map(|(node, it)| (node.0, codec::report_message(*it)))
+                .collect(),
         }
     }
 

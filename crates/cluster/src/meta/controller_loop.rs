@@ -18,10 +18,13 @@ use super::{
 };
 use crate::catalog::{Catalog, Command, Reply};
 use crate::codec;
-use crate::controller::{Contact, Group, Observed, Step};
+use crate::controller::{BusyNodes, Contact, Group, Observed, Report, Step};
 
 /// Time between two passes if nothing changes.
 const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Time between two passes during a split, whose steps change no catalog.
+const SPLIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Shortest time between two passes.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
@@ -39,22 +42,30 @@ const CHANGES_MAX: usize = 16;
 pub(super) async fn run(inner: Arc<Inner>) {
     let mut leadership = inner.group.leadership();
     let mut catalog = inner.copy.catalog();
+    let mut busy = BusyNodes::default();
     loop {
         if leadership.wait_for(|seen| seen.is_leader).await.is_err() {
             return;
         }
         let begun = Instant::now();
         let now = catalog.borrow_and_update().clone();
-        if let Some(now) = now {
-            inner.run_pass(&now).await;
+        if let Some(now) = &now {
+            inner.run_pass(now, &mut busy).await;
         }
+        let interval = if now.is_some_and(|it| it.splitting.is_some()) {
+            SPLIT_INTERVAL
+        } else {
+            INTERVAL
+        };
         if !leadership.borrow().is_leader {
             inner.groups.lock().clear();
+            inner.reports.lock().clear();
+            busy = BusyNodes::default();
         }
         time::sleep_until(begun + INTERVAL_MIN).await;
         // A change of the leader ends the wait, too. The loop then waits above until this node leads.
         tokio::select! {
-            () = time::sleep_until(begun + INTERVAL) => {}
+            () = time::sleep_until(begun + interval) => {}
             changed = catalog.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
         }
@@ -62,9 +73,10 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    async fn run_pass(&self, catalog: &Catalog) {
+    async fn run_pass(&self, catalog: &Catalog, busy: &mut BusyNodes) {
         self.correct_members(catalog).await;
-        let observed = self.observe(catalog).await;
+        let mut observed = self.observe(catalog).await;
+        observed.busy = busy.update(catalog, &observed, &self.controller, Instant::now());
         let steps = (self.controller.steps)(catalog, &observed, &self.controller);
         let (decisions, changes): (Vec<_>, Vec<_>) = steps
             .into_iter()
@@ -137,19 +149,31 @@ impl Inner {
             led.inspect_err(|reason| {
                 tracing::debug!(%node, reason, "a node did not report which groups it leads");
             })
-            .unwrap_or_default()
+            .ok()
+            .map(|(groups, report)| (groups, (node, report)))
         });
-        let claims = join_all(asked).await;
+        let (claims, reports): (Vec<_>, BTreeMap<_, _>) =
+            join_all(asked).await.into_iter().flatten().unzip();
         let groups = undisputed(claims.into_iter().flatten());
         self.groups.lock().clone_from(&groups);
-        Observed { nodes, groups }
+        self.reports.lock().clone_from(&reports);
+        Observed {
+            nodes,
+            groups,
+            reports,
+            busy: BTreeMap::new(),
+        }
     }
 
     /// Records that a node leads a partition as soon as it says so, without waiting for the next pass.
     pub(super) async fn observe_new_leader(&self, partition: PartitionId, node: NodeId) {
         let reported = async {
             loop {
-                let mut led = self.led_by(node).await.into_iter().flatten();
+                let mut led = self
+                    .led_by(node)
+                    .await
+                    .into_iter()
+                    .flat_map(|(groups, _)| groups);
                 match led.find(|(it, _)| *it == partition) {
                     Some((_, group)) => return group,
                     None => time::sleep(NEW_LEADER_INTERVAL).await,
@@ -161,11 +185,15 @@ impl Inner {
         }
     }
 
-    async fn led_by(&self, node: NodeId) -> Result<Vec<(PartitionId, Group)>, String> {
+    async fn led_by(&self, node: NodeId) -> Result<(Vec<(PartitionId, Group)>, Report), String> {
         let asked = self.ask_node(node, Kind::Led(proto::Nothing {}), REPORT_TIMEOUT);
         match asked.await? {
             answer::Kind::Groups(groups) => {
-                codec::groups(groups).map_err(|fault| fault.to_string())
+                let report = groups.node.map(codec::report).unwrap_or_default();
+                Ok((
+                    codec::groups(groups).map_err(|fault| fault.to_string())?,
+                    report,
+                ))
             }
             other => Err(format!("{other:?}")),
         }
@@ -225,11 +253,24 @@ impl Inner {
                 };
                 (partition, Kind::TransferLeader(asked))
             }
+            Step::Split {
+                partition,
+                map,
+                voters,
+            } => {
+                let asked = proto::SplitPartition {
+                    parents: codec::numbers(map.parents()),
+                    voters: codec::ids(voters),
+                };
+                (partition, Kind::Split(asked))
+            }
         };
         let Some(group) = observed.groups.get(partition) else {
             return;
         };
         match self.ask_node(group.leader, kind, CHANGE_TIMEOUT).await {
+            // The beginning and the end of a split are logged.
+            Ok(answer::Kind::Done(_)) if matches!(step, Step::Split { .. }) => {}
             Ok(answer::Kind::Done(_)) => {
                 tracing::info!(?step, "a partition's leader has changed its group")
             }

@@ -33,6 +33,15 @@ pub(super) fn log(command: &Command) {
             let nodes: Vec<u64> = voters.iter().map(|node| node.0).collect();
             tracing::info!(%partition, ?nodes, "a partition has all its replicas in place");
         }
+        Command::BeginSplit(split) => {
+            tracing::info!(partition = %split.parent, child = %split.child, "began to split a partition")
+        }
+        Command::EndSplit(split) => {
+            tracing::info!(partition = %split.parent, child = %split.child, "split a partition; both halves serve")
+        }
+        Command::Lead { partition, node } => {
+            tracing::info!(%partition, node = node.0, "chose another leader, because the last one was busier than the other nodes")
+        }
         Command::SetState {
             node,
             state: MemberState::Gone,

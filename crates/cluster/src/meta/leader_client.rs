@@ -241,6 +241,7 @@ fn strange(answer: &answer::Kind) -> String {
 
 fn status_of(message: proto::Status) -> Result<MetaStatus, DecodeFault> {
     let groups = proto::Groups {
+        node: None,
         groups: message.groups,
     };
     Ok(MetaStatus {
@@ -249,5 +250,10 @@ fn status_of(message: proto::Status) -> Result<MetaStatus, DecodeFault> {
         voters: message.voters.into_iter().map(NodeId).collect(),
         contacts: codec::contacts(message.contacts),
         groups: codec::groups(groups)?.into_iter().collect(),
+        reports: message
+            .reports
+            .into_iter()
+            .map(|(node, it)| (NodeId(node), codec::report(it)))
+            .collect(),
     })
 }

@@ -167,7 +167,7 @@ fn bury(context: &mut Context<'_>, key: &InstanceKey, references: References, de
         let sharer = |id: InstanceId| Sharer {
             sent: partition
                 .sent
-                .get(&partition.count.partition_of(key.hub, &id))
+                .get(&partition.map.partition_of(key.hub, &id))
                 .copied()
                 .unwrap_or(0),
             id,

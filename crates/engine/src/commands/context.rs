@@ -78,7 +78,7 @@ impl<'a> Context<'a> {
     /// Sends a message to an instance or entity: directly if this partition owns it, otherwise through the outbox.
     pub(crate) fn send(&mut self, target: InstanceKey, body: MessageBody) {
         let partition = self.tables.partition();
-        let home = partition.count.partition_of(target.hub, &target.id);
+        let home = partition.map.partition_of(target.hub, &target.id);
         let message = Message { target, body };
         if home == partition.id {
             self.local.push_back(message);

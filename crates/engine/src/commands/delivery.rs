@@ -10,6 +10,7 @@ use crate::instance::{Child, InboxKind, ParentLink};
 use crate::key::InstanceKey;
 use crate::lists::map;
 use crate::message::{ChildEnd, Creation, Message, MessageBody};
+use crate::split;
 use crate::tables::TableFault;
 
 /// Receives messages from another partition. Each number is delivered once and in order, so messages after a gap are
@@ -33,7 +34,9 @@ pub(crate) fn receive(
     let mut through = last;
     for (number, message) in (first..).zip(messages) {
         if number > last {
-            deliver(context, message)?;
+            if !split::is_for_other_half(context.tables.partition(), &message.target) {
+                deliver(context, message)?;
+            }
             through = number;
         }
     }

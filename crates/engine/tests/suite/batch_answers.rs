@@ -54,6 +54,7 @@ fn waiting(operations: Vec<Operation>) -> Cluster {
         },
     });
     let deliver = Command::Deliver {
+        halvings: 0,
         source: longhaul_types::PartitionId(1),
         first: 1,
         messages: messages.collect(),

@@ -31,19 +31,24 @@ pub(super) async fn call(
     let item = Item::find(service, &metadata, WorkKind::Activity, token).await?;
     let item = item.ok_or_else(|| not_found(token, 0))?;
     let outcome = match item.here().await {
-        Some(partition) => complete(
-            &service.completions,
-            &partition,
-            item.hub,
-            item.lease,
-            &request,
-        )
-        .await
-        .map_err(not_completed)?,
-        None => {
+        Some(partition) => Some(
+            complete(
+                &service.completions,
+                &partition,
+                item.hub,
+                item.lease,
+                &request,
+            )
+            .await,
+        ),
+        None => None,
+    };
+    let outcome = match outcome {
+        None | Some(Err(ProposeError::Moved)) => {
             item.forward_answer(CompletionKind::ActivityEvent, &request)
                 .await?
         }
+        Some(outcome) => outcome.map_err(not_completed)?,
     };
     item.call(outcome, 0)?;
     Ok(CompleteActivityWorkItemResponse {})

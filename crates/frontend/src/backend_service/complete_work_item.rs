@@ -59,6 +59,7 @@ pub(super) async fn turn(
     let outcome = match item.here().await {
         Some(partition) => complete_turn(&service.completions, &partition, item.hub, turn, keep)
             .await
+            .or_else(ended_by_split)
             .map_err(not_completed)?,
         None => {
             let kind = match keep {
@@ -85,6 +86,7 @@ pub(super) async fn batch(
     let outcome = match item.here().await {
         Some(partition) => complete_batch(&service.completions, &partition, item.hub, batch, keep)
             .await
+            .or_else(ended_by_split)
             .map_err(not_completed)?,
         None => {
             let kind = match keep {
@@ -96,6 +98,14 @@ pub(super) async fn batch(
     };
     let call = item.call(outcome, count)?;
     Ok(Kept { item, call })
+}
+
+/// A split ends the leases of turns and batches, so one that has moved to the other half is unknown there.
+fn ended_by_split(error: ProposeError) -> Result<ComputedOutcome, ProposeError> {
+    match error {
+        ProposeError::Moved => Ok(ComputedOutcome::Unknown),
+        error => Err(error),
+    }
 }
 
 /// Completes a turn on the node that has its lease, or had it.
@@ -167,7 +177,7 @@ fn answering(
     count: i32,
     keep: Keep,
 ) -> Option<Answering> {
-    let (_, lease) = completions.partitions.open_token(hub, kind, token)?;
+    let lease = completions.partitions.open_token(hub, kind, token)?;
     Some(Answering {
         lease,
         key: completions.partitions.instance_of_token(hub, token)?,

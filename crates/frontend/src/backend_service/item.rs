@@ -44,7 +44,7 @@ impl Item {
     pub(super) async fn here(&self) -> Option<Partition> {
         let partition = self.client.here()?;
         let is_here = partition.knows(self.lease) || partition.confirm().await.is_ok();
-        is_here.then_some(partition)
+        (is_here && self.client.is_at(&partition)).then_some(partition)
     }
 
     /// Sends a completion to the leader of the partition.

@@ -58,10 +58,7 @@ impl CompletionContext {
     ) -> Result<CompletionResult, ProposeError> {
         let ForwardedCompletion { hub, kind, message } = completion;
         let work = kind.work_kind();
-        let lease = |token: &str| {
-            let (_, lease) = self.partitions.open_token(hub, work, token)?;
-            Some(lease)
-        };
+        let lease = |token: &str| self.partitions.open_token(hub, work, token);
         // Workers built on the older contract do not echo the token, and name the instance instead.
         let is_known = |lease: Option<LeaseId>, token: &str| lease.is_some() || token.is_empty();
         match kind {
@@ -213,27 +210,29 @@ where
     let Some(partition) = client.here() else {
         return forward(client, hub, kind, encode(&message)).await;
     };
-    // Leases outlast leaders: if another node leads before this is committed, it takes the message.
-    let again = client.may_move().then(|| encode(&message));
-    let again = match here(partition.clone(), message).await {
-        Ok(Completed::Yes) => return Ok(()),
-        Ok(Completed::NotLeased(message)) => {
+    // Leases outlast leaders: if another node or half leads before this is committed, it takes the message.
+    let again = client.may_leave(&partition).then(|| encode(&message));
+    let again = match (here(partition.clone(), message).await, again) {
+        (Ok(Completed::Yes), Some(again)) if !client.is_at(&partition) => again,
+        (Ok(Completed::Yes), _) => return Ok(()),
+        (Ok(Completed::NotLeased(message)), _) => {
             let message = encode(&message);
             // Boxed, because it is rare and would enlarge the future of every call.
             match Box::pin(partition.refuse_stale(hub, kind.work_kind())).await {
-                Ok(()) => return Ok(()),
-                Err(_) => message,
+                Ok(()) if client.is_at(&partition) => return Ok(()),
+                Ok(()) | Err(_) => message,
             }
         }
-        Err(error) => match (error, again) {
-            (
+        (
+            Err(
                 ProposeError::NotLeader { .. }
                 | ProposeError::NotApplied(_)
+                | ProposeError::Moved
                 | ProposeError::Unknown(_),
-                Some(again),
-            ) => again,
-            (error, _) => return Err(status::of_propose_error(&error.into(), Repeat::Harmless)),
-        },
+            ),
+            Some(again),
+        ) => again,
+        (Err(error), _) => return Err(status::of_propose_error(&error.into(), Repeat::Harmless)),
     };
     forward(client, hub, kind, again).await
 }

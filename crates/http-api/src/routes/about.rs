@@ -11,7 +11,10 @@ use crate::state::Dashboard;
 /// Returns identity, limits and addresses of this server.
 #[utoipa::path(get, path = "/api/v1/about", tag = "server", responses((status = 200, body = About)))]
 pub(super) async fn about(State(dashboard): State<Dashboard>) -> Answer<About> {
-    answer(dashboard.about().clone())
+    answer(About {
+        partitions: dashboard.partition_count(),
+        ..dashboard.about().clone()
+    })
 }
 
 /// Returns diagnostic data of the responding node: its configuration, metrics and most recent warnings.

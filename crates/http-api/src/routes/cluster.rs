@@ -78,6 +78,13 @@ fn partition(partition: admin::Partition) -> ClusterPartition {
     let learners = partition.learners.into_iter();
     ClusterPartition {
         id: partition.id,
+        range: partition.range.map(|it| {
+            longhaul_types::HashRange::around(it.first, u8::try_from(it.bits).unwrap_or(u8::MAX))
+                .to_string()
+        }),
+        bytes: partition.bytes,
+        commands_per_second: partition.commands_per_second,
+        splitting_into: partition.splitting_into,
         leader: partition.leader,
         voters: partition.voters,
         wanted: partition.wanted,

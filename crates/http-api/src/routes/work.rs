@@ -61,7 +61,7 @@ pub(super) async fn backlog(
 ) -> Answer<Backlog> {
     let hub = dashboard.hub(&hub)?;
     let work = dashboard.work(Some(hub.id)).await?;
-    let partitions = 0..u32::from(dashboard.about().partitions);
+    let partitions = 0..u32::from(dashboard.partition_count());
     answer(Backlog {
         as_of: dashboard.now(),
         items: work
@@ -98,7 +98,7 @@ pub(super) async fn load(
         kind: kind.map(render::kind_to_engine),
         name,
     };
-    let partitions = dashboard.about().partitions;
+    let partitions = dashboard.partition_count();
     let load = crate::load(&work, partitions, &selected, dashboard.now());
     answer(load.ok_or_else(|| {
         Refusal::new(

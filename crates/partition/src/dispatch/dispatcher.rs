@@ -54,6 +54,8 @@ pub(crate) use takeover::Takeover;
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
     partition: PartitionId,
+    /// The partition that had the instances before any split. Tokens name it, so that they stay valid.
+    first_partition: PartitionId,
     tokens: Tokens,
     redelivery: RedeliveryPolicy,
     tracker: ItemTracker,
@@ -166,6 +168,7 @@ impl Dispatcher {
         ready.clear();
         Self {
             partition,
+            first_partition: partition,
             tokens,
             redelivery,
             tracker: ItemTracker::default(),
@@ -185,6 +188,14 @@ impl Dispatcher {
             stats: DispatchStats::default(),
             changes: HashMap::default(),
             stalled: Vec::new(),
+        }
+    }
+
+    /// Sets the partition that had the instances before any split.
+    pub(crate) fn descending_from(self, first_partition: PartitionId) -> Self {
+        Self {
+            first_partition,
+            ..self
         }
     }
 

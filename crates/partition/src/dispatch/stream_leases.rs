@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use longhaul_engine::InstanceKey;
-use longhaul_types::{PartitionCount, PartitionId};
+use longhaul_types::HashRange;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -129,9 +129,9 @@ impl StreamLeases {
         self.0.lock().held.values().cloned().collect()
     }
 
-    /// Returns the leases of a partition, oldest first.
+    /// Returns the leases of the instances in a range, oldest first.
     #[must_use]
-    pub fn of_partition(&self, id: PartitionId, count: PartitionCount) -> Vec<StreamLease> {
+    pub fn in_range(&self, range: HashRange) -> Vec<StreamLease> {
         let now = Instant::now();
         let mut entries = self.0.lock();
         entries.held.retain(|_, lease| match lease.holder {
@@ -139,7 +139,7 @@ impl StreamLeases {
             LeaseHolder::Reconnecting { until } => until > now,
         });
         let leases = entries.held.values();
-        let of_it = leases.filter(|it| count.partition_of(it.key.hub, &it.key.id) == id);
+        let of_it = leases.filter(|it| range.covers(it.key.hashed()));
         let mut leases: Vec<StreamLease> = of_it.cloned().collect();
         leases.sort_unstable_by_key(|lease| lease.id.number);
         leases

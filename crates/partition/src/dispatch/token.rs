@@ -4,8 +4,8 @@
 //!   base64url, not padded:  lease (8) ‖ nonce (8) ‖ tag (16) ‖ instance id
 //! ```
 //!
-//! The tag also covers the partition, the task hub of the caller and the kind of work, which are not in the text. So
-//! every node of the cluster can check a token and find its partition. A token that is used in another hub or for
+//! The tag also covers the instance's partition before any split, the task hub of the caller and the kind of work, which
+//! are not in the text. So every node of the cluster can check a token. A token that is used in another hub or for
 //! another kind of work is unknown.
 
 use base64::Engine;
@@ -59,17 +59,6 @@ impl Tokens {
         let text = Text::read(token)?;
         let partition = count.partition_of(hub, &text.instance());
         Some((partition, self.fitting(&text, partition, hub, kind)?))
-    }
-
-    /// Returns the lease of a token, or `None` if the token was not created for this partition, hub and kind of work.
-    pub(crate) fn lease(
-        &self,
-        partition: PartitionId,
-        hub: HubId,
-        kind: WorkKind,
-        token: &str,
-    ) -> Option<LeaseId> {
-        self.fitting(&Text::read(token)?, partition, hub, kind)
     }
 
     /// Returns the lease that a token names. Does not check whether the token is genuine.

@@ -142,6 +142,11 @@ impl Leader {
             && (self.unread.is_some() || !self.withheld.is_empty())
     }
 
+    /// Returns whether the nodes have to be asked for the leases of earlier leaders.
+    pub(crate) fn awaits_leases(&self) -> bool {
+        self.earlier == EarlierLeases::Possible
+    }
+
     /// Offers the activities from before this leadership that are not leased, now and when they are read.
     pub(crate) fn offer_withheld(&mut self, notifications: &mut Notifications) {
         self.earlier = EarlierLeases::None;

@@ -85,6 +85,7 @@ fn reply_numbers(reply: &Reply) -> [u64; 3] {
         Reply::Refused => [8, 0, 0],
         Reply::Purged { count, live } => [9, u64::from(*count), u64::from(*live)],
         Reply::Received { through } => [10, *through, 0],
+        Reply::Moved => [11, 0, 0],
     }
 }
 

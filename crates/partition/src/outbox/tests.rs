@@ -2,6 +2,8 @@
 
 use longhaul_engine::message::MessageBody;
 
+use longhaul_engine::message::Message;
+
 use super::*;
 use crate::Config;
 use crate::testing::{Node, key, until};
@@ -27,7 +29,7 @@ async fn one_entry_removes_the_messages_for_all_targets() {
         .with_leader(|leader, tables, notifications| {
             for target in &targets {
                 let body = MessageBody::Event(bytes::Bytes::new());
-                let count = tables.partition().count;
+                let count = tables.partition().map.first();
                 let mut keys = (0..).map(|number: u32| key(&number.to_string()));
                 let key = keys.find(|it| count.partition_of(it.hub, &it.id) == *target);
                 tables.partition_mut().sent.insert(*target, 1);

@@ -17,7 +17,7 @@ async fn claim(node: &Node, stream: &mut WorkerStream) -> LeaseId {
     let opened = node
         .partitions
         .open_token(HUB, claimed.kind(), claimed.token());
-    opened.expect("ours").1
+    opened.expect("ours")
 }
 
 fn schedules_an_activity() -> Answer {

@@ -152,6 +152,14 @@ impl Store for Breaking {
         }))
     }
 
+    fn halves(
+        &self,
+        parent: PartitionId,
+        child: PartitionId,
+    ) -> Result<Box<dyn longhaul_storage::rows::Halves>, TableFault> {
+        self.inner.halves(parent, child)
+    }
+
     fn partitions(&self) -> Result<Vec<PartitionId>, TableFault> {
         self.inner.partitions()
     }

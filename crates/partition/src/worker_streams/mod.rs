@@ -241,7 +241,9 @@ impl WorkerStreams {
     /// those of streams on this node.
     pub(crate) async fn report_leases(&self, partition: &Partition) {
         if let Some(remote_work) = self.0.remote_work.get() {
-            remote_work.report_leases(partition.id()).await;
+            remote_work
+                .report_leases(partition.id(), partition.range())
+                .await;
         }
         let leases = partition.leases_here(&self.0.leases);
         self.0.leases.end(leases.iter().map(|it| it.id.parts().0));

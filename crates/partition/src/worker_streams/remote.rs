@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use longhaul_types::{HubId, NodeId, PartitionId};
+use longhaul_types::{HashRange, HubId, NodeId, PartitionId};
 
 use super::WorkerStreams;
 use crate::dispatch::{
     AbandonDelay, Capabilities, Claimed, Class, EncodedItem, Filters, Foreign, Share, StreamLease,
-    StreamLeases, StreamSpec, StreamState, Takeover, WorkKind,
+    StreamLeases, StreamSpec, StreamState, Takeover, Tokens, WorkKind,
 };
 use crate::partition::Partition;
 
@@ -41,7 +41,7 @@ pub trait RemoteWork: Send + Sync + 'static {
 
     /// Asks other nodes to report the leases of their streams in a partition that this node leads from now on. Returns
     /// when they have responded, or after a timeout.
-    fn report_leases(&self, partition: PartitionId) -> BoxFuture<'static, ()>;
+    fn report_leases(&self, partition: PartitionId, range: HashRange) -> BoxFuture<'static, ()>;
 }
 
 /// Gets work of other nodes for one stream. It is dropped when the stream ends. Items that are leased to the stream
@@ -322,23 +322,25 @@ impl RemoteStream {
 
     /// Abandons an item that cannot be delivered. It is offered again after a delay.
     pub fn give_back(&self, claimed: &Claimed) {
-        self.abandon(claimed.kind(), claimed.token(), AbandonDelay::Backoff);
+        self.abandon(claimed.token(), AbandonDelay::Backoff);
     }
 
     /// Queues items again that have not reached the worker, in the same order.
-    pub fn put_back(&self, kind: WorkKind, tokens: &[String]) {
+    pub fn put_back(&self, tokens: &[String]) {
         for token in tokens.iter().rev() {
-            self.abandon(kind, token, AbandonDelay::None);
+            self.abandon(token, AbandonDelay::None);
         }
     }
 
-    fn abandon(&self, kind: WorkKind, token: &str, delay: AbandonDelay) {
-        for partition in self.worker_streams.partitions().iter() {
-            let tokens = &partition.shared.tokens;
-            if let Some(lease) = tokens.lease(partition.id(), self.state.spec.hub, kind, token) {
-                partition.abandon(lease, delay);
-                return;
-            }
+    /// The token is not checked, because it comes from this node, or from one that this node has given it to.
+    fn abandon(&self, token: &str, delay: AbandonDelay) {
+        let (hub, partitions) = (self.state.spec.hub, self.worker_streams.partitions());
+        let Some((id, lease)) = Tokens::instance(token).zip(Tokens::named_lease(token)) else {
+            return;
+        };
+        let hash = HashRange::of(hub, &id);
+        if let Some(partition) = partitions.iter().find(|it| it.range().covers(hash)) {
+            partition.abandon(lease, delay);
         }
     }
 }

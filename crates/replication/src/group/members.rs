@@ -15,6 +15,9 @@ use openraft::{
 use super::{Group, Stopped, not_here};
 use crate::types::{LeaderTerm, NodeId, TypeConfig};
 
+/// First pause between the attempts of [`Group::campaign_first`]. It grows, because a new attempt ends the last one.
+const FIRST_CAMPAIGN_PAUSE: std::time::Duration = std::time::Duration::from_millis(10);
+
 /// The members of a group, as one of its replicas knows them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Membership {
@@ -139,6 +142,18 @@ impl Group {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(error)) => Err(error.into()),
             Err(RaftError::Fatal(_)) => Err(Stopped.into()),
+        }
+    }
+
+    /// Campaigns in a new group as soon as a majority of its replicas runs, instead of after an election timeout. Returns once an
+    /// election has begun, or after that timeout.
+    pub async fn campaign_first(&self) {
+        let (mut leadership, mut pause) = (self.leadership(), FIRST_CAMPAIGN_PAUSE);
+        while leadership.borrow().term == 0 && pause < self.0.election_timeout_max / 4 {
+            // With a pre-vote, which changes nothing if it fails. An error means that the replica has stopped.
+            drop(self.0.raft.trigger().elect(true).await);
+            drop(tokio::time::timeout(pause, leadership.wait_for(|it| it.term > 0)).await);
+            pause += pause / 4;
         }
     }
 

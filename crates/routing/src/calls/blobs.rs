@@ -77,6 +77,12 @@ impl Call for FindNeededBlobs {
         Ok(needed.await?)
     }
 
+    fn join(&self, mut lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        lower.kept.extend(upper.kept);
+        lower.in_use.extend(upper.in_use);
+        lower
+    }
+
     fn encode(&self) -> Request {
         Request::NeededBlobs(request::NeededBlobs {
             hub: self.hub.0,

@@ -5,7 +5,7 @@ use longhaul_engine::query::{EntityQuery, EntityView};
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_types::{HubId, InstanceId};
 
-use super::{Call, Leader, Request, Response, variant};
+use super::{Call, Leader, Request, Response, pages, variant};
 use crate::codec::Malformed;
 use crate::codec::values::{
     entity, entity_to_wire, id, id_to_wire, key, key_to_wire, limit, span, span_to_wire, text,
@@ -110,6 +110,15 @@ impl Call for QueryEntities {
             limit,
         } = self;
         Ok(leader.partition.query_entities(query, after, limit).await?)
+    }
+
+    fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        pages::join(
+            [lower, upper],
+            self.limit,
+            |it| it.id.clone(),
+            EntityView::payload_bytes,
+        )
     }
 
     fn encode(&self) -> Request {

@@ -19,8 +19,11 @@ impl PartitionClient {
     /// # Errors
     /// [`ReadError`].
     pub async fn history(&self, key: &InstanceKey) -> Result<Option<CommittedHistory>, ReadError> {
-        if let Some(partition) = self.alone() {
-            return Ok(partition?.history(key).await?);
+        if let Some(history) = self
+            .read_alone(async |partition| partition.history(key).await)
+            .await
+        {
+            return Ok(history?);
         }
         let mut read = Read::default();
         loop {

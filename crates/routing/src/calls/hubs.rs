@@ -51,6 +51,13 @@ impl Call for Count {
         Ok(leader.partition.count(self.0).await?)
     }
 
+    fn join(&self, mut lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        for (status, count) in upper {
+            *lower.entry(status).or_default() += count;
+        }
+        lower
+    }
+
     fn encode(&self) -> Request {
         Request::Count(self.0.0)
     }
@@ -86,6 +93,10 @@ impl Call for GetLoad {
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
         Ok(leader.partition.load(self.0))
+    }
+
+    fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        lower.and(upper)
     }
 
     fn encode(&self) -> Request {

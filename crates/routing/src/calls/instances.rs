@@ -21,8 +21,11 @@ impl PartitionClient {
     /// # Errors
     /// [`ReadError`].
     pub async fn view(&self, key: &InstanceKey) -> Result<Option<InstanceView>, ReadError> {
-        if let Some(partition) = self.alone() {
-            return Ok(partition?.view(key).await?);
+        if let Some(view) = self
+            .read_alone(async |partition| partition.view(key).await)
+            .await
+        {
+            return Ok(view?);
         }
         Ok(self.call(View(key.clone())).await?)
     }
@@ -33,8 +36,11 @@ impl PartitionClient {
     /// # Errors
     /// [`ReadError`]: storage is broken, or this is a single node that does not lead.
     pub async fn wait(&self, key: &InstanceKey, until: WaitFor) -> Result<InstanceView, ReadError> {
-        if let Some(partition) = self.alone() {
-            return Ok(partition?.wait(key, until).await?);
+        if let Some(view) = self
+            .read_alone(async |partition| partition.wait(key, until).await)
+            .await
+        {
+            return Ok(view?);
         }
         let key = key.clone();
         Ok(self

@@ -2,9 +2,10 @@
 
 use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::query::EndedFilter;
-use longhaul_engine::{Command, InstanceKey, Reply, Status};
+use longhaul_engine::{Command, InstanceKey, Reply, Status, split};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records;
+use longhaul_types::HashRange;
 use wire::reply::{self as p, Reply as ReplyBody};
 
 use super::{Call, Leader, Request, Response, variant};
@@ -23,8 +24,12 @@ impl PartitionClient {
     /// # Errors
     /// [`ProposeError`] says whether the command may have had an effect.
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
-        if let Some(partition) = self.alone() {
-            return Ok(partition?.propose(command).await?);
+        // A split that begins later is in the log after this command.
+        if let Some(partition) = self.alone().filter(|it| !it.is_splitting())
+            && split::range_of(&command)
+                .is_none_or(|keys| partition.halvings() == 0 || partition.range().covers(keys))
+        {
+            return Ok(partition.propose(command).await?);
         }
         let command = idempotency::with_request_id(command, &*self.router.0.randomness);
         Ok(self
@@ -75,6 +80,38 @@ impl Call for Propose {
         Ok(leader.partition.propose(self.0).await?)
     }
 
+    fn keys(&self) -> Option<HashRange> {
+        split::range_of(&self.0)
+    }
+
+    fn for_half(&self, half: HashRange) -> Self {
+        let mut command = self.0.clone();
+        let inner = match &mut command {
+            Command::Once { command, .. } => &mut **command,
+            command => command,
+        };
+        if let Command::Purge { targets } = inner {
+            targets.retain(|it| half.covers(it.key.hashed()));
+        }
+        Self(command)
+    }
+
+    fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        match (lower, upper) {
+            (
+                Reply::Purged { count, live },
+                Reply::Purged {
+                    count: more,
+                    live: more_live,
+                },
+            ) => Reply::Purged {
+                count: count + more,
+                live: live + more_live,
+            },
+            (Reply::Done, other) | (other, _) => other,
+        }
+    }
+
     fn encode(&self) -> Request {
         Request::Propose(records::command_to_wire(&self.0))
     }
@@ -104,7 +141,8 @@ fn reply_to_wire(reply: &Reply) -> wire::Reply {
         Reply::Stale => ReplyBody::Stale(nothing),
         Reply::NotEnded(status) => ReplyBody::NotEnded(number(status)),
         Reply::NotFailed(status) => ReplyBody::NotFailed(number(status)),
-        Reply::Refused => ReplyBody::Refused(nothing),
+        // Partitions return `Moved` as an error.
+        Reply::Refused | Reply::Moved => ReplyBody::Refused(nothing),
         Reply::Purged { count, live } => ReplyBody::Purged(p::Purged {
             count: *count,
             live: *live,

@@ -6,7 +6,7 @@ use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_types::HubId;
 
-use super::{Call, Leader, Request, Response, variant};
+use super::{Call, Leader, Request, Response, pages, variant};
 use crate::codec::values::{
     instance, instance_to_wire, limit, position, position_to_wire, required, span, span_to_wire,
     statuses, text, text_to_wire,
@@ -95,6 +95,15 @@ impl Call for QueryInstances {
         Ok(found.await?)
     }
 
+    fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        pages::join(
+            [lower, upper],
+            self.limit,
+            |it| (it.created_at, it.key.id.clone()),
+            InstanceView::payload_bytes,
+        )
+    }
+
     fn encode(&self) -> Request {
         Request::QueryInstances(request::QueryInstances {
             hub: self.filter.hub.0,
@@ -149,6 +158,10 @@ impl Call for QueryEnded {
         Ok(found.await?)
     }
 
+    fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        pages::join([lower, upper], self.limit, Clone::clone, |_| 0)
+    }
+
     fn encode(&self) -> Request {
         Request::QueryEnded(request::QueryEnded {
             hub: self.filter.hub.0,
@@ -200,6 +213,38 @@ impl Call for Search {
             .partition
             .search(self.search, self.direction, self.beyond, self.limit);
         Ok(found.await?)
+    }
+
+    fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
+        let position = |view: &InstanceView| {
+            let ended = view
+                .completed_at
+                .filter(|_| self.search.order == Order::Ended);
+            TimePosition {
+                at: ended.unwrap_or(view.created_at),
+                id: view.key.id.clone(),
+            }
+        };
+        let order = |a: &TimePosition, b: &TimePosition| match self.direction {
+            Direction::Forwards => a.cmp(b),
+            Direction::Backwards => b.cmp(a),
+        };
+        let mut reached = [lower.reached, upper.reached]
+            .into_iter()
+            .flatten()
+            .min_by(order);
+        let mut found = [lower.found, upper.found].concat();
+        found.retain(|it| {
+            reached
+                .as_ref()
+                .is_none_or(|reached| order(&position(it), reached).is_le())
+        });
+        found.sort_by(|a, b| order(&position(a), &position(b)));
+        if found.len() > self.limit {
+            found.truncate(self.limit);
+            reached = found.last().map(position);
+        }
+        SearchPage { found, reached }
     }
 
     fn encode(&self) -> Request {

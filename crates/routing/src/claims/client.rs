@@ -14,7 +14,7 @@ use longhaul_partition::{
 use longhaul_peer::{
     ConnectionEvents, Contact, RpcChannel, RpcEndpoint, RpcError, WeakRpcEndpoint,
 };
-use longhaul_types::{NodeId, PartitionCount, PartitionId};
+use longhaul_types::{HashRange, NodeId, PartitionId, PartitionMap};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -46,18 +46,19 @@ struct Shared {
     runtime: Handle,
     /// Leases of this node's streams that no leader on this node knows.
     leases: StreamLeases,
-    partitions: PartitionCount,
+    /// The partitions before any split, for leaders that do not name their range.
+    first_map: PartitionMap,
 }
 
 impl Client {
     /// Must be called within a tokio runtime.
-    pub(super) fn new(leases: StreamLeases, partitions: PartitionCount) -> Self {
+    pub(super) fn new(leases: StreamLeases, first_map: PartitionMap) -> Self {
         Self(Arc::new(Shared {
             registry: Mutex::default(),
             rpc: OnceLock::new(),
             runtime: Handle::current(),
             leases,
-            partitions,
+            first_map,
         }))
     }
 
@@ -166,16 +167,24 @@ impl Client {
 impl Client {
     /// Reports the leases of this node's streams in a partition to its new leader. Returns when the leader has taken
     /// them over.
-    pub(super) async fn tell_leases(&self, leader: NodeId, partition: PartitionId) {
-        let reporting = self.clone().report_leases_to(leader, partition);
+    pub(super) async fn tell_leases(
+        &self,
+        leader: NodeId,
+        partition: PartitionId,
+        range: Option<HashRange>,
+    ) {
+        let Some(range) = range.or(self.0.first_map.range(partition)) else {
+            return;
+        };
+        let reporting = self.clone().report_leases_to(leader, partition, range);
         // In a separate task, so that the slots stay correct if the leader cancels its request. The task does not
         // panic.
         let _ = self.0.runtime.spawn(reporting).await;
     }
 
-    async fn report_leases_to(self, leader: NodeId, partition: PartitionId) {
+    async fn report_leases_to(self, leader: NodeId, partition: PartitionId, range: HashRange) {
         self.wait_for_open_claims().await;
-        let leases = self.0.leases.of_partition(partition, self.0.partitions);
+        let leases = self.0.leases.in_range(range);
         if leases.is_empty() {
             return;
         }
@@ -287,13 +296,13 @@ async fn ask_all(
 }
 
 impl RemoteWork for Client {
-    fn report_leases(&self, partition: PartitionId) -> BoxFuture<'static, ()> {
+    fn report_leases(&self, partition: PartitionId, range: HashRange) -> BoxFuture<'static, ()> {
         let client = self.clone();
         async move {
             let Some(rpc) = client.rpc() else {
                 return;
             };
-            let request = wire::encode_request(partition);
+            let request = wire::encode_request(partition, range);
             let mut nodes = linked(&rpc);
             // Until the earlier leader has responded, it may lease items to a node that has reported its leases already.
             for _ in 0..2 {

@@ -68,7 +68,10 @@ impl Claims {
     #[must_use]
     pub fn start(partitions: &Partitions, encoder: Arc<dyn Encoder>) -> Self {
         let worker_streams = partitions.worker_streams().clone();
-        let client = Client::new(worker_streams.leases().clone(), partitions.count());
+        let client = Client::new(
+            worker_streams.leases().clone(),
+            partitions.map().with_only(0),
+        );
         worker_streams.set_remote_work(Arc::new(client.clone()));
         let mut reminding = JoinSet::new();
         reminding.spawn(client.remind_streams());
@@ -109,9 +112,9 @@ impl Claims {
         let (client, server) = (self.client.clone(), self.server.clone());
         async move {
             match wire::decode_request(request) {
-                Ok(partition) => {
+                Ok((partition, range)) => {
                     server.step_down(partition).await;
-                    client.tell_leases(leader, partition).await;
+                    client.tell_leases(leader, partition, range).await;
                 }
                 Err(malformed) => {
                     tracing::error!(%leader, %malformed, "could not decode a request for leases");

@@ -166,7 +166,7 @@ impl Server {
         }
         let stream = node.streams.lock().get(&returned.stream).cloned();
         if let Some(stream) = stream {
-            stream.put_back(returned.kind, &returned.tokens);
+            stream.put_back(&returned.tokens);
         }
     }
 

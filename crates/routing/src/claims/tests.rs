@@ -240,7 +240,7 @@ impl Node {
     fn lease(&self, claimed: &Claimed) -> LeaseId {
         let (kind, token) = (claimed.kind(), claimed.token());
         let found = self.partitions.open_token(HUB, kind, token);
-        found.expect("ours").1
+        found.expect("ours")
     }
 
     /// Completes a turn by scheduling an activity.

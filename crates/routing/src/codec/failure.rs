@@ -1,12 +1,13 @@
 //! Encodes the reasons why calls fail.
 
 use longhaul_proto::routing::v1 as wire;
+use longhaul_storage::records;
 use longhaul_types::NodeId;
 use wire::failure::{self as f, Failure as Body};
 
 use super::Malformed;
 use super::values::required;
-use crate::errors::Failure;
+use crate::errors::{BEING_SPLIT, Failure};
 
 pub(super) fn to_wire(failure: Failure) -> wire::Failure {
     let disk_full = matches!(failure, Failure::DiskFull { .. });
@@ -15,6 +16,8 @@ pub(super) fn to_wire(failure: Failure) -> wire::Failure {
             leader: leader.map_or(0, |leader| leader.0),
         }),
         Failure::Unavailable(why) => Body::NotNow(why.into_owned()),
+        Failure::Moved(Some(map)) => Body::Moved(records::map_to_wire(&map)),
+        Failure::Moved(None) => Body::NotNow(BEING_SPLIT.to_owned()),
         Failure::Overloaded => Body::Overloaded(f::Overloaded {}),
         Failure::Full { pending, max } => Body::Full(f::Full {
             pending: pending as u64,
@@ -45,6 +48,7 @@ pub(super) fn from_wire(failure: wire::Failure) -> Result<Failure, Malformed> {
             leader: (it.leader != 0).then_some(NodeId(it.leader)),
         },
         Body::NotNow(why) => Failure::Unavailable(why.into()),
+        Body::Moved(map) => Failure::Moved(Some(records::map_from_wire(map)?)),
         Body::Overloaded(_) => Failure::Overloaded,
         Body::Full(full) => Failure::Full {
             pending: number(full.pending),

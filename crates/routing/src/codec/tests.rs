@@ -224,7 +224,7 @@ fn any_hub() -> impl Strategy<Value = HubId> {
 }
 
 /// Decodes a request as a call of one kind.
-fn decode_as<C: Call>(request: Bytes) -> Option<(PartitionId, C)> {
+fn decode_as<C: Call>(request: Bytes) -> Option<(Target, C)> {
     let (partition, call) = decode_request(request).ok()?;
     Some((partition, *(call as Box<dyn Any>).downcast().ok()?))
 }
@@ -238,9 +238,10 @@ where
     let results = proptest::result::maybe_ok_weighted(0.8, replies, any_failure());
     let noise = vec(any::<u8>(), 0..60).prop_map(Bytes::from);
     proptest!(|(kind: u8, id: u16, call in calls, result in results, noise in noise)| {
-        let mut request = encode_request(kind, PartitionId(id), call.encode());
+        let target = Target { id: PartitionId(id), halvings: kind.checked_sub(1) };
+        let mut request = encode_request(kind, target, call.encode());
         prop_assert_eq!(request.split_to(1)[0], kind);
-        prop_assert_eq!(decode_as(request), Some((PartitionId(id), call)));
+        prop_assert_eq!(decode_as(request), Some((target, call)));
         if let Some((id, call)) = decode_as::<C>(noise.clone()) {
             let again = encode_request(0, id, call.encode()).slice(1..);
             prop_assert_eq!(decode_as(again), Some((id, call)));
@@ -376,7 +377,15 @@ fn payloads_are_slices_of_the_message() {
         key: InstanceKey::new(HubId(1), InstanceId::trusted("a")),
         event,
     });
-    let request = encode_request(0, PartitionId(0), call.encode()).slice(1..);
+    let request = encode_request(
+        0,
+        Target {
+            id: PartitionId(0),
+            halvings: None,
+        },
+        call.encode(),
+    )
+    .slice(1..);
     let arrived = request.as_ptr_range();
     let Some((_, Propose(Command::RaiseEvent { event, .. }))) = decode_as(request.clone()) else {
         panic!("an event arrives");
@@ -388,6 +397,8 @@ fn payloads_are_slices_of_the_message() {
 fn missing_and_invalid_fields_are_refused() {
     let decoded = |operation| {
         let request = wire::Request {
+            halvings: 0,
+            any_range: false,
             partition: 0,
             operation,
         };
@@ -404,6 +415,8 @@ fn missing_and_invalid_fields_are_refused() {
         Err(Malformed::Value("kind of completion"))
     );
     let request = wire::Request {
+        halvings: 0,
+        any_range: false,
         partition: 1 << 16,
         operation: None,
     };

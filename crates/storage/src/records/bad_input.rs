@@ -216,6 +216,7 @@ fn wrong_fields_of_commands_are_named() {
     };
     assert_eq!(flaw_of_command(Some(Body::AckOutbox(ack))), too_large);
     let deliver = wire::command::Deliver {
+        halvings: 0,
         messages: vec![wire::Message {
             target: Some(key()),
             body: None,

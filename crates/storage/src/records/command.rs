@@ -11,7 +11,7 @@ use longhaul_engine::command::{
 };
 use longhaul_engine::{Now, RequestId};
 use longhaul_proto::storage::v1 as wire;
-use longhaul_types::HubId;
+use longhaul_types::{HubId, NodeId};
 use wire::command as c;
 use wire::command::Command as Body;
 
@@ -156,9 +156,11 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
         }),
         Command::Deliver {
             source,
+            halvings,
             first,
             messages,
         } => Body::Deliver(c::Deliver {
+            halvings: (*halvings).into(),
             source: source.0.into(),
             first: *first,
             messages: messages.iter().map(message::to_wire).collect(),
@@ -182,6 +184,11 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
                 lanes: lanes.collect(),
             })
         }
+        Command::Route(map) => Body::Route(partition::map_to_wire(map)),
+        Command::Split { map, voters } => Body::Split(c::Split {
+            map: Some(partition::map_to_wire(map)),
+            voters: voters.iter().map(|node| node.0).collect(),
+        }),
         Command::RaiseFeatureLevel(level) => {
             Body::RaiseFeatureLevel(partition::level_to_wire(*level))
         }
@@ -272,6 +279,8 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
         }
         Body::Deliver(deliver) => Command::Deliver {
             source: partition_id(deliver.source)?,
+            halvings: u8::try_from(deliver.halvings)
+                .map_err(|_| super::values::out_of_range("halvings", deliver.halvings))?,
             first: deliver.first,
             messages: deliver
                 .messages
@@ -295,6 +304,11 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
                 .map(|ack| Ok((partition_id(ack.target)?, ack.through)));
             Command::AckOutboxes(lanes.collect::<Result<_, Corrupt>>()?)
         }
+        Body::Route(map) => Command::Route(partition::map(map)?),
+        Body::Split(split) => Command::Split {
+            map: partition::map(required(split.map, "map")?)?,
+            voters: split.voters.into_iter().map(NodeId).collect(),
+        },
         Body::RaiseFeatureLevel(level) => Command::RaiseFeatureLevel(partition::level(level)?),
         Body::EndTerminating(end) => Command::EndTerminating(keys(end.keys)?),
         Body::Blobs(command) => Command::Blobs {

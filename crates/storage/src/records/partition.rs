@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use longhaul_engine::FeatureLevel;
+use longhaul_engine::outbox::Inherited;
 use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
 use longhaul_engine::tables::PartitionState;
 use longhaul_proto::storage::v1::{self as wire, partition_state as w};
-use longhaul_types::{HubId, PartitionCount, PartitionId, Timestamp};
+use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap, Timestamp};
 
 use super::values::{out_of_range, partition_id, required, timestamp, timestamp_to_wire};
 use super::{Corrupt, InstanceCounts, envelope, instance_counts};
@@ -88,9 +89,19 @@ pub(super) fn position(position: wire::Position) -> Position {
 }
 
 fn state_to_wire(state: &PartitionState) -> wire::PartitionState {
+    let map = map_to_wire(&state.map);
+    let inherited = state.inherited.iter().flat_map(|(target, parts)| {
+        parts.iter().map(|it| w::Inherited {
+            target: target.0.into(),
+            source: it.source.0.into(),
+            through: it.through,
+        })
+    });
     wire::PartitionState {
         partition: state.id.0.into(),
-        partition_count: state.count.get().into(),
+        partition_count: map.first_count,
+        split_parents: map.parents,
+        inherited: inherited.collect(),
         clock: Some(timestamp_to_wire(state.clock)),
         sent: numbers_to_wire(&state.sent),
         received: numbers_to_wire(&state.received),
@@ -102,12 +113,27 @@ fn state_to_wire(state: &PartitionState) -> wire::PartitionState {
 }
 
 fn state(state: wire::PartitionState) -> Result<PartitionState, Corrupt> {
-    let count = u16::try_from(state.partition_count)
-        .ok()
-        .and_then(PartitionCount::new);
+    let map = map(wire::PartitionMap {
+        first_count: state.partition_count,
+        parents: state.split_parents,
+    })?;
+    let mut inherited: BTreeMap<PartitionId, Vec<Inherited>> = BTreeMap::new();
+    for w::Inherited {
+        target,
+        source,
+        through,
+    } in state.inherited
+    {
+        let source = partition_id(source)?;
+        inherited
+            .entry(partition_id(target)?)
+            .or_default()
+            .push(Inherited { source, through });
+    }
     Ok(PartitionState {
         id: partition_id(state.partition)?,
-        count: count.ok_or_else(|| out_of_range("partition count", state.partition_count))?,
+        map,
+        inherited,
         clock: timestamp(state.clock, "clock")?,
         sent: numbers(state.sent)?,
         received: numbers(state.received)?,
@@ -116,6 +142,37 @@ fn state(state: wire::PartitionState) -> Result<PartitionState, Corrupt> {
         purges_blobs: state.purges_blobs.into_iter().map(HubId).collect(),
         tombstones: state.tombstones,
     })
+}
+
+/// Encodes a map of partitions.
+#[must_use]
+pub fn map_to_wire(map: &PartitionMap) -> wire::PartitionMap {
+    wire::PartitionMap {
+        first_count: map.first().get().into(),
+        parents: map.parents().iter().map(|id| id.0.into()).collect(),
+    }
+}
+
+/// Decodes a map of partitions.
+///
+/// # Errors
+/// [`Corrupt`] if no cluster can have these partitions.
+pub fn map(
+    wire::PartitionMap {
+        first_count,
+        parents,
+    }: wire::PartitionMap,
+) -> Result<PartitionMap, Corrupt> {
+    let first = u16::try_from(first_count)
+        .ok()
+        .and_then(PartitionCount::new);
+    let first = first.ok_or_else(|| out_of_range("partition count", first_count))?;
+    let parents: Vec<_> = parents
+        .into_iter()
+        .map(partition_id)
+        .collect::<Result<_, _>>()?;
+    PartitionMap::new(first, parents.iter().copied())
+        .ok_or_else(|| out_of_range("splits", parents.len() as i64))
 }
 
 pub(super) fn level_to_wire(level: FeatureLevel) -> i32 {

@@ -361,7 +361,8 @@ pub(crate) fn partition_row() -> PartitionRow {
         membership: payload("voters"),
         state: PartitionState {
             id: PartitionId(2),
-            count: PartitionCount::new(4).expect("a power of two"),
+            map: PartitionCount::new(4).expect("a power of two").into(),
+            inherited: Default::default(),
             clock: NOON,
             sent: [(PartitionId(0), 12), (PartitionId(3), 1)].into(),
             received: [(PartitionId(1), 300)].into(),

@@ -407,12 +407,20 @@ fn any_requests() -> impl Strategy<Value = RecentRequests> {
     })
 }
 
+fn any_map() -> impl Strategy<Value = longhaul_types::PartitionMap> {
+    (0..=10_u32, vec((0..4_u16).prop_map(PartitionId), 0..3)).prop_map(|(power, parents)| {
+        let first = PartitionCount::new(1 << power).expect("a power");
+        longhaul_types::PartitionMap::new(first, parents).unwrap_or(first.into())
+    })
+}
+
 pub(crate) fn any_partition_row() -> impl Strategy<Value = PartitionRow> {
     let numbers = || btree_map(any_partition(), any::<u64>(), 0..3);
-    let count = (0..=10_u32).prop_map(|power| PartitionCount::new(1 << power).expect("a power"));
+    let part = (any_partition(), any::<u64>())
+        .prop_map(|(source, through)| longhaul_engine::outbox::Inherited { source, through });
     let state = (
         any_partition(),
-        count,
+        (any_map(), btree_map(any_partition(), vec(part, 1..3), 0..3)),
         any_timestamp(),
         numbers(),
         numbers(),
@@ -420,10 +428,11 @@ pub(crate) fn any_partition_row() -> impl Strategy<Value = PartitionRow> {
         (any_level(), vec(any::<u32>(), 0..3), any::<u64>()),
     )
         .prop_map(
-            |(id, count, clock, sent, received, requests, (level, hubs, tombstones))| {
+            |(id, (map, inherited), clock, sent, received, requests, (level, hubs, tombstones))| {
                 PartitionState {
                     id,
-                    count,
+                    map,
+                    inherited,
                     clock,
                     sent,
                     received,

@@ -1,9 +1,9 @@
 //! Tests with instances, messages on their way, and tombstones.
 
-use longhaul_engine::Status;
 use longhaul_engine::blobs::{Sharer, Tombstone};
 use longhaul_engine::history::event;
 use longhaul_engine::message::{Creation, Message, MessageBody};
+use longhaul_engine::{InstanceKey, Status};
 use longhaul_types::{ExecutionId, HubId, InstanceId, Timestamp};
 
 use super::*;
@@ -16,7 +16,7 @@ const NOW: Timestamp = Timestamp {
     nanos: 0,
 };
 
-fn key(number: usize) -> InstanceKey {
+pub(crate) fn key(number: usize) -> InstanceKey {
     InstanceKey::new(HUB, InstanceId::trusted(number.to_string()))
 }
 
@@ -29,7 +29,7 @@ fn open(store: &MemStore, count: PartitionCount) -> Vec<PartitionTables> {
         .expect("readable")
 }
 
-fn start() -> MessageBody {
+pub(crate) fn start() -> MessageBody {
     MessageBody::Start(Box::new(Creation {
         execution: ExecutionId::new("e"),
         name: "Job".into(),
@@ -70,6 +70,7 @@ fn filled(count: PartitionCount) -> MemStore {
                     &mut all[0],
                     NOW,
                     Command::Deliver {
+                        halvings: 0,
                         source,
                         first,
                         messages,
@@ -102,7 +103,7 @@ fn every_instance_is_in_its_new_partition_with_each_message_once() {
         let [old, new] =
             [old, new].map(|count| PartitionCount::new(count).expect("a power of two"));
         let (from, to) = (filled(old), MemStore::new());
-        repartition(&from, old, &to, new).expect("done");
+        repartition(&from, &old.into(), &to, new).expect("done");
         to.crash();
         let mut all = open(&to, new);
         for key in (0..INSTANCES).map(key) {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use longhaul_engine::search::Direction;
 use longhaul_engine::tables::TableFault;
 use rocksdb::{
-    DBRawIteratorWithThreadMode, DBWithThreadMode, MultiThreaded, ReadOptions,
+    BoundColumnFamily, DBRawIteratorWithThreadMode, DBWithThreadMode, MultiThreaded, ReadOptions,
     SnapshotWithThreadMode,
 };
 use self_cell::self_cell;
@@ -20,7 +20,8 @@ use crate::fault::fault;
 use crate::rows::{Cursor, RowsView};
 
 type Db = DBWithThreadMode<MultiThreaded>;
-type Snapshot<'a> = SnapshotWithThreadMode<'a, Db>;
+/// The handle keeps a column family readable after it was dropped.
+type Snapshot<'a> = (SnapshotWithThreadMode<'a, Db>, Arc<BoundColumnFamily<'a>>);
 
 self_cell! {
     /// A reference to a database, and a snapshot of it.
@@ -45,11 +46,12 @@ struct RocksCursor<'a> {
 
 impl RocksView {
     pub(super) fn open(rows: &RocksRows) -> Result<Self, TableFault> {
-        rows.family()?;
         Ok(Self {
-            moment: Moment::new(Arc::clone(&rows.database), |database| {
-                database.db.snapshot()
-            }),
+            moment: Moment::try_new(Arc::clone(&rows.database), |database| {
+                database
+                    .family(&rows.family)
+                    .map(|family| (database.db.snapshot(), family))
+            })?,
             family: rows.family.clone(),
         })
     }
@@ -57,8 +59,8 @@ impl RocksView {
 
 impl RowsView for RocksView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableFault> {
-        let family = self.moment.borrow_owner().family(&self.family)?;
-        let found = self.moment.borrow_dependent().get_cf(&family, key);
+        let (snapshot, family) = self.moment.borrow_dependent();
+        let found = snapshot.get_cf(family, key);
         let found = found.map_err(|error| fault(&self.family, error))?;
         Ok(found.map(Bytes::from))
     }
@@ -78,15 +80,14 @@ impl RocksView {
         range: Range<Vec<u8>>,
         direction: Direction,
     ) -> Result<Box<dyn Cursor + '_>, TableFault> {
-        let family = self.moment.borrow_owner().family(&self.family)?;
         let is_empty = range.is_empty();
         let Range { start, end } = range;
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(start.clone());
         options.set_iterate_upper_bound(end);
-        let snapshot = self.moment.borrow_dependent();
+        let (snapshot, family) = self.moment.borrow_dependent();
         let mut cursor = RocksCursor {
-            rows: snapshot.raw_iterator_cf_opt(&family, options),
+            rows: snapshot.raw_iterator_cf_opt(family, options),
             family: &self.family,
             direction,
         };

@@ -12,6 +12,7 @@ use super::lists::{self, ListChanges};
 use super::outbox::{self, LaneChanges};
 use super::query_snapshot::Version;
 use super::record::{Derived, Record};
+use crate::division::ChangeLog;
 use crate::keys;
 use crate::records::{self, PartitionRow, Position};
 use crate::rows::{RowBatch, Rows};
@@ -20,6 +21,7 @@ use crate::rows::{RowBatch, Rows};
 #[must_use = "nothing is written until `write` is called"]
 pub struct Checkpoint {
     rows: Arc<dyn Rows>,
+    changes: ChangeLog,
     generation: u64,
     row: PartitionRow,
     /// A record that the changes depend on could not be read.
@@ -69,6 +71,7 @@ impl PartitionTables {
         let (generation, records) = self.residents.freeze();
         Some(Checkpoint {
             rows: Arc::clone(&self.rows),
+            changes: self.changes.clone(),
             generation,
             row,
             unread: self.unread.clone(),
@@ -151,7 +154,7 @@ impl Checkpoint {
             outbox::put_changes(lane, &mut batch);
         }
         lists::put_changes(&self.lists, &mut batch);
-        self.rows.write(batch)?;
+        self.changes.write(&*self.rows, batch)?;
         Ok(Written {
             generation: self.generation,
             applied: self.row.applied,

@@ -34,6 +34,12 @@ def test_a_backup_of_a_released_version_is_restored_and_goes_on(written: DataDir
     _check_data(restored, {**written.described, "nodes": 1, "keys": None})
 
 
+@pytest.mark.parametrize("written", data_directories(), ids=str)
+def test_a_data_directory_of_a_released_version_is_split_and_goes_on(written: DataDirectory, tmp_path: Path):
+    written.unpack(tmp_path)
+    _check_data(tmp_path, {**written.described, "keys": None}, split=True)
+
+
 def test_a_data_directory_for_later_versions_goes_on_with_this_one(tmp_path: Path):
     server = Server(tmp_path)
     try:
@@ -43,11 +49,15 @@ def test_a_data_directory_for_later_versions_goes_on_with_this_one(tmp_path: Pat
     _check_data(tmp_path, description)
 
 
-def _check_data(directory: Path, description: dict) -> None:
+def _check_data(directory: Path, description: dict, *, split: bool = False) -> None:
     # Keeps ended instances forever, because the data gets older with each year.
     server = Server(directory, nodes=description["nodes"], environment={"LONGHAUL_RETENTION__DEFAULT_AFTER": "never"})
     try:
         server.start()
+        listed = json.loads(server.cli("longhaul partition list --output json").stdout) if split else []
+        for line in (f"longhaul partition split {partition['id']}" for partition in listed):
+            # It is refused until the upgrade is over and all replicas are up.
+            eventually(lambda line=line: server.cli(line).returncode == 0, what=line)
         assert stored_by(server) == description["readable"]
         _check_what_goes_on(server, description["then"])
         if description.get("keys"):

@@ -21,6 +21,8 @@ fn bytes(partition: u8) -> Vec<u8> {
 
 fn begin() -> wire::BackupBegin {
     let copy = |id, other| wire::PartitionCopy {
+        known_partitions: 0,
+        inherited: Vec::new(),
         id,
         term: 1,
         index: 10,

@@ -52,6 +52,10 @@ pub(crate) fn cluster() -> FakeCluster {
         leader: Some(1),
         voters: vec![1, 2],
         wanted: vec![2, 1],
+        range: Some(wire::HashRange { first: 0, bits: 1 }),
+        bytes: 3 << 20,
+        commands_per_second: 140,
+        splitting_into: Some(2),
         ..wire::Partition::default()
     };
     let moving = wire::Partition {
@@ -187,6 +191,14 @@ impl Admin for FakeCluster {
                 gone: false,
             })),
         }
+    }
+
+    async fn split_partition(
+        &self,
+        _: Request<wire::SplitPartitionRequest>,
+    ) -> Result<Response<wire::SplitPartitionResponse>, Status> {
+        let child = self.0.lock().expect("not poisoned").now.partition_count;
+        Ok(Response::new(wire::SplitPartitionResponse { child }))
     }
 
     async fn transfer_leader(

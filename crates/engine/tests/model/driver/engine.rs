@@ -139,6 +139,7 @@ impl Engine {
     pub(super) fn deliver(&mut self, road: (usize, usize), first: usize, count: usize) {
         let messages = self.sent[&road].iter().skip(first).take(count);
         let command = Command::Deliver {
+            halvings: 0,
             source: partition_id(road.0),
             first: first as u64 + 1,
             messages: messages.cloned().collect(),

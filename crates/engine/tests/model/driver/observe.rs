@@ -41,7 +41,7 @@ pub(super) fn reply(reply: &EngineReply) -> Reply {
         EngineReply::NotFailed(it) => Reply::NotFailed(status(it)),
         EngineReply::Refused => Reply::Refused,
         EngineReply::Purged { count, live } => Reply::Purged { count, live },
-        EngineReply::Received { .. } => panic!("not a reply for clients"),
+        EngineReply::Moved | EngineReply::Received { .. } => panic!("not a reply for clients"),
     }
 }
 

@@ -51,6 +51,7 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
 /// that time.
 fn refusal_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply) {
     let refused = match reply {
+        Reply::Moved => true,
         Reply::Done | Reply::Replaced | Reply::Received { .. } | Reply::Purged { .. } => false,
         Reply::NotFound
         | Reply::AlreadyExists(_)

@@ -411,6 +411,7 @@ impl World {
             .cloned()
             .collect();
         let command = Command::Deliver {
+            halvings: 0,
             source: self.cluster.partitions[from].partition.id,
             first: index as u64 + 1,
             messages,

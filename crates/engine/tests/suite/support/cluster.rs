@@ -65,7 +65,7 @@ impl Cluster {
 
     /// Returns the index of the partition that owns an instance.
     pub(crate) fn home(&self, key: &InstanceKey) -> usize {
-        let count = self.partitions[0].partition.count;
+        let count = self.partitions[0].partition.map.first();
         usize::from(count.partition_of(key.hub, &key.id).0)
     }
 
@@ -212,6 +212,7 @@ impl Cluster {
         self.apply(
             to,
             Command::Deliver {
+                halvings: 0,
                 source,
                 first,
                 messages,

@@ -9,6 +9,7 @@ use crate::support::{decode, event_text, failure, failure_text, quoted, time_tex
 
 pub(crate) fn reply(reply: &Reply) -> String {
     match reply {
+        Reply::Moved => "moved".into(),
         Reply::Done | Reply::Replaced => "done".to_owned(),
         Reply::NotFound => "not found".to_owned(),
         Reply::AlreadyExists(is) => format!("already exists, {}", status(*is)),

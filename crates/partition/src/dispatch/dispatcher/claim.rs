@@ -142,7 +142,8 @@ impl Dispatcher {
             };
             let token = |fingerprint: Option<u64>| {
                 id.nonce = fingerprint.unwrap_or(id.nonce);
-                self.tokens.issue(self.partition, kind, item.key(), id)
+                self.tokens
+                    .issue(self.first_partition, kind, item.key(), id)
             };
             let early = self.early.get(item.key()).map(|it| &it.message);
             let Some((body, claimed)) = take(tables, &item, early, now, capabilities, token)?

@@ -35,7 +35,7 @@ async fn until_the_first_end(turns_max: usize) -> usize {
         let opened = node
             .partitions
             .open_token(HUB, claimed.kind(), claimed.token());
-        let lease = partition.activity_lease(claimed.key(), opened.expect("ours").1);
+        let lease = partition.activity_lease(claimed.key(), opened.expect("ours"));
         let completed =
             partition.complete_activity(lease.expect("leased"), ActivityResult::Completed(None));
         completed.await.expect("committed");
@@ -65,7 +65,7 @@ async fn a_backlog_gives_way_to_the_running_instances_of_other_partitions() {
         let [of_backlog, of_running] = [of_backlog, of_running]
             .map(|id| node.partitions.hosted(PartitionId(id)).expect("hosted"));
         let ids = |partition: &Partition| {
-            let (count, id) = (node.partitions.count(), partition.id());
+            let (count, id) = (node.partitions.map(), partition.id());
             let ids = (0..).map(|number: u32| number.to_string());
             ids.filter(move |it| count.partition_of(HUB, &key(it).id) == id)
         };

@@ -53,7 +53,7 @@ const TURN: WorkKind = WorkKind::Orchestration;
 
 fn lease(partitions: &Partitions, claimed: &Claimed) -> crate::LeaseId {
     let found = partitions.open_token(HUB, claimed.kind(), claimed.token());
-    found.expect("ours").1
+    found.expect("ours")
 }
 
 #[tokio::test(start_paused = true)]
@@ -260,7 +260,11 @@ impl RemoteWork for Handed {
 
     fn drain(&self, _stream: u64) {}
 
-    fn report_leases(&self, _partition: PartitionId) -> BoxFuture<'static, ()> {
+    fn report_leases(
+        &self,
+        _: PartitionId,
+        _: longhaul_types::HashRange,
+    ) -> BoxFuture<'static, ()> {
         std::future::ready(()).boxed()
     }
 }

@@ -42,7 +42,7 @@ async fn a_stream_that_claimed_nothing_comes_back_for_what_it_abandoned() {
     let opened = node
         .partitions
         .open_token(HUB, WorkKind::Orchestration, &token);
-    let (_, lease) = opened.expect("ours");
+    let lease = opened.expect("ours");
     node.partition().abandon(lease, AbandonDelay::None);
     // This has woken the current task. The notice is used up here, as if other streams had been faster.
     tokio::task::yield_now().await;

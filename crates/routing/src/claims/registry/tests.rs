@@ -39,7 +39,11 @@ impl RemoteWork for Caught {
 
     fn drain(&self, _stream: u64) {}
 
-    fn report_leases(&self, _partition: PartitionId) -> BoxFuture<'static, ()> {
+    fn report_leases(
+        &self,
+        _: PartitionId,
+        _: longhaul_types::HashRange,
+    ) -> BoxFuture<'static, ()> {
         std::future::ready(()).boxed()
     }
 }

@@ -98,7 +98,7 @@ impl SubscribedProfile {
             self.credits.0.lock()[kind as usize].paused_until =
                 Some(Instant::now() + LARGE_ITEM_PAUSE);
             let tokens: Vec<_> = items.drain(..).map(|item| item.token).collect();
-            stream.put_back(kind, &tokens);
+            stream.put_back(&tokens);
         }
         if leased > 0 {
             metrics::counter!(NOTICES, "content" => "items").increment(1);

@@ -169,7 +169,7 @@ async fn a_report_that_comes_too_late_or_twice_does_not_end_a_lease() {
         .client;
     // One of the nodes holds the lease already, and the others do not lead.
     for node in REPLICAS {
-        client.tell_leases(node, partition_of("a")).await;
+        client.tell_leases(node, partition_of("a"), None).await;
         assert!(!router.worker_streams().leases().is_empty(), "{node}");
         until(|| router.worker_streams().out() == 1).await;
     }

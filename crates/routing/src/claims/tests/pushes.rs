@@ -100,7 +100,7 @@ async fn nothing_that_was_pushed_is_delivered_after_leases_were_reported() {
             exchange().await;
         }
         let claims = &world.node(ONE).handler.claims;
-        claims.client.tell_leases(THREE, PartitionId(0)).await;
+        claims.client.tell_leases(THREE, PartitionId(0), None).await;
         if !is_pushed_before {
             world.node(TWO).create("a").await;
         }

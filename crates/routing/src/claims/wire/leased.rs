@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use longhaul_engine::InstanceKey;
 use longhaul_partition::{LeaseHolder, LeaseId, RECONNECT_MAX, StreamLease, WorkKind};
 use longhaul_proto::routing::v1 as proto;
-use longhaul_types::{HubId, InstanceId, PartitionId};
+use longhaul_types::{HashRange, HubId, InstanceId, PartitionId};
 use prost::Message;
 use tokio::time::Instant;
 
@@ -31,8 +31,12 @@ pub(in crate::claims) struct LeasedByStream {
 }
 
 /// Encodes a new leader's request for the leases of its partition, with its first byte.
-pub(in crate::claims) fn encode_request(partition: PartitionId) -> Bytes {
+pub(in crate::claims) fn encode_request(partition: PartitionId, range: HashRange) -> Bytes {
     let request = proto::LeasesRequest {
+        range: Some(proto::leases_request::Range {
+            first: range.first(),
+            bits: range.bits().into(),
+        }),
         partition: partition.0.into(),
     };
     let mut out = BytesMut::with_capacity(1 + request.encoded_len());
@@ -42,8 +46,13 @@ pub(in crate::claims) fn encode_request(partition: PartitionId) -> Bytes {
 }
 
 /// Decodes such a request, without its first byte.
-pub(in crate::claims) fn decode_request(bytes: Bytes) -> Result<PartitionId, Malformed> {
-    partition_from_wire(proto::LeasesRequest::decode(bytes)?.partition)
+pub(in crate::claims) fn decode_request(
+    bytes: Bytes,
+) -> Result<(PartitionId, Option<HashRange>), Malformed> {
+    let proto::LeasesRequest { partition, range } = proto::LeasesRequest::decode(bytes)?;
+    let range =
+        range.map(|it| HashRange::around(it.first, u8::try_from(it.bits).unwrap_or(u8::MAX)));
+    Ok((partition_from_wire(partition)?, range))
 }
 
 /// Encodes the numbers of the leases that a leader has not taken over.

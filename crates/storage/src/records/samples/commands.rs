@@ -349,6 +349,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         (
             "command-deliver",
             Command::Deliver {
+                halvings: 0,
                 source: PartitionId(3),
                 first: 12,
                 messages: vec![message(MessageBody::Event(event("EventRaised")))],

@@ -302,13 +302,23 @@ fn any_lifecycle_command() -> impl Strategy<Value = Command> {
                 event
             }),
         vec(any_due_timer(), 0..3).prop_map(Command::FireTimers),
-        (any_partition(), any::<u64>(), vec(any_message(), 0..3)).prop_map(
-            |(source, first, messages)| Command::Deliver {
+        super::any_map().prop_map(Command::Route),
+        (
+            super::any_map(),
+            vec(any::<u64>().prop_map(longhaul_types::NodeId), 0..4)
+        )
+            .prop_map(|(map, voters)| Command::Split { map, voters }),
+        (
+            any_partition(),
+            any::<(u8, u64)>(),
+            vec(any_message(), 0..3)
+        )
+            .prop_map(|(source, (halvings, first), messages)| Command::Deliver {
+                halvings,
                 source,
                 first,
                 messages
-            }
-        ),
+            }),
         any_message().prop_map(|message| Command::Send(Box::new(message))),
         (any_partition(), any::<u64>())
             .prop_map(|(target, through)| Command::AckOutbox { target, through }),

@@ -1,0 +1,163 @@
+//! Reports on the groups that this node leads, and changes them for the controller.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use longhaul_cluster::catalog::{Catalog, Split};
+use longhaul_cluster::controller;
+use longhaul_cluster::meta::ReplicaOps;
+use longhaul_partition::{Partition, Partitions};
+use longhaul_replication::{Group, NodeId};
+use longhaul_types::{PartitionId, PartitionMap};
+use parking_lot::Mutex;
+
+use crate::data_dir::DataDir;
+use crate::disk::Disk;
+use crate::machine::Machine;
+
+/// Lets the controller change the groups that this node leads. Has no partitions at first, because the meta group
+/// starts before them.
+#[derive(Clone)]
+pub(crate) struct LeaderOps {
+    partitions: Arc<Mutex<Option<Partitions>>>,
+    is_stopping: Arc<AtomicBool>,
+    disk: Arc<dyn Disk>,
+    data_dir: PathBuf,
+}
+
+impl LeaderOps {
+    pub(crate) fn new(machine: &Machine, data: &DataDir) -> Self {
+        Self {
+            partitions: Arc::default(),
+            is_stopping: Arc::default(),
+            disk: machine.disk.clone(),
+            data_dir: data.path().to_owned(),
+        }
+    }
+
+    pub(crate) fn serve(&self, partitions: Partitions) {
+        *self.partitions.lock() = Some(partitions);
+    }
+
+    /// Tells the controller to move no leadership to this node any more.
+    pub(crate) fn announce_stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
+    fn partitions(&self) -> Option<Partitions> {
+        self.partitions.lock().clone()
+    }
+
+    fn change<F, E: ToString>(
+        &self,
+        partition: PartitionId,
+        act: impl FnOnce(Partition) -> F + Send + 'static,
+    ) -> BoxFuture<'static, Result<(), String>>
+    where
+        F: Future<Output = Result<(), E>> + Send,
+    {
+        let hosted = self.partitions().and_then(|it| it.hosted(partition));
+        async move {
+            let hosted = hosted
+                .ok_or_else(|| format!("this node has no replica of partition {partition}"))?;
+            act(hosted).await.map_err(|error| error.to_string())
+        }
+        .boxed()
+    }
+}
+
+impl ReplicaOps for LeaderOps {
+    fn led(&self) -> Vec<(PartitionId, controller::Group)> {
+        let hosted = self.partitions().map(|it| it.all_hosted());
+        let led = hosted.into_iter().flatten().filter_map(|partition| {
+            let leads = partition.leadership().borrow().is_leader;
+            leads.then(|| (partition.id(), as_led(&partition)))
+        });
+        led.collect()
+    }
+
+    fn report(&self, catalog: &Catalog) -> controller::Report {
+        let is_prepared = |split: &Split| {
+            let parent = self.partitions().and_then(|it| it.hosted(split.parent));
+            parent
+                .zip(catalog.next_map())
+                .is_some_and(|(parent, map)| parent.prepare_split(&map))
+        };
+        controller::Report {
+            is_stopping: self.is_stopping.load(Ordering::Relaxed),
+            disk: self.disk.space(&self.data_dir),
+            prepared: catalog.split().filter(is_prepared).map(|split| split.child),
+        }
+    }
+
+    fn split(
+        &self,
+        map: PartitionMap,
+        voters: Vec<NodeId>,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        let Some(&parent) = map.parents().last() else {
+            return async { Err("no partition is named".to_owned()) }.boxed();
+        };
+        self.change(parent, move |it| async move { it.split(map, voters).await })
+    }
+
+    fn add_learner(
+        &self,
+        partition: PartitionId,
+        node: NodeId,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        self.change(partition, move |it| async move {
+            it.group().add_learner(node).await
+        })
+    }
+
+    fn change_voters(
+        &self,
+        partition: PartitionId,
+        voters: Vec<NodeId>,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        self.change(partition, move |it| async move {
+            change_voters(it.group(), voters).await
+        })
+    }
+
+    fn transfer_leader(
+        &self,
+        partition: PartitionId,
+        to: NodeId,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        self.change(partition, move |it| async move {
+            it.group().transfer_leader(to).await
+        })
+    }
+}
+
+/// Changes the voters of a group. Removes learners that do not become voters, because their moves were cancelled.
+async fn change_voters(
+    group: &Group,
+    voters: Vec<NodeId>,
+) -> Result<(), longhaul_replication::ChangeError> {
+    let learners = group.membership().learners.into_keys();
+    let given_up: Vec<NodeId> = learners.filter(|node| !voters.contains(node)).collect();
+    group.change_voters(voters.into_iter().collect()).await?;
+    for node in given_up {
+        group.remove_learner(node).await?;
+    }
+    Ok(())
+}
+
+fn as_led(partition: &Partition) -> controller::Group {
+    let membership = partition.group().membership();
+    controller::Group {
+        leader: partition.group().node(),
+        voters: membership.voters.into_iter().collect(),
+        changing: membership.changing,
+        learners: membership.learners,
+        behind: partition.group().behind(),
+        bytes: partition.file_bytes(),
+        commands_per_second: partition.commands_per_second(),
+    }
+}

@@ -1,0 +1,338 @@
+//! Splits a partition while it serves: see [`longhaul_engine::split`] for the rules, and [`Division`] for the rows.
+//!
+//! ```text
+//!   every replica   prepare: divides its rows in the background, and keeps both halves up to date
+//!   the leader      proposes `Route`, then `Split`
+//!   every replica   applies `Split`: writes the last changes, installs both halves, goes on with the lower one
+//!   the node        starts the child's replica, whose log begins after its first state
+//! ```
+//!
+//! Preparing only shortens the pause. A replica that is not prepared divides its rows when it applies `Split`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use longhaul_engine::command::Batch;
+use longhaul_engine::tables::PartitionState;
+use longhaul_engine::{Command, Now, TableFault, split};
+use longhaul_replication::{Applied, GroupLog, MachineFault, Position, Relief, initial_state};
+use longhaul_storage::records::{PartitionRow, encode_batch};
+use longhaul_storage::{Division, Store, keys};
+use longhaul_types::{HashRange, NodeId, PartitionMap};
+use tokio::sync::{Mutex, Notify, watch};
+use tokio::time::Instant;
+
+use crate::core::Shared;
+use crate::errors::ProposeError;
+use crate::leader::Notifications;
+use crate::machine::storage_position;
+use crate::partition::Partition;
+use crate::relief;
+
+/// How often a prepared replica copies its changes to the halves.
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Pause after a failed step.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest map of partitions that a node has seen. Clones share it.
+#[derive(Clone)]
+pub(crate) struct KnownMap(pub(crate) watch::Sender<PartitionMap>);
+
+impl KnownMap {
+    /// Takes a map that is longer than the known one.
+    pub(crate) fn learn(&self, map: &PartitionMap) {
+        if map.count() > self.0.borrow().count() {
+            self.follow(map);
+        }
+    }
+
+    /// Does the same with the map of a replica on this node. Tells the receivers in any case, because the node may wait for that
+    /// replica to apply a split.
+    pub(crate) fn follow(&self, map: &PartitionMap) {
+        self.0.send_modify(|known| {
+            if map.count() > known.count() {
+                known.clone_from(map);
+            }
+        });
+    }
+}
+
+/// The next split of a replica.
+#[derive(Default)]
+pub(crate) struct Splitting {
+    /// The map after the split, and whether the rows are divided for it.
+    next: watch::Sender<Option<(PartitionMap, bool)>>,
+    division: Mutex<Option<Begun>>,
+    /// Notified when a split has replaced the leader's state.
+    pub(crate) replaced_leader: Notify,
+}
+
+/// A division, with the number of partitions after it, and the [`Core::generation`](crate::core::Core) of its tables.
+struct Begun {
+    division: Division,
+    of: (u16, u64),
+}
+
+impl Partition {
+    /// Returns the hashes that this replica owns, as of its last applied entry.
+    #[must_use]
+    pub fn range(&self) -> HashRange {
+        *self.shared.range.read()
+    }
+
+    /// Returns [`PartitionMap::halvings`] of that range.
+    #[must_use]
+    pub fn halvings(&self) -> u8 {
+        self.range().bits() - self.shared.map.0.borrow().first().get().ilog2() as u8
+    }
+
+    /// Begins to prepare the last split of `map` in the background, unless this replica has begun or applied it. Returns whether
+    /// applying it takes only a moment.
+    pub fn prepare_split(&self, map: &PartitionMap) -> bool {
+        if !self.shared.is_before(map) {
+            return true;
+        }
+        let next = &self.shared.splitting.next;
+        next.send_if_modified(|next| {
+            let is_new = next.as_ref().is_none_or(|(next, _)| next != map);
+            is_new.then(|| *next = Some((map.clone(), false))).is_some()
+        });
+        next.borrow()
+            .as_ref()
+            .is_some_and(|(_, is_prepared)| *is_prepared)
+    }
+
+    /// Returns whether this replica prepares a split.
+    #[must_use]
+    pub fn is_splitting(&self) -> bool {
+        self.shared.splitting.next.borrow().is_some()
+    }
+
+    /// Makes the last split of `map`, unless it was made before. The child's group begins with these voters.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: it may be asked for again.
+    pub async fn split(&self, map: PartitionMap, voters: Vec<NodeId>) -> Result<(), ProposeError> {
+        if !self.shared.is_before(&map) {
+            return Ok(());
+        }
+        self.submit(Command::Route(map.with_only(map.count() - 1)))
+            .await?;
+        let batch = Batch {
+            now: Now::from(longhaul_types::Timestamp::EPOCH),
+            proposer: 0,
+            number: 0,
+            commands: vec![Command::Split {
+                map: map.clone(),
+                voters,
+            }],
+        };
+        let term = self.leadership().borrow().term;
+        let proposed = self.group.propose(term, encode_batch(&batch)).await;
+        match self.shared.is_before(&map) {
+            false => Ok(()),
+            true if proposed.is_ok() => Err(ProposeError::NotApplied(
+                "the split does not follow from the partition's state",
+            )),
+            true => Err(ProposeError::Unknown(
+                "leadership was lost during the split",
+            )),
+        }
+    }
+}
+
+impl Shared {
+    /// Returns whether this replica still has to apply the last split of `map`.
+    fn is_before(&self, map: &PartitionMap) -> bool {
+        map.range(self.id)
+            .is_some_and(|after| self.range.read().bits() < after.bits())
+    }
+
+    /// Runs `work` on a thread that may block.
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, TableFault> + Send + 'static,
+    ) -> Result<T, MachineFault> {
+        let outcome = self.config.checkpoint_thread.run(work).await;
+        outcome
+            .map_err(MachineFault::new)?
+            .map_err(MachineFault::new)
+    }
+
+    /// Takes a step of the division for `map`. Begins that anew if `begun` is for another split, or for tables that were replaced.
+    /// Returns whether all rows have been copied once.
+    async fn divide(
+        &self,
+        begun: &mut Option<Begun>,
+        map: &PartitionMap,
+    ) -> Result<bool, MachineFault> {
+        let store: Arc<dyn Store> = self
+            .store
+            .clone()
+            .ok_or_else(|| MachineFault::new("this replica has no store to split"))?;
+        let (whole, of) = {
+            let core = self.core.lock();
+            (core.tables.whole(), (map.count(), core.generation))
+        };
+        let (earlier, map) = (begun.take(), map.clone());
+        let step = self.blocking(move || {
+            let mut division = match earlier.filter(|it| it.of == of) {
+                Some(earlier) => earlier.division,
+                None => Division::begin(&*store, whole, &map)?,
+            };
+            Ok((division.step()?, division))
+        });
+        let (is_copied, division) = step.await?;
+        *begun = Some(Begun { division, of });
+        Ok(is_copied)
+    }
+}
+
+/// Prepares the splits that [`Partition::prepare_split`] names. Never returns.
+pub(crate) async fn prepare(shared: Arc<Shared>) {
+    let Splitting { next, division, .. } = &shared.splitting;
+    let mut wanted = next.subscribe();
+    while let Ok(Some((map, _))) = wanted.wait_for(Option::is_some).await.map(|it| it.clone()) {
+        let (mut begun, began) = (division.lock().await, Instant::now());
+        if !shared.is_before(&map) {
+            next.send_if_modified(|next| next.take_if(|(next, _)| *next == map).is_some());
+            drop(begun);
+            give_up(&shared).await;
+            continue;
+        }
+        let is_copied = match shared.divide(&mut begun, &map).await {
+            Ok(is_copied) => is_copied,
+            // Also if a snapshot has replaced the rows meanwhile. Other users of a broken store stop the node.
+            Err(fault) => {
+                tracing::warn!(partition = %shared.id, %fault, "could not prepare a split; beginning again");
+                drop(begun);
+                tokio::time::sleep(RETRY_PAUSE).await;
+                continue;
+            }
+        };
+        drop(begun);
+        next.send_modify(|next| {
+            next.iter_mut()
+                .filter(|(next, _)| *next == map)
+                .for_each(|it| it.1 = is_copied)
+        });
+        // Leaves half of the time to other users of the disk.
+        tokio::time::sleep(if is_copied {
+            FOLLOW_INTERVAL
+        } else {
+            began.elapsed().max(Duration::from_millis(1))
+        })
+        .await;
+    }
+}
+
+/// Removes the halves that were prepared, or the rows that they have replaced.
+pub(crate) async fn give_up(shared: &Shared) {
+    if let Some(begun) = shared.splitting.division.lock().await.take() {
+        // The join fails only when the runtime shuts down.
+        drop(
+            shared
+                .config
+                .checkpoint_thread
+                .run(move || drop(begun))
+                .await,
+        );
+    }
+}
+
+/// Returns the future that applies an entry with a split; `None` if the split does not follow from the partition's state.
+///
+/// The present tables never record the entry, so that it is applied again after a crash before the halves are installed.
+pub(crate) fn apply(
+    shared: &Arc<Shared>,
+    log: &GroupLog,
+    position: Position,
+    map: &PartitionMap,
+    voters: &[NodeId],
+) -> Result<Option<Relief>, MachineFault> {
+    let mut core = shared.core.lock();
+    let halves = split::halves(&mut core.tables, map).map_err(MachineFault::new)?;
+    let Some([parent, child]) = halves.filter(|_| !voters.is_empty()) else {
+        return Ok(None);
+    };
+    let applied = Applied {
+        position: Some(position),
+        membership: core.tables.membership().cloned(),
+    };
+    let rows = [
+        row(parent, applied),
+        row(child, initial_state(voters.iter().copied().collect())),
+    ];
+    let with_child = voters.contains(&shared.node);
+    Ok(Some(
+        install(shared.clone(), log.clone(), position, rows, with_child).boxed(),
+    ))
+}
+
+fn row(
+    state: PartitionState,
+    Applied {
+        position,
+        membership,
+    }: Applied,
+) -> PartitionRow {
+    PartitionRow {
+        applied: position.map(storage_position),
+        membership,
+        state,
+        indexes_version: keys::index::VERSION,
+        instance_counts: None,
+    }
+}
+
+async fn install(
+    shared: Arc<Shared>,
+    log: GroupLog,
+    position: Position,
+    rows: [PartitionRow; 2],
+    with_child: bool,
+) -> Result<(), MachineFault> {
+    let (began, map) = (Instant::now(), rows[0].state.map.clone());
+    relief::flush_log(&log, Some(position.index)).await?;
+    relief::run(shared.clone(), log).await?;
+    let mut slot = shared.splitting.division.lock().await;
+    let is_current = |begun: &Begun| begun.of == (map.count(), shared.core.lock().generation);
+    if !slot
+        .as_ref()
+        .is_some_and(|it| is_current(it) && it.division.is_copied())
+    {
+        while !shared.divide(&mut slot, &map).await? {}
+    }
+    let mut begun = slot.take().expect("the rows were just divided");
+    let (lower, begun) = shared
+        .blocking(move || Ok((begun.division.finish(rows, with_child)?, begun)))
+        .await?;
+    let mut notifications = Notifications::default();
+    let replaced = {
+        let mut core = shared.core.lock();
+        let replaced = shared
+            .replace_tables(&mut core, lower)
+            .map_err(MachineFault::new)?;
+        // As after a change of leaders, but without a moment in which leases seem to have ended.
+        if let Some(leader) = core.leader.take() {
+            let term = leader.term;
+            shared.end_leadership(leader);
+            shared
+                .begin_leadership(&mut core, term, &mut notifications)
+                .map_err(MachineFault::new)?;
+            shared.splitting.replaced_leader.notify_one();
+        }
+        replaced
+    };
+    shared.wake(notifications);
+    shared.commands.halve();
+    shared.map.follow(&map);
+    metrics::histogram!("longhaul_partition_split_pause_seconds").record(began.elapsed());
+    tracing::debug!(partition = %shared.id, pause = ?began.elapsed(), "applied a split");
+    // Freeing the memory and the files takes a while, so the entry does not wait for it.
+    let thread = shared.config.checkpoint_thread;
+    tokio::spawn(async move { thread.run(move || drop((replaced, begun))).await });
+    Ok(())
+}

@@ -1,0 +1,288 @@
+//! Divides the rows of a partition into those of its halves, while the partition goes on.
+//!
+//! ```text
+//!   note the keys that checkpoints write ─► copy all rows ─► copy the noted ones ─► … once more ─► flush ─► install
+//!   └──────────────────────── in the background ─────────────────────────────┘   └── while no entry is applied ──┘
+//! ```
+//!
+//! So the partition pauses only for its latest changes, however large it is. Until the installation, the halves are scratch
+//! data, which a crash removes.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use longhaul_engine::TableFault;
+use longhaul_types::{HashRange, PartitionId, PartitionMap};
+use parking_lot::Mutex;
+
+use crate::fault::fault;
+use crate::keys::{self, Kind};
+use crate::records::{self, InstanceCounts, PartitionRow};
+use crate::rows::{Halves, Operation, RowBatch, Rows, Store};
+
+/// Bytes that one step copies.
+const STEP_BYTES: usize = 4 << 20;
+
+/// Bytes after which the halves are flushed while all rows are copied, and afterwards. The last flush is part of the pause.
+const FLUSH_BYTES: usize = 32 << 20;
+const LATE_FLUSH_BYTES: usize = 1 << 20;
+
+/// The rows of a partition that is to be divided.
+pub struct Whole {
+    pub(crate) rows: Arc<dyn Rows>,
+    pub(crate) changes: ChangeLog,
+}
+
+/// Notes which rows are written, while there is a [`Division`].
+#[derive(Clone, Default)]
+pub(crate) struct ChangeLog(Arc<Mutex<Option<Changes>>>);
+
+#[derive(Default)]
+struct Changes {
+    keys: BTreeSet<Vec<u8>>,
+    ranges: Vec<Range<Vec<u8>>>,
+}
+
+impl ChangeLog {
+    /// Writes a batch. The lock is held meanwhile, so that a division never takes a key before its row is written.
+    pub(crate) fn write(&self, rows: &dyn Rows, batch: RowBatch) -> Result<(), TableFault> {
+        let mut changes = self.0.lock();
+        if let Some(changes) = &mut *changes {
+            for operation in batch.operations() {
+                match operation {
+                    Operation::Put { key, .. } | Operation::Delete { key } => {
+                        changes.keys.insert(key.to_vec());
+                    }
+                    Operation::DeleteRange { from, to } => {
+                        changes.ranges.push(from.to_vec()..to.to_vec())
+                    }
+                }
+            }
+        }
+        rows.write(batch)
+    }
+
+    /// Returns the changes since the last call, and notes further ones.
+    fn take(&self) -> Changes {
+        self.0
+            .lock()
+            .replace(Changes::default())
+            .unwrap_or_default()
+    }
+}
+
+/// A division in progress. All its functions block, and so does dropping it.
+pub struct Division {
+    whole: Whole,
+    /// The hashes of the child.
+    upper: HashRange,
+    halves: [Half; 2],
+    storage: Box<dyn Halves>,
+    /// The key from which on no row has been copied yet.
+    uncopied: Option<Vec<u8>>,
+    unflushed_bytes: usize,
+}
+
+struct Half {
+    rows: Arc<dyn Rows>,
+    batch: RowBatch,
+    counts: InstanceCounts,
+}
+
+impl Division {
+    /// Begins the last split of `map`.
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken.
+    ///
+    /// # Panics
+    /// If the map has no split.
+    pub fn begin(store: &dyn Store, whole: Whole, map: &PartitionMap) -> Result<Self, TableFault> {
+        let (parent, child): (PartitionId, _) = map.splits().last().expect("there is a split");
+        let storage = store.halves(parent, child)?;
+        whole.changes.take();
+        let half = |rows| Half {
+            rows,
+            batch: RowBatch::default(),
+            counts: InstanceCounts::default(),
+        };
+        Ok(Self {
+            whole,
+            upper: map.range(child).expect("the child is in the map"),
+            halves: storage.rows().map(half),
+            storage,
+            uncopied: Some(Vec::new()),
+            unflushed_bytes: 0,
+        })
+    }
+
+    /// Copies the next few megabytes, or else the rows that have changed. Returns whether all rows have been copied once.
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken.
+    pub fn step(&mut self) -> Result<bool, TableFault> {
+        match self.uncopied.take() {
+            Some(from) => self.uncopied = self.copy(from..vec![u8::MAX])?,
+            None => self.copy_changes()?,
+        }
+        let is_copied = self.is_copied();
+        if self.unflushed_bytes
+            >= if is_copied {
+                LATE_FLUSH_BYTES
+            } else {
+                FLUSH_BYTES
+            }
+        {
+            self.flush()?;
+        }
+        Ok(is_copied)
+    }
+
+    /// Returns whether all rows have been copied once.
+    #[must_use]
+    pub fn is_copied(&self) -> bool {
+        self.uncopied.is_none()
+    }
+
+    /// Copies the last changes, and installs the halves with these rows of their own, in which it fills in the counts. Returns
+    /// the parent's new rows. No checkpoint may be written from now on. For `with_child`, see [`Halves::install`].
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken.
+    pub fn finish(
+        &mut self,
+        rows: [PartitionRow; 2],
+        with_child: bool,
+    ) -> Result<Arc<dyn Rows>, TableFault> {
+        while !self.is_copied() {
+            self.step()?;
+        }
+        self.copy_changes()?;
+        for (half, row) in self.halves.iter_mut().zip(rows) {
+            let row = PartitionRow {
+                instance_counts: Some(half.counts.clone()),
+                ..row
+            };
+            half.batch
+                .put_with(keys::PARTITION, |out| records::put_partition_row(&row, out));
+        }
+        self.write()?;
+        self.flush()?;
+        self.storage.install(with_child)?;
+        Ok(Arc::clone(&self.halves[0].rows))
+    }
+
+    /// Copies rows that the halves do not have, up to [`STEP_BYTES`]. Returns the key of the first one that is left.
+    fn copy(&mut self, range: Range<Vec<u8>>) -> Result<Option<Vec<u8>>, TableFault> {
+        let view = self.whole.rows.view()?;
+        let mut cursor = view.walk(range)?;
+        while let Some((key, value)) = cursor.row().filter(|_| !self.is_batch_full()) {
+            let halves = self.halves_of(key)?;
+            for half in &mut self.halves[halves] {
+                half.batch.put(key, value);
+                half.count(key, true)?;
+            }
+            cursor.advance()?;
+        }
+        self.write()?;
+        Ok(cursor.row().map(|(key, _)| key.to_vec()))
+    }
+
+    fn copy_changes(&mut self) -> Result<(), TableFault> {
+        let Changes { keys, ranges } = self.whole.changes.take();
+        // Ranges are parts of lists and outboxes, so they change no counts.
+        for Range { start, end } in ranges {
+            self.halves
+                .iter_mut()
+                .for_each(|half| half.batch.delete_range(&start, &end));
+            let mut from = Some(start);
+            while let Some(start) = from {
+                from = self.copy(start..end.clone())?;
+            }
+        }
+        for key in keys {
+            let (value, halves) = (self.whole.rows.get(&key)?, self.halves_of(&key)?);
+            for half in &mut self.halves[halves] {
+                if Kind::of(&key) == Some(Kind::Created)
+                    && half.rows.get(&key)?.is_some() != value.is_some()
+                {
+                    half.count(&key, value.is_some())?;
+                }
+                match &value {
+                    Some(value) => half.batch.put(&key, value),
+                    None => half.batch.delete(&key),
+                }
+            }
+            if self.is_batch_full() {
+                self.write()?;
+            }
+        }
+        self.write()
+    }
+
+    /// Returns the indexes of the halves that get a row.
+    fn halves_of(&self, key: &[u8]) -> Result<Range<usize>, TableFault> {
+        Ok(
+            match keys::owner(key)
+                .map_err(|corrupt| fault("row of a partition that is split", corrupt))?
+            {
+                None if key == keys::PARTITION => 0..0,
+                // Both deliver the messages in the outbox.
+                None => 0..2,
+                // The rows about blobs are looked for in all partitions, and stay with the parent.
+                Some(owner)
+                    if !owner.id.as_str().is_empty() && self.upper.covers(owner.hashed()) =>
+                {
+                    1..2
+                }
+                Some(_) => 0..1,
+            },
+        )
+    }
+
+    fn is_batch_full(&self) -> bool {
+        self.halves
+            .iter()
+            .map(|half| half.batch.bytes())
+            .sum::<usize>()
+            >= STEP_BYTES
+    }
+
+    fn write(&mut self) -> Result<(), TableFault> {
+        for half in self.halves.iter_mut().filter(|half| !half.batch.is_empty()) {
+            self.unflushed_bytes += half.batch.bytes();
+            half.rows.write(std::mem::take(&mut half.batch))?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), TableFault> {
+        self.unflushed_bytes = 0;
+        self.halves.iter().try_for_each(|half| half.rows.flush())
+    }
+}
+
+impl Drop for Division {
+    fn drop(&mut self) {
+        *self.whole.changes.0.lock() = None;
+    }
+}
+
+impl Half {
+    /// Counts an instance whose entry in the index by creation is added or removed. Ignores other rows.
+    fn count(&mut self, key: &[u8], is_added: bool) -> Result<(), TableFault> {
+        if Kind::of(key) == Some(Kind::Created) {
+            let entry = keys::index::decode(Kind::Created, key)
+                .map_err(|corrupt| fault("index entry", corrupt))?;
+            match is_added {
+                true => self.counts.add(entry.hub, entry.status, 1),
+                false => self.counts.remove(entry.hub, entry.status),
+            }
+        }
+        Ok(())
+    }
+}
