@@ -37,9 +37,17 @@ pub(crate) struct LeaderCache {
     me: NodeId,
     partitions: Partitions,
     replicas: Replicas,
-    /// The last leaders that other nodes have named, or that have accepted a call.
-    hints: RwLock<BTreeMap<PartitionId, NodeId>>,
+    hints: RwLock<BTreeMap<PartitionId, Hint>>,
     changed: watch::Sender<()>,
+}
+
+/// The result of the last call to a partition.
+#[derive(Clone, Copy)]
+enum Hint {
+    /// Another node has named this leader, or it has accepted a call.
+    Leader(NodeId),
+    /// This node does not lead, or cannot be reached. The next call begins with the replica after it.
+    Refused(NodeId),
 }
 
 impl LeaderCache {
@@ -86,7 +94,11 @@ impl LeaderCache {
     ) -> impl Iterator<Item = NodeId> + use<> {
         let mut replicas = (self.replicas)(id).nodes;
         let count = replicas.len().max(1);
-        replicas.rotate_left(attempt % count);
+        let refused = match self.hints.read().get(&id) {
+            Some(Hint::Refused(node)) => replicas.iter().position(|it| it == node),
+            Some(Hint::Leader(_)) | None => None,
+        };
+        replicas.rotate_left(refused.map_or(attempt, |at| at + 1) % count);
         replicas.into_iter()
     }
 
@@ -113,13 +125,16 @@ impl LeaderCache {
     }
 
     fn hint(&self, id: PartitionId) -> Option<NodeId> {
-        self.hints.read().get(&id).copied()
+        match self.hints.read().get(&id)? {
+            Hint::Leader(node) => Some(*node),
+            Hint::Refused(_) => None,
+        }
     }
 
     /// Remembers the leader that another node has named, or that has accepted a call.
     pub(crate) fn record(&self, id: PartitionId, leader: NodeId) {
         if self.hint(id) != Some(leader) {
-            self.hints.write().insert(id, leader);
+            self.hints.write().insert(id, Hint::Leader(leader));
             self.changed.send_replace(());
         }
     }
@@ -127,8 +142,18 @@ impl LeaderCache {
     /// Forgets that `node` is the leader, because it is not, or cannot be reached.
     pub(crate) fn invalidate(&self, id: PartitionId, node: NodeId) {
         let mut hints = self.hints.write();
-        if hints.get(&id) == Some(&node) {
-            hints.remove(&id);
+        if !matches!(hints.get(&id), Some(Hint::Leader(other)) if *other != node) {
+            hints.insert(id, Hint::Refused(node));
+        }
+    }
+
+    /// Handles the response of `node` that it does not lead. The leader that it names is ignored if neither has a replica, because
+    /// nodes from which the partition has moved away may name each other forever.
+    pub(crate) fn redirect(&self, id: PartitionId, node: NodeId, named: Option<NodeId>) {
+        self.invalidate(id, node);
+        let replicas = (self.replicas)(id).nodes;
+        if let Some(named) = named.filter(|it| replicas.contains(it) || replicas.contains(&node)) {
+            self.record(id, named);
         }
     }
 

@@ -280,12 +280,7 @@ impl PartitionClient {
             unanswered(node, error)
         })?;
         match &outcome {
-            Err(Failure::NotLeader { leader }) => {
-                leaders.invalidate(target.id, node);
-                if let Some(leader) = leader {
-                    leaders.record(target.id, *leader);
-                }
-            }
+            Err(Failure::NotLeader { leader }) => leaders.redirect(target.id, node, *leader),
             Ok(_) | Err(_) => leaders.record(target.id, node),
         }
         outcome

@@ -339,7 +339,8 @@ impl RemoteStream {
             return;
         };
         let hash = HashRange::of(hub, &id);
-        if let Some(partition) = partitions.iter().find(|it| it.range().covers(hash)) {
+        // A replica that is behind still covers the halves that were split off since.
+        for partition in partitions.iter().filter(|it| it.range().covers(hash)) {
             partition.abandon(lease, delay);
         }
     }

@@ -9,6 +9,7 @@ use longhaul_partition::WaitFor;
 use longhaul_types::NodeId;
 use tokio::time::Instant;
 
+use crate::leader_cache::Route;
 use crate::testing::{
     BYSTANDER, Cluster, REPLICAS, RETRY_TIMEOUT, create, done, key, partition_of, raise, terminate,
     until,
@@ -96,6 +97,33 @@ async fn calls_of_an_isolated_leader_reach_the_next_leader_when_it_is_back() {
     cluster.links.reconnect(leader);
     assert_eq!(raising.await.expect("no panic"), Ok(Reply::Done));
     assert_eq!(pending(&cluster, "a").await, 1);
+}
+
+/// An outbox makes a new call for each attempt, so only the cache can lead it to another node.
+#[tokio::test(start_paused = true)]
+async fn first_attempts_reach_every_replica_although_earlier_leaders_name_each_other() {
+    let (cluster, id) = (Cluster::start().await, partition_of("a"));
+    let leaders = &cluster
+        .router(BYSTANDER)
+        .0
+        .cluster
+        .as_ref()
+        .expect("a cluster")
+        .leaders;
+    leaders.record(id, NodeId(8));
+    let asked = [(); 4].map(|()| {
+        let Route::Remote(node) = leaders.route(id, 0, None) else {
+            panic!("there are other nodes");
+        };
+        let named = match node {
+            NodeId(8) => Some(NodeId(9)),
+            NodeId(9) => Some(NodeId(8)),
+            _ => None,
+        };
+        leaders.redirect(id, node, named);
+        node
+    });
+    assert_eq!(asked, [8, 1, 2, 3].map(NodeId));
 }
 
 #[tokio::test(start_paused = true)]

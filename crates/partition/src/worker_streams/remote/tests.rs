@@ -13,7 +13,7 @@ use longhaul_engine::InstanceKey;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::testing::{HUB, Node, key, until};
+use crate::testing::{HUB, Node, creation, key, until};
 use crate::{Capabilities, Config, Partitions, WorkerStream};
 
 /// Records the notices of a subscription and the freed slots of a remote stream.
@@ -90,6 +90,29 @@ async fn a_remote_stream_gets_the_items_that_it_claims_and_its_slots_are_freed()
         let claimed = claimed.expect("at once").expect("open");
         assert_eq!(claimed.key(), &key(expected));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn returned_items_reach_their_leader_beside_a_replica_from_before_a_split() {
+    let node = Node::with_partitions(Config::default(), 2).await;
+    let (told, worker_streams) = (Told::default(), node.partitions.worker_streams());
+    let (remote, watch) = (
+        told.remote_stream(worker_streams),
+        told.watch(worker_streams, None),
+    );
+    for id in ["a", "b", "c", "d", "e", "f"] {
+        let owner = node.partitions.map().at(key(id).hashed());
+        let partition = node.partitions.hosted(owner).expect("hosted");
+        partition.propose(creation(id)).await.expect("committed");
+    }
+    let found = remote.claim(&watch, TURN, 6);
+    for partition in node.partitions.all_hosted() {
+        *partition.shared.range.write() = HashRange::around(0, 0);
+    }
+    remote.put_back(&Vec::from_iter(
+        found.items.iter().map(|it| it.token().to_owned()),
+    ));
+    assert_eq!(told.freed.lock().len(), 6);
 }
 
 #[tokio::test(start_paused = true)]
