@@ -242,7 +242,7 @@ impl Cluster<'_> {
             Some(Obstacle::NoRoom(node)) => format!("{} needs twice its size in free disk space; make room there", name(node)),
         };
         Err(Refused::NotNow(format!(
-            "partition {id} cannot be split now: {reason}"
+            "partition {id} cannot be split: {reason}"
         )))
     }
 

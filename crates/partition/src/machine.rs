@@ -122,6 +122,9 @@ impl Machine for PartitionMachine {
             return Ok(());
         }
         let count = batch.commands.len() as u64;
+        self.shared
+            .commands
+            .add(count, self.shared.clock.now().since(batch.now.at));
         let mut notifications = Notifications::default();
         let mut answers = Vec::new();
         let mut digest = apply_digest::ApplyDigest::default();
@@ -180,7 +183,6 @@ impl Machine for PartitionMachine {
         }
         self.metrics.entries.increment(1);
         self.metrics.commands.increment(count);
-        self.shared.commands.add(count);
         for (caller, reply) in answers {
             // The caller may have gone.
             drop(caller.send(if reply == Reply::Moved {

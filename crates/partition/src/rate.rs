@@ -3,6 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// Older commands are replayed by a replica that catches up, and are not its present load.
+const AGE_MAX: Duration = Duration::from_secs(5);
+
 /// A moving average, in which the last half minute counts most.
 #[derive(Debug, Default)]
 pub(crate) struct Rate {
@@ -11,8 +14,11 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    pub(crate) fn add(&self, count: u64) {
-        self.since_update.fetch_add(count, Ordering::Relaxed);
+    /// Counts commands that were proposed `age` ago.
+    pub(crate) fn add(&self, count: u64, age: Duration) {
+        if age <= AGE_MAX {
+            self.since_update.fetch_add(count, Ordering::Relaxed);
+        }
     }
 
     /// Must be called every few seconds, with the time since the last call.
@@ -44,10 +50,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rate_follows_the_load_and_ends_at_zero() {
+    fn the_rate_follows_the_load_without_replayed_commands() {
         let rate = Rate::default();
         let mut rates = [1_500, 3_000].into_iter().chain([0; 20]).map(|count| {
-            rate.add(count);
+            rate.add(count, Duration::ZERO);
+            rate.add(100_000, 2 * AGE_MAX);
             rate.update(Duration::from_secs(5));
             rate.per_second()
         });

@@ -84,7 +84,7 @@ pub enum Command {
     /// Drain, resume, decommission or replace a node
     #[command(subcommand)]
     Node(NodeCommand),
-    /// List partitions, or move their leadership
+    /// List and split partitions, or move their leadership
     #[command(subcommand)]
     Partition(PartitionCommand),
     /// Back up a running cluster into a directory, or verify a backup

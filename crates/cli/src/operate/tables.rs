@@ -103,6 +103,8 @@ pub(super) fn nodes<'a>(nodes: impl Iterator<Item = &'a wire::Node>) -> Document
 
 /// `longhaul partition list`.
 pub(super) fn partitions(cluster: &wire::Cluster) -> Document {
+    // Servers of release 0.2 report neither range, size nor load.
+    let known = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
     let rows = cluster.partitions.iter().map(|partition| {
         vec![
             partition.id.to_string(),
@@ -115,9 +117,13 @@ pub(super) fn partitions(cluster: &wire::Cluster) -> Document {
                 false => names(cluster, &partition.wanted),
             },
             movement(cluster, partition),
-            range(partition).unwrap_or_else(|| "-".to_owned()),
-            text::bytes(partition.bytes),
-            partition.commands_per_second.to_string(),
+            known(range(partition)),
+            known(partition.range.map(|_| text::bytes(partition.bytes))),
+            known(
+                partition
+                    .range
+                    .map(|_| partition.commands_per_second.to_string()),
+            ),
         ]
     });
     let heading = [
