@@ -15,7 +15,6 @@ mod host;
 mod nemesis;
 mod network;
 mod operator;
-mod panics;
 mod peer_port;
 mod placement;
 mod plan;

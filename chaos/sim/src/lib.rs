@@ -24,6 +24,7 @@ mod idleness;
 pub mod invariants;
 mod node;
 pub mod orchestrations;
+mod panics;
 pub mod plan;
 pub mod randomness;
 mod replay;

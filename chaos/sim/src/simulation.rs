@@ -10,13 +10,14 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use longhaul_node::peer_port::NoPeerPort;
-use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
+use tokio::runtime::{Builder, RngSeed, Runtime};
 use tokio::time::{Instant, timeout};
 
 use crate::clients::{self, Client};
 use crate::idleness;
 use crate::node::{self, Boot, Faults, Node};
 use crate::orchestrations::child_id;
+use crate::panics;
 use crate::plan::{CHILDREN_MAX, ClientScript, Plan};
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
@@ -60,6 +61,7 @@ pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
     if echo {
         eprintln!("{:#?}", simulation.world.plan());
     }
+    panics::watch();
     let states = simulation.run();
     let world = simulation.world;
     let (trace, moments) = world.trace();
@@ -139,6 +141,7 @@ impl Simulation {
 
     fn leave(&mut self, life: Life, ending: Ending) {
         drop(life);
+        panics::report(&self.world);
         self.world.note(TraceEvent::Down(ending));
         self.world.disk().left(ending, self.rng.roll());
         self.life += 1;
@@ -182,7 +185,6 @@ impl Life {
             .enable_time()
             .start_paused(true)
             .rng_seed(RngSeed::from_bytes(&rng.roll().to_le_bytes()))
-            .unhandled_panic(UnhandledPanic::ShutdownRuntime)
             .build()
             .expect("a runtime without threads");
         Self {

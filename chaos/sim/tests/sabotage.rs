@@ -35,7 +35,11 @@ fn a_disk_that_only_says_it_syncs() {
 
 #[test]
 fn a_store_that_loses_rows() {
-    check(Sabotage::LeakyStore, &LOSS);
+    // The engine's own assertions may notice the loss first.
+    check(
+        Sabotage::LeakyStore,
+        &[&LOSS[..], &["nothing panics"]].concat(),
+    );
 }
 
 #[test]

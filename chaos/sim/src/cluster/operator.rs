@@ -114,10 +114,13 @@ impl Simulation {
             member.state.may_hold() && matches!(contacts.get(node), Some(Contact::Up(_)))
         });
         let mut spare = usable.count().saturating_sub(self.plan.replicas);
-        // A node that is not a member yet reaches the cluster only through the listed nodes.
+        // A node that is not a member yet knows only the addresses of the listed nodes, so one of these has to stay.
         let staying = self.staying();
         let is_joining = |it: &Host| staying.contains(&it.id) && !it.has_been_up;
-        let needs_listed = self.hosts.iter().any(is_joining);
+        let is_reachable =
+            |it: &Host| staying.contains(&it.id) && it.has_been_up && it.id.0 <= self.plan.nodes;
+        let needs_listed =
+            self.hosts.iter().any(is_joining) && !self.hosts.iter().any(is_reachable);
         for (host, &state) in &self.operator.states {
             if state == MemberState::Leaving && needs_listed && host.0 <= self.plan.nodes {
                 continue;

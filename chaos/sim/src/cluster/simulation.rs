@@ -13,12 +13,12 @@ use super::host::{self, Host, State};
 use super::nemesis::Nemesis;
 use super::network::{HostId, Net};
 use super::operator::Operator;
-use super::panics;
 use super::plan::{ClusterPlan, Trouble};
 use super::process::Process;
 use crate::Outcome;
 use crate::clients::Client;
 use crate::clock::{SimClock, TrueTime};
+use crate::panics;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 use crate::script_progress::Stories;
@@ -208,9 +208,7 @@ impl Simulation {
     }
 
     fn look_after_everything(&mut self) {
-        if let Some(panicked) = panics::seen() {
-            self.world.broken("nothing panics", panicked);
-        }
+        panics::report(&self.world);
         self.net.break_stalled(self.now);
         for number in 0..self.hosts.len() {
             self.look_after(number);

@@ -4,12 +4,14 @@ use std::cell::RefCell;
 use std::panic;
 use std::sync::Once;
 
+use crate::world::World;
+
 thread_local! {
     static FIRST: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Forgets the panic seen on this thread. From now on panics are recorded.
-pub(super) fn watch() {
+pub(crate) fn watch() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = panic::take_hook();
@@ -23,7 +25,9 @@ pub(super) fn watch() {
     FIRST.set(None);
 }
 
-/// Returns the first panic on this thread.
-pub(super) fn seen() -> Option<String> {
-    FIRST.with_borrow(Clone::clone)
+/// Reports the first panic on this thread as a broken promise.
+pub(crate) fn report(world: &World) {
+    if let Some(panicked) = FIRST.with_borrow(Clone::clone) {
+        world.broken("nothing panics", panicked);
+    }
 }
