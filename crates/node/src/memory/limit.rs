@@ -13,6 +13,9 @@ use rustix::process::{Resource, getrlimit};
 /// allocators take the rest.
 const DATA_IN_ADDRESS_SPACE: u64 = 3;
 
+/// The limit of a process that cannot find out its own, for example because `/proc` is not mounted.
+const ASSUMED: u64 = 2 << 30;
+
 /// Where the control groups are mounted.
 const GROUPS: &str = "/sys/fs/cgroup";
 
@@ -21,11 +24,16 @@ pub(super) fn of_process() -> u64 {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let address_space = getrlimit(Resource::As).current;
     let limits = [
-        kib_after(&read("/proc/meminfo"), "MemTotal:"),
+        Some(of_machine(&read("/proc/meminfo"))),
         of_groups(Path::new(GROUPS), &read("/proc/self/cgroup")),
         address_space.map(|limit| limit / DATA_IN_ADDRESS_SPACE),
     ];
-    limits.into_iter().flatten().min().unwrap_or(u64::MAX)
+    limits.into_iter().flatten().min().unwrap_or(ASSUMED)
+}
+
+/// Returns the memory of the machine. `table` is the content of `/proc/meminfo`.
+fn of_machine(table: &str) -> u64 {
+    kib_after(table, "MemTotal:").unwrap_or(ASSUMED)
 }
 
 /// Returns the value of `name` in a table such as `/proc/meminfo`, in bytes.
@@ -116,6 +124,12 @@ mod tests {
             "5:cpu,cpuacct:/docker/a1\n4:memory:/docker/a1\n1:name=systemd:/docker/a1\n";
         assert_eq!(of_groups(root.path(), membership), Some(256 << 20));
         assert_eq!(of_groups(root.path(), "5:cpu:/\n"), None);
+    }
+
+    #[test]
+    fn a_machine_without_proc_has_a_limit() {
+        assert_eq!(of_machine("MemTotal:  8388608 kB\n"), 8 << 30);
+        assert_eq!(of_machine(""), 2 << 30);
     }
 
     #[test]
