@@ -100,9 +100,11 @@ impl Observed<'_> {
             .filter(|it| it.state() != NodeState::Leaving)
             .count();
         let partitions = self.cluster.partitions.len();
-        let (severity, effect) = if nodes > partitions {
+        // With as many nodes as replicas, each node has all the data and does most of the work, whichever leads.
+        let has_grown = nodes > self.cluster.replicas as usize;
+        let (severity, effect) = if has_grown && nodes > partitions {
             (Severity::Warning, "some nodes lead none")
-        } else if nodes * 2 > partitions && nodes > self.cluster.replicas as usize {
+        } else if has_grown && nodes * 2 > partitions {
             (Severity::Note, "further nodes add little")
         } else {
             return None;

@@ -224,6 +224,7 @@ fn a_cluster_that_has_outgrown_its_partitions_is_told_how_to_get_more() {
         )
     };
     assert_eq!((found(3, 4), found(4, 8)), (vec![], vec![]));
+    assert_eq!(found(3, 1), []);
     assert_eq!(found(5, 8)[0].0, Note);
     let (severity, what, advice) = found(12, 8).remove(0);
     assert_eq!(

@@ -268,7 +268,7 @@ async fn health_is_that_of_the_cluster_and_of_this_nodes_disk() {
         .map(|it| it.kind)
         .filter(|kind| kind != "disk-nearly-full")
         .collect();
-    assert_eq!(kinds, ["replica-down", "node-down", "few-partitions"]);
+    assert_eq!(kinds, ["replica-down", "node-down"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -65,7 +65,9 @@ def test_a_drained_node_is_resumed_and_a_lost_one_replaced(nodes: list[Node]):
     new.start()
     succeeds(first, f"{command} --wait")
     succeeds(first, "longhaul cluster wait")
-    succeeds(first, "longhaul cluster health")
+    findings = json.loads(first.cli("longhaul cluster health -o json").stdout).get("findings", [])
+    # The disk is that of the machine that runs the test.
+    assert [it for it in findings if it["severity"] != "note" and it["kind"] != "disk-nearly-full"] == []
     for node in nodes:
         alarming = [line for line in node.log_tail(10**6).splitlines() if re.search(r"\b(WARN|ERROR)\b", line)]
         assert len(alarming) <= 5, "\n".join(alarming)
