@@ -116,7 +116,7 @@ impl Simulation {
         let mut spare = usable.count().saturating_sub(self.plan.replicas);
         // A node that is not a member yet knows only the addresses of the listed nodes, so one of these has to stay.
         let staying = self.staying();
-        let is_joining = |it: &Host| staying.contains(&it.id) && !it.has_been_up;
+        let is_joining = |it: &Host| !it.is_retired() && !it.has_been_up;
         let is_reachable =
             |it: &Host| staying.contains(&it.id) && it.has_been_up && it.id.0 <= self.plan.nodes;
         let needs_listed =
