@@ -100,7 +100,7 @@ impl Observed<'_> {
             .filter(|it| it.state() != NodeState::Leaving)
             .count();
         let partitions = self.cluster.partitions.len();
-        // With as many nodes as replicas, each node has all the data and does most of the work, whichever leads.
+        // With as many nodes as replicas, each node has all the data and does most of the work, regardless of the leaders.
         let has_grown = nodes > self.cluster.replicas as usize;
         let (severity, effect) = if has_grown && nodes > partitions {
             (Severity::Warning, "some nodes lead none")
