@@ -21,7 +21,9 @@ mod plan;
 mod process;
 mod quiescence;
 mod simulation;
+mod task_queues;
 
 pub use costs::{Costs, costs};
 pub use plan::Trouble;
 pub use simulation::{has_trouble, run};
+pub use task_queues::{Counted, run_limited};

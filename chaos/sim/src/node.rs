@@ -201,6 +201,9 @@ fn components(world: &World, process: ProcessId, usual: Components) -> Component
         outbox_transport: Box::new(move |router| {
             sabotage::cluster::outbox_transport(sabotage, router.outbox_transport())
         }),
+        limiter_transport: Box::new(move |router| {
+            sabotage::limiter::transport(sabotage, router.limiter_transport())
+        }),
         ..usual
     }
 }

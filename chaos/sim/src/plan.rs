@@ -53,6 +53,8 @@ pub struct Plan {
     pub entities: Vec<String>,
     /// Retention period of ended instances, which is applied at the end of the run.
     pub retention: Duration,
+    /// The limits of a task queue that the workers check.
+    pub counted_limits: Option<longhaul_limiter::Limits>,
     /// Whether turns are handed out before their messages are committed.
     pub early_turns: bool,
     /// Whether that is done although their answers may become stale.
@@ -237,6 +239,7 @@ impl Plan {
             stories,
             entities,
             retention: rng.millis(0, 20_000),
+            counted_limits: None,
             early_turns: rng.percent(80),
             risks_stale_early_turns: rng.percent(50),
             rebuild_page: rng.pick(&[1, 2, 512]),

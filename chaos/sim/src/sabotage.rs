@@ -3,6 +3,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod controller;
+pub(crate) mod limiter;
 mod splits;
 
 use std::io;
@@ -80,6 +81,10 @@ pub enum Sabotage {
     ChildForgetsReceived,
     /// The child of a split misses that rows were removed after they were copied.
     ChildKeepsRemovedRows,
+    /// A leader opens its session with the limiter without saying how much of the limits it uses.
+    SessionOpensEmpty,
+    /// A leader gets each permit twice.
+    PermitsTwice,
     /// A node that has lost everything comes back under its old id.
     ReusedNodeId,
     /// Every replica is a Raft group of its own.

@@ -8,6 +8,17 @@ use longhaul_types::Timestamp;
 use crate::history::{Entry, Operation};
 use crate::world::ProcessId;
 
+/// An event that counts against a limit of a task queue.
+#[derive(Clone, Debug)]
+pub enum AtWorker {
+    /// A work item arrives, this long after the start of the run.
+    ItemArrives(std::time::Duration),
+    /// An activity of this instance begins.
+    ActivityBegins(String),
+    /// An activity has ended, or its process.
+    ActivityEnds,
+}
+
 /// An event of a run.
 #[derive(Clone, Debug)]
 pub enum TraceEvent {
@@ -197,6 +208,8 @@ pub enum TraceEvent {
         /// Number of the delivery.
         delivery: u64,
     },
+    /// An event that a worker counts in a run with a task queue.
+    AtWorker(AtWorker),
     /// A worker mishandles an item, or loses its stream.
     Setback(Setback),
     /// A process in a cluster leads a partition.

@@ -19,7 +19,7 @@ use crate::history::{self, Entry};
 use crate::orchestrations;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
-use crate::trace_event::{Setback, TraceEvent};
+use crate::trace_event::{AtWorker, Setback, TraceEvent};
 use crate::world::{HUB, World};
 
 use worker_transport::{Delivery, Handed, HandedTurn, Item, OrchestrationStep, Word};
@@ -92,6 +92,8 @@ impl Worker {
                 token,
                 item,
             } = handed;
+            let now = self.world.clock().elapsed();
+            count(&self.world, AtWorker::ItemArrives(now));
             match item {
                 Item::Turn(turn) => {
                     tokio::spawn(handler.orchestrate(Turn::new(delivery, token, turn)));
@@ -100,7 +102,8 @@ impl Worker {
                     tokio::spawn(handler.operate(delivery, token, batch));
                 }
                 Item::Activity(activity) => {
-                    tokio::spawn(handler.act(delivery, token, activity.input));
+                    let running = RunningActivity::begin(&self.world, activity.instance);
+                    tokio::spawn(handler.act(delivery, token, activity.input, running));
                 }
             }
         }
@@ -208,9 +211,16 @@ impl Worker {
             .await;
     }
 
-    async fn act(mut self, delivery: Delivery, token: String, input: String) {
+    async fn act(
+        mut self,
+        delivery: Delivery,
+        token: String,
+        input: String,
+        running: RunningActivity,
+    ) {
         let manner = self.manner();
         self.think().await;
+        drop(running);
         match manner {
             Manner::GivesBack(delay) => {
                 return self
@@ -346,6 +356,28 @@ impl Worker {
             _ => return tokio::task::yield_now().await,
         };
         tokio::time::sleep(time).await;
+    }
+}
+
+fn count(world: &World, event: AtWorker) {
+    if world.plan().counted_limits.is_some() {
+        world.note(TraceEvent::AtWorker(event));
+    }
+}
+
+/// Counts an activity until it is dropped, which also happens at the end of its process.
+struct RunningActivity(World);
+
+impl RunningActivity {
+    fn begin(world: &World, instance: String) -> Self {
+        count(world, AtWorker::ActivityBegins(instance));
+        Self(world.clone())
+    }
+}
+
+impl Drop for RunningActivity {
+    fn drop(&mut self) {
+        count(&self.0, AtWorker::ActivityEnds);
     }
 }
 

@@ -8,6 +8,9 @@ use longhaul_sim::{Sabotage, cluster};
 /// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
 const SEEDS: u64 = 200;
 
+/// The same for the runs with a task queue.
+const LIMITED_SEEDS: u64 = 32;
+
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
 const REMEMBERED: [u64; 6] = [
     57, // A lost replica was never replaced, because another replica of its partition was to move first.
@@ -87,6 +90,22 @@ fn every_promise_is_kept() {
         seeds.retain(|seed| cluster::has_trouble(*seed, &[cluster::Trouble::Split]));
     }
     expect_kept(cluster::run, &seeds, SEEDS, &MUST_HAPPEN);
+}
+
+#[test]
+fn every_promise_is_kept_in_a_task_queue() {
+    let must_happen = [
+        "leadership transferred",
+        "partition split",
+        "killed",
+        "isolated",
+    ];
+    expect_kept(
+        cluster::run_limited,
+        &seeds(LIMITED_SEEDS),
+        LIMITED_SEEDS,
+        &must_happen,
+    );
 }
 
 #[test]

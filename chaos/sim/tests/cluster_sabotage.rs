@@ -3,7 +3,7 @@
 mod common;
 
 use common::expect_caught;
-use longhaul_sim::cluster::Trouble;
+use longhaul_sim::cluster::{Counted, Trouble};
 use longhaul_sim::{Sabotage, cluster};
 
 /// Promises of which one is broken when something durable or acknowledged is lost.
@@ -170,4 +170,28 @@ fn a_controller_that_lets_a_draining_node_lead() {
 #[test]
 fn a_controller_that_never_lets_a_node_leave() {
     check_controller(Sabotage::NodeNeverLeaves, Trouble::Move);
+}
+
+/// Expects that a bug between the leaders and the limiter lets the workers count more than a limit.
+fn check_limit(sabotage: Sabotage, counted: Counted, promise: &str) {
+    let seeds = (0..SEEDS).filter(|seed| Counted::of(*seed) == counted);
+    expect_caught(cluster::run_limited, seeds, sabotage, &[promise]);
+}
+
+#[test]
+fn a_leader_that_hides_its_activities_from_the_limiter() {
+    let promise = "the concurrency of a task queue holds";
+    check_limit(Sabotage::SessionOpensEmpty, Counted::Concurrency, promise);
+}
+
+#[test]
+fn a_leader_that_hides_its_instances_from_the_limiter() {
+    let promise = "the limit for the instances of a task queue holds";
+    check_limit(Sabotage::SessionOpensEmpty, Counted::Instances, promise);
+}
+
+#[test]
+fn permits_that_are_used_twice() {
+    let promise = "the rate of a task queue holds";
+    check_limit(Sabotage::PermitsTwice, Counted::Rate, promise);
 }

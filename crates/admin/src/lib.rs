@@ -27,6 +27,7 @@ mod nodes;
 mod preconditions;
 mod recent_stats;
 mod service;
+mod task_queues;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -22,7 +22,7 @@ use super::nodes::Nodes;
 use super::preconditions::{self, NodeRef, Refused};
 use super::view::ClusterView;
 use super::work_findings::{self, FAILING_WINDOW};
-use super::{health, missing_nodes};
+use super::{health, missing_nodes, task_queues};
 use crate::recent_stats;
 
 /// How long read-only requests wait for a majority before they use this node's copy of the catalog.
@@ -91,6 +91,11 @@ impl Service {
             tokio::join!(self.work.of_nodes(nodes, 0), self.series(nodes, request));
         let mut findings = work_findings::findings(&work, &names, self.nodes.clock_ms());
         findings.extend(work_findings::failing(&series.failing, &names));
+        findings.extend(task_queues::findings(
+            &catalog,
+            &work,
+            self.nodes.clock_ms(),
+        ));
         findings
     }
 

@@ -1,11 +1,13 @@
 //! Lists connected workers and waiting work items: those of this node, and merged from all nodes.
 
 use longhaul_partition::{
-    Backlog, Filters, NameFilter, Partitions, StreamView, WorkKind, WorkSelector,
+    Backlog, Filters, HeldWork, NameFilter, Partitions, StreamView, WorkKind, WorkSelector,
 };
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
 use longhaul_types::{HubId, Timestamp};
+
+use super::task_queues;
 
 /// Returns the worker streams that are connected to this node, and the backlog of the partitions that it leads.
 pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::Work {
@@ -22,6 +24,9 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
             work.partitions.push(partition.id().0.into());
             work.changes += partition.changes(hub).unwrap_or(0);
             work.waiting.extend(backlog.into_iter().map(waiting));
+        }
+        if let Some(figures) = partition.task_queue_figures(hub) {
+            task_queues::add_partition(&mut work, figures, &partitions.map());
         }
     }
     work
@@ -40,6 +45,7 @@ pub(super) fn together(
         all.streams.extend(work.streams);
         all.partitions.extend(work.partitions);
         all.changes += work.changes;
+        task_queues::merge(&mut all, work.queues, work.limiters, work.unknown_queues);
         for row in work.waiting {
             let known = all.waiting.iter_mut().find(|known| is_alike(known, &row));
             match known {
@@ -51,6 +57,7 @@ pub(super) fn together(
     all.partitions.sort_unstable();
     // While leadership moves, two nodes may list the same partition.
     all.partitions.dedup();
+    task_queues::count_room_as_queued(&mut all);
     all
 }
 
@@ -91,12 +98,25 @@ fn add(known: &mut wire::WaitingWork, more: wire::WaitingWork) {
     known.delayed += more.delayed;
     known.parked += more.parked;
     known.repeated += more.repeated;
+    add_held(&mut known.held, more.held);
     if known.repeated_instance < more.repeated_instance {
         known.repeated_instance = more.repeated_instance;
     }
     if more.oldest_ms != 0 && (known.oldest_ms == 0 || more.oldest_ms < known.oldest_ms) {
         known.oldest_ms = more.oldest_ms;
         known.oldest_instance = more.oldest_instance;
+    }
+}
+
+fn add_held(known: &mut Vec<wire::HeldWork>, more: impl IntoIterator<Item = wire::HeldWork>) {
+    for held in more.into_iter().filter(|it| it.items > 0) {
+        match known
+            .iter_mut()
+            .find(|it| (&it.queue, it.need) == (&held.queue, held.need))
+        {
+            Some(known) => known.items += held.items,
+            None => known.push(held),
+        }
     }
 }
 
@@ -139,7 +159,14 @@ fn waiting(backlog: Backlog) -> wire::WaitingWork {
         Some((since, instance)) => (milliseconds(since), instance.as_str().to_owned()),
         None => (0, String::new()),
     };
+    let held = backlog.held.into_iter().map(|HeldWork { by, items }| {
+        let (queue, need) = by.map_or((String::new(), 0), |(queue, need)| {
+            (queue.to_string(), need as u32)
+        });
+        wire::HeldWork { queue, need, items }
+    });
     wire::WaitingWork {
+        held: held.collect(),
         hub_id: backlog.hub.0,
         kind: backlog.kind as u32,
         name: backlog.name.to_string(),
@@ -158,7 +185,7 @@ fn waiting(backlog: Backlog) -> wire::WaitingWork {
     }
 }
 
-fn milliseconds(at: Timestamp) -> u64 {
+pub(super) fn milliseconds(at: Timestamp) -> u64 {
     super::view::milliseconds(at.since(Timestamp::EPOCH))
 }
 

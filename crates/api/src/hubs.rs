@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Status, StatusCounts};
+use crate::{Pause, Status, StatusCounts};
 
 /// Figures of a task hub.
 #[skip_serializing_none]
@@ -39,6 +39,9 @@ pub struct Hub {
     pub payload_bytes: Option<u64>,
     /// Whether the caller can create and delete task hubs, given the rights.
     pub manageable: bool,
+    /// Present while none of its work is handed out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause: Option<Pause>,
 }
 
 /// Retention of ended instances.

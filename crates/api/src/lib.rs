@@ -19,6 +19,7 @@ mod live;
 mod orchestrations;
 mod overview;
 mod path;
+mod queues;
 mod schedules;
 mod shell;
 mod time;
@@ -60,6 +61,10 @@ pub use overview::{
     FailingName, Finding, Health, OldestWork, Overview, OverviewPoint, Series, Severity,
 };
 pub use path::encoded;
+pub use queues::{
+    Pause, PauseRequest, Queue, QueueSettings, Queues, QueuesChanged, QueuesRequest, Tenant,
+    TenantSettings, Tenants,
+};
 pub use schedules::{Schedule, ScheduleActions, ScheduleStatus};
 pub use shell::{command_for, shell_word};
 pub use time::{InvalidTime, Time};

@@ -106,6 +106,10 @@ pub enum ReasonKind {
     Retrying,
     /// This happened too often in a row, so the work item is retried only rarely.
     Parked,
+    /// A limit of its task queue holds the work item back.
+    Limited,
+    /// The task queue of the work item is paused, or its task hub.
+    Paused,
     /// The start is scheduled for later.
     ScheduledStart,
     /// A timer.

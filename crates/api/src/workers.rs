@@ -123,6 +123,8 @@ pub struct BacklogRow {
     pub version: Option<String>,
     /// Number of work items that wait for a worker.
     pub queued: u64,
+    /// Number of further work items that a limit or a pause holds back; absent if there are none.
+    pub held: Option<u64>,
     /// Number of work items that are leased to workers.
     pub out: u64,
     /// Number of work items that a worker returned, or that were lost with a worker, and that are offered again later.

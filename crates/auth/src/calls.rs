@@ -153,6 +153,10 @@ const OWN: Rule = Needs::cluster(&[Right::Own]).audited(Always);
 const ADD_EVENTS: Rule = Needs::hub(&[Right::Start, Right::Manage])
     .by_content()
     .audited(IfItChanges);
+/// Those who manage a task hub may stop its work, but not change its limits.
+const PAUSE: Rule = MANAGE.needs.or_cluster(Right::Operate).audited(Always);
+/// The settings and numbers of task queues.
+const QUEUES: Rule = READ.needs.or_cluster(Right::Observe).audited(IfRefused);
 /// Numbers without payloads.
 const NUMBERS: Rule = Needs::hub(&[Right::Read, Right::Work])
     .or_cluster(Right::Observe)

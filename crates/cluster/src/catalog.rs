@@ -1,8 +1,8 @@
 //! The catalog: the state on which all nodes of the cluster agree, and the commands that change it.
 //!
 //! A command whose effect is in place already changes nothing and gets the same reply, so a caller that lost a reply
-//! can send the command again. The exception is [`Command::RecreateHub`]: the meta group recognises its repetition by
-//! the id of the request.
+//! can send the command again. The exceptions are [`Command::RecreateHub`] and [`Command::ChangeQueues`]: the meta
+//! group recognises their repetition by the id of the request.
 
 mod hubs;
 mod keys;
@@ -13,6 +13,7 @@ mod splits;
 mod tests;
 
 use longhaul_auth::{KeyId, KeyRecord, Revoke, RevokeKind};
+use longhaul_limiter::Change;
 use longhaul_types::{HubId, HubName, NodeId, PartitionCount, PartitionId, PartitionMap};
 
 pub use hubs::{Hub, HubSetting, HubSettings, Hubs, Keep};
@@ -130,6 +131,15 @@ pub enum Command {
     Revoke(Revoke),
     /// Changes a setting of a task hub. Needs version 6 in [`Catalog::protocol`].
     SetHub(HubName, HubSetting),
+    /// Changes the task queues of a task hub. Needs version 6 in [`Catalog::protocol`].
+    ChangeQueues {
+        /// The task hub.
+        hub: HubName,
+        /// The revision of its task queues from which the change was computed; `None` for any.
+        base: Option<u64>,
+        /// The change.
+        change: Change,
+    },
     /// Begins a split. This command and the three below need version 6 in [`Catalog::protocol`].
     BeginSplit(Split),
     /// Ends a split, because the child has a leader.
@@ -217,6 +227,12 @@ pub enum Refusal {
     /// The number of lock-outs, or of recent sign-outs, has reached its limit.
     #[error("the cluster remembers {max} lock-outs or sign-outs already; let some in again, or end all sessions", max = longhaul_auth::REVOCATIONS_MAX)]
     RevocationsFull,
+    /// Another change of the task queues has come first, or their task hub was deleted.
+    #[error("the task queues have changed since this command was decided")]
+    QueuesChanged,
+    /// The number of task queues has reached its limit.
+    #[error("a cluster has at most {max} task queues", max = longhaul_limiter::QUEUES_MAX)]
+    QueuesFull,
 }
 
 /// The version of the protocol from which on controllers start from the present placement, and choose among the moves.
@@ -313,6 +329,10 @@ impl Catalog {
                 self.hubs.set(&name, setting);
                 Ok(Reply::Done)
             }
+            Command::ChangeQueues { hub, base, change } => self
+                .hubs
+                .change_queues(&hub, base, change)
+                .map(|()| Reply::Done),
             Command::PutKey(key) => self.keys.put(key).map(|()| Reply::Done),
             Command::RemoveKey(id) => {
                 self.keys.remove(&id);
@@ -336,7 +356,7 @@ impl Catalog {
         outcome.unwrap_or_else(Reply::Refused)
     }
 
-    /// Returns the commands that give another cluster with the same task hubs the keys, lock-outs and settings of this one.
+    /// Returns the commands that give another cluster with the same task hubs the keys, lock-outs, settings and task queues of this one.
     /// Sign-outs are left out, because sessions are valid only in the cluster that has issued them.
     #[must_use]
     pub fn keys_and_settings(&self) -> Vec<Command> {
@@ -355,7 +375,13 @@ impl Catalog {
             changes.map(|setting| Command::SetHub(hub.name.clone(), setting))
         });
         let commands = protocol.into_iter().chain(keys).chain(lock_outs);
-        commands.chain(settings).collect()
+        let queues = self.hubs.list().filter(|hub| !hub.queues.is_empty());
+        let queues = queues.map(|hub| Command::ChangeQueues {
+            hub: hub.name.clone(),
+            base: None,
+            change: hub.queues.content(),
+        });
+        commands.chain(settings).chain(queues).collect()
     }
 
     /// Returns [`Catalog::plans`] with their partitions.

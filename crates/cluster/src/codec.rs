@@ -6,6 +6,7 @@
 //! state.rs     the catalog, its file, and the position in the log
 //! hubs.rs      task hubs, which are part of commands and of the state
 //! keys.rs      keys, which are part of both, too
+//! queues.rs    task queues, likewise
 //! control.rs   messages that are sent and never stored
 //! ```
 
@@ -13,6 +14,7 @@ mod command;
 mod control;
 mod hubs;
 mod keys;
+mod queues;
 mod reply;
 mod state;
 #[cfg(test)]

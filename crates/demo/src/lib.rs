@@ -31,6 +31,7 @@ pub const GUIDE: &str = "  A demo shop runs in the task hub demo. Open that hub 
   4. See why orders have failed      longhaul instance causes -H demo
   5. Retry them                      longhaul batch create --op rewind -q 'name:order status:failed' --yes --wait -H demo
   6. Find the missing worker         longhaul instance why audit -H demo
+  7. See the limits for the bank     longhaul queue list -H demo
 
   Then kill the server and start it again: unless it is --ephemeral, every order continues where it was.
 ";

@@ -33,6 +33,7 @@ mod json;
 mod late;
 mod load;
 mod permissions;
+mod queues;
 mod recent_failures;
 mod refusal;
 mod render;

@@ -11,6 +11,7 @@ use longhaul_api::{
     OverviewPoint, Severity, StatusCounts, Time,
 };
 use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::{Clock, RetentionAges};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
@@ -108,6 +109,20 @@ pub trait Hubs: Send + Sync + 'static {
         name: HubName,
         change: &longhaul_api::HubChange,
     ) -> BoxFuture<'static, Result<(), HubRefusal>>;
+
+    /// Returns the task queues of a task hub, with all changes that were committed before the call.
+    fn newest_queues(
+        &self,
+        name: HubName,
+    ) -> BoxFuture<'static, Result<Arc<HubQueues>, HubRefusal>>;
+
+    /// Changes them if they still have the revision `base`. Returns whether they had.
+    fn change_queues(
+        &self,
+        name: HubName,
+        base: u64,
+        change: Change,
+    ) -> BoxFuture<'static, Result<bool, HubRefusal>>;
 
     /// Deletes a task hub, even if clients may not delete any.
     fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubRefusal>>;
@@ -244,6 +259,11 @@ impl Dashboard {
 
     pub(crate) fn hubs(&self) -> &dyn Hubs {
         &*self.0.setup.hubs
+    }
+
+    /// Returns the task queues of a task hub, as this node knows them.
+    pub(crate) fn queues(&self, hub: HubId) -> Arc<HubQueues> {
+        self.router().partitions().task_queues().of(hub)
     }
 
     pub(crate) fn accounts(&self) -> &dyn Accounts {

@@ -8,7 +8,7 @@ use longhaul_cluster::controller;
 use longhaul_config::Config;
 use longhaul_engine::FeatureLevel;
 use longhaul_frontend::{CompletionContext, Limits, PayloadLimits, RemoteEncoder};
-use longhaul_partition::{OutboxTransport, Partitions};
+use longhaul_partition::{LimiterTransport, OutboxTransport, Partitions};
 use longhaul_replication::{BlockingThread, GroupConfig, HeartbeatClock, RemoteConfig};
 use longhaul_routing::claims::Encoder;
 use longhaul_routing::{CompletionHandler, Router};
@@ -35,12 +35,14 @@ pub struct Components {
     /// Creates the protocol of workers for this node's partitions.
     pub worker_protocol: Box<CreateProtocol>,
     /// Returns the transport for messages between partitions.
-    pub outbox_transport: Box<CreateTransport>,
+    pub outbox_transport: Box<CreateTransport<dyn OutboxTransport>>,
+    /// Returns the transport for the calls to limiters.
+    pub limiter_transport: Box<CreateTransport<dyn LimiterTransport>>,
 }
 
 type CreateProtocol =
     dyn Fn(&Partitions, &PayloadLimits) -> WorkerProtocol + Send + std::marker::Sync;
-type CreateTransport = dyn Fn(&Router) -> Arc<dyn OutboxTransport> + Send + std::marker::Sync;
+type CreateTransport<T> = dyn Fn(&Router) -> Arc<T> + Send + std::marker::Sync;
 
 /// The messages of workers that are connected to other nodes.
 pub struct WorkerProtocol {
@@ -76,6 +78,7 @@ impl Components {
                 }),
             }),
             outbox_transport: Box::new(Router::outbox_transport),
+            limiter_transport: Box::new(Router::limiter_transport),
         }
     }
 }

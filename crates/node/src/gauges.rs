@@ -1,6 +1,7 @@
 //! Gauges of a node, updated whenever the metrics page is rendered.
 
 mod memory;
+mod task_queues;
 mod wal;
 mod work;
 

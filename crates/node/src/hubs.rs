@@ -8,6 +8,7 @@ pub(crate) mod deletion;
 pub(crate) mod payload_limits;
 pub(crate) mod retention;
 mod rpc;
+pub(crate) mod task_queues;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -80,9 +81,15 @@ pub enum HubError {
     },
     /// Some nodes run a release that does not know settings of hubs. Nothing has changed.
     #[error(
-        "task hubs can have settings of their own once all nodes run this release, without node.compatible_with"
+        "task hubs can have settings, task queues and pauses once all nodes run this release, without node.compatible_with"
     )]
     Upgrading,
+    /// The cluster has as many task queues as it can have. Nothing has changed.
+    #[error(
+        "a cluster has at most {} task queues; tenants divide the work of one",
+        longhaul_limiter::QUEUES_MAX
+    )]
+    QueuesFull,
     /// The cluster did not respond, or with an unexpected reply. The change may still take effect.
     #[error("the cluster has not answered: {0}")]
     Unavailable(String),
@@ -201,10 +208,7 @@ impl HubRegistry {
     /// # Errors
     /// [`HubError`].
     pub async fn set(&self, name: &HubName, setting: HubSetting) -> Result<(), HubError> {
-        // A cluster that has just been formed or upgraded records its level within a second.
-        let upgraded = self.seen(|catalog| upgrade::level(catalog) >= FeatureLevel::V0_3);
-        let upgraded = tokio::time::timeout(CATALOG_TIMEOUT, upgraded).await;
-        upgraded.map_err(|_| HubError::Upgrading)??;
+        self.upgraded().await?;
         self.decide(name, Command::SetHub(name.clone(), setting))
             .await?;
         let seen = self.seen(|catalog| {
@@ -215,6 +219,14 @@ impl HubRegistry {
         tokio::time::timeout(CATALOG_TIMEOUT, seen)
             .await
             .unwrap_or(Ok(()))
+    }
+
+    /// Fails unless all nodes run this release.
+    async fn upgraded(&self) -> Result<(), HubError> {
+        // A cluster that has just been formed or upgraded records its level within a second.
+        let upgraded = self.seen(|catalog| upgrade::level(catalog) >= FeatureLevel::V0_3);
+        let upgraded = tokio::time::timeout(CATALOG_TIMEOUT, upgraded).await;
+        upgraded.map_err(|_| HubError::Upgrading)?
     }
 
     /// Returns the settings that the hub called `name` has of its own.

@@ -24,7 +24,7 @@ use crate::component_configs::{Components, RETRY_TIMEOUT};
 use crate::data_dir::DataDir;
 use crate::files::Files;
 use crate::gauges::{HubNames, MemoryGauges, NodeGauges, WorkGauges};
-use crate::hubs::{Creation, HubError, HubRegistry, payload_limits};
+use crate::hubs::{Creation, HubError, HubRegistry, payload_limits, task_queues};
 use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, CatalogDecisions, Connections, Endpoints, Member, MetaParts};
@@ -156,6 +156,10 @@ impl Node {
             retry_timeout: RETRY_TIMEOUT,
             randomness: machine.randomness.clone(),
         });
+        task_queues::follow(&catalog, partitions.task_queues());
+        partitions
+            .task_queues()
+            .set_transport((components.limiter_transport)(&router));
         led.serve(partitions.clone());
         let upgrading = upgrade::finish_when_possible(
             catalog.clone(),
@@ -174,6 +178,7 @@ impl Node {
             .await?;
         let following = AbortOnDropHandle::new(tokio::spawn(replicas.follow(catalog.clone())));
         let hubs = hubs(config, CatalogDecisions::new(meta.clone(), catalog.clone())).await?;
+        task_queues::catch_up(&meta, partitions.task_queues()).await;
         let mut node = Self {
             id,
             hubs: Arc::new(hubs),

@@ -318,6 +318,7 @@ impl Partition {
     pub(crate) fn release_idle(&self) {
         self.with_deliveries(|dispatcher, _, now| {
             dispatcher.release_idle(now.at);
+            dispatcher.sweep_gates();
             Ok(())
         });
     }

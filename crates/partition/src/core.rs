@@ -22,6 +22,7 @@ use crate::outbox::OutboxTransport;
 use crate::proposer::Queue;
 use crate::rate::Rate;
 use crate::split::{KnownMap, Splitting};
+use crate::task_queues::TaskQueues;
 use crate::time::{PartitionTime, Reading};
 use crate::worker_streams::{Reminder, WeakWorkerStreams};
 
@@ -89,6 +90,9 @@ pub(crate) struct Shared {
     pub(crate) early_turns_dropped: metrics::Counter,
     pub(crate) timers_changed: Notify,
     pub(crate) outbox_changed: Notify,
+    pub(crate) task_queues: TaskQueues,
+    /// Wakes the job for task queues.
+    pub(crate) task_queues_changed: Notify,
     /// See [`Config::unwritten_bytes_max`].
     pub(crate) unwritten_bytes_max: AtomicU64,
     /// The current leader, as far as the tasks of this replica have followed. Closed when they have ended.
@@ -143,14 +147,14 @@ impl Shared {
             notifications,
         )?;
         let leader = core.leader.insert(leader);
-        leader
-            .read_page(
-                &mut core.tables,
-                self.config.rebuild_page,
-                self.now(),
-                notifications,
-            )
-            .map(drop)
+        leader.define(self.task_queues.all(), notifications);
+        leader.read_page(
+            &mut core.tables,
+            self.config.rebuild_page,
+            self.now(),
+            notifications,
+        )?;
+        leader.sort(&mut core.tables, notifications)
     }
 
     /// Uses other rows from now on. Returns the earlier tables, which should be dropped without the lock.
@@ -199,6 +203,9 @@ impl Shared {
         if notifications.outbox {
             self.outbox_changed.notify_one();
         }
+        if notifications.task_queues {
+            self.task_queues_changed.notify_one();
+        }
     }
 
     /// Wakes `factor` streams for each queued item. Returns whether more may be waiting.
@@ -226,7 +233,9 @@ impl Shared {
         let result = {
             let mut core = self.core.lock();
             let Core { tables, leader, .. } = &mut *core;
-            act(leader.as_mut()?, tables, &mut notifications)
+            let leader = leader.as_mut()?;
+            let result = act(leader, tables, &mut notifications);
+            result.and_then(|value| leader.sort(tables, &mut notifications).map(|()| value))
         };
         self.wake(notifications);
         match result {

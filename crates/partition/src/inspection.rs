@@ -10,7 +10,7 @@ use longhaul_engine::lists::{map, queue};
 use longhaul_engine::{Entity, InstanceKey, Now, Status, TableFault, Tables};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
 
-use crate::dispatch::{Backlog, DispatchStats, Dispatcher, ItemStatus};
+use crate::dispatch::{Backlog, DispatchStats, Dispatcher, Item, ItemStatus, ignored_priority};
 use crate::errors::ReadError;
 use crate::partition::Partition;
 use crate::timers::Timers;
@@ -218,7 +218,15 @@ impl Here<'_> {
                 version: activity.version.clone(),
                 scheduled_at: activity.scheduled_at,
                 standing: self
-                    .in_real_time(self.dispatcher.activity_standing(key, *seq, self.node)),
+                    .in_real_time(self.dispatcher.activity_standing(key, *seq, self.node))
+                    .map(|it| ItemStatus {
+                        ignored_priority: ignored_priority(
+                            &Item::Activity(key.clone(), *seq),
+                            instance,
+                            Some(activity),
+                        ),
+                        ..it
+                    }),
             });
         let time = self.now.of_instance(instance.turn_started_at);
         let ahead = time.since(self.now.real());
@@ -250,7 +258,12 @@ impl Here<'_> {
         Inspection {
             at: self.now.real(),
             record,
-            work: self.in_real_time(self.dispatcher.turn_standing(key, self.node)),
+            work: self
+                .in_real_time(self.dispatcher.turn_standing(key, self.node))
+                .map(|it| ItemStatus {
+                    ignored_priority: ignored_priority(&Item::Turn(key.clone()), instance, None),
+                    ..it
+                }),
             awaited,
             more,
         }

@@ -2,11 +2,12 @@
 //! work.
 
 mod rebuild;
+mod task_queues;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
 use longhaul_engine::{
@@ -16,7 +17,9 @@ use longhaul_engine::{
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
 use self::rebuild::Unread;
-use crate::dispatch::{Class, Delayed, Dispatcher, Offer, WorkKind};
+use crate::dispatch::{Class, Delayed, Dispatcher, Item, Offer, WorkKind};
+use crate::task_queues::Definitions;
+use crate::task_queues::limiters::Limiters;
 use crate::timers::{Alarm, By, Timers};
 use crate::waiters::Waiters;
 
@@ -44,6 +47,13 @@ pub(crate) struct Leader {
     withheld: Vec<Offer>,
     /// How far the partition's time was ahead of the real time when the time was last read.
     ahead: Duration,
+    /// The task queues that it follows.
+    pub(crate) definitions: Arc<Definitions>,
+    pub(crate) limiters: Limiters,
+    /// Number of its last session with any limiter.
+    pub(crate) last_session: u64,
+    /// When the job for task queues wakes up by itself.
+    pub(crate) next_tending: Option<Instant>,
 }
 
 /// Whether work from before a leadership may still be leased to workers.
@@ -61,6 +71,7 @@ pub(crate) struct Notifications {
     pub(crate) work: Vec<(HubId, WorkKind, Class)>,
     pub(crate) timers: bool,
     pub(crate) outbox: bool,
+    pub(crate) task_queues: bool,
 }
 
 /// The work item that a command completes, determined before the command is applied.
@@ -206,6 +217,9 @@ impl Leader {
                 let is_first = dialect.is_none()
                     && tables.instance(&key)?.is_some_and(|it| it.parent.is_none());
                 let class = Class::new(name, version, dialect).first(is_first);
+                let class = self
+                    .dispatcher
+                    .prioritize(tables, &Item::Turn(key.clone()), class)?;
                 self.dispatcher.offer_turn(key, class);
             }
             Effect::ActivityReady {
@@ -214,7 +228,7 @@ impl Leader {
                 name,
                 version,
             } => {
-                let class = activity_class(tables, &key, name, version)?;
+                let class = self.activity_class(tables, (&key, seq), name, version)?;
                 self.dispatcher.offer_activity(key, seq, class);
             }
             Effect::TimerArmed {
@@ -418,17 +432,20 @@ impl Leader {
         }
         notifications.work.extend(self.dispatcher.take_woken());
     }
-}
 
-/// Returns the class of an instance's activity. It is first work if the instance has had exactly one turn.
-fn activity_class(
-    tables: &mut dyn Tables,
-    key: &InstanceKey,
-    name: Arc<str>,
-    version: Option<Arc<str>>,
-) -> Result<Class, TableFault> {
-    let is_first = tables.instance(key)?.is_some_and(|it| it.turns == 1);
-    Ok(Class::new(name, version, None).first(is_first))
+    /// Returns the class of an instance's activity. It is first work if the instance has had exactly one turn.
+    fn activity_class(
+        &mut self,
+        tables: &mut dyn Tables,
+        (key, seq): (&InstanceKey, u64),
+        name: Arc<str>,
+        version: Option<Arc<str>>,
+    ) -> Result<Class, TableFault> {
+        let is_first = tables.instance(key)?.is_some_and(|it| it.turns == 1);
+        let class = Class::new(name, version, None).first(is_first);
+        self.dispatcher
+            .prioritize(tables, &Item::Activity(key.clone(), seq), class)
+    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //!                                                  │ effects, if this replica leads
 //!        WorkerStreams ◄── wakes ── Leader { Dispatcher, Timers, Waiters, outbox hints }
 //!              │ claim                                │
-//!           workers                           jobs: timers, outbox, checkpoints
+//!           workers                           jobs: timers, outbox, checkpoints, task queues
 //! ```
 //!
 //! The state of [`leader`](crate) is not replicated. It is built from the partition's state when leadership begins, and
@@ -40,6 +40,7 @@ mod replica;
 mod retention;
 mod split;
 mod takeover;
+mod task_queues;
 pub mod testing;
 mod time;
 mod timers;
@@ -54,10 +55,11 @@ pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
 pub use dispatch::{
     ANY_ENTITY, AbandonDelay, ActivityLease, Backlog, BatchLease, Capabilities, Claimed,
-    DispatchStats, EncodedItem, FailureSample, Filters, HubStats, Introduction, ItemLocation,
-    ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load, NameFilter, PartialTooLarge,
-    RECONNECT_MAX, StreamAddress, StreamLease, StreamLeases, StreamSpec, TerminalCounts, TurnLease,
-    Wait, WorkKind, WorkSelector, WorkStats, WorkerName,
+    DispatchStats, EncodedItem, FailureCause, FailureSample, Filters, HeldWork, HubStats,
+    Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load,
+    NameFilter, PartialTooLarge, QueueFigures, QueueStats, RECONNECT_MAX, StreamAddress,
+    StreamLease, StreamLeases, StreamSpec, TenantFigures, TerminalCounts, TurnLease, Urgency, Wait,
+    WorkKind, WorkSelector, WorkStats, WorkerName,
 };
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
@@ -65,6 +67,9 @@ pub use outbox::OutboxTransport;
 pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
 pub use retention::{RetentionAges, RetentionPolicy};
+pub use task_queues::{
+    Definitions, LimiterFigures, LimiterTransport, TaskQueueFigures, TaskQueues, limiter_hash,
+};
 pub use token_mac::TokenMac;
 pub use waiters::WaitFor;
 pub use worker_streams::{

@@ -171,6 +171,11 @@ impl Machine for PartitionMachine {
             if let Some(leader) = leader.as_mut().filter(|_| mine) {
                 leader.dispatcher.end_early(batch.number);
             }
+            if let Some(leader) = leader {
+                leader
+                    .sort(tables, &mut notifications)
+                    .map_err(MachineFault::new)?;
+            }
             self.outcome = digest.finish(tables.partition());
             self.follow_time(tables.partition().clock);
             tables.set_applied(storage_position(position));

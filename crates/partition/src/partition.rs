@@ -307,7 +307,11 @@ impl Partition {
     pub fn activity_lease_of(&self, key: &InstanceKey, task_id: i32) -> Option<ActivityLease> {
         self.begin_activity(key, |dispatcher| {
             dispatcher.note_worker_without_tokens(key.hub);
-            dispatcher.leased_activity(key, task_id)
+            let lease = dispatcher.leased_activity(key, task_id);
+            if lease.is_none() {
+                dispatcher.note_late_answer_of(key, task_id);
+            }
+            lease
         })
     }
 
@@ -509,6 +513,7 @@ impl Partition {
         let now = self.shared.now();
         let abandoned = self.shared.with_leader(|leader, tables, notifications| {
             if leader.dispatcher.lease_mut(lease).is_none() {
+                leader.dispatcher.note_late_answer(lease);
                 return Ok(false);
             }
             leader.dispatcher.time_is(now.at);

@@ -26,6 +26,7 @@ use crate::partition::Partition;
 use crate::proposer::Queue;
 use crate::rate::Rate;
 use crate::split::{KnownMap, Splitting};
+use crate::task_queues::TaskQueues;
 use crate::time::PartitionTime;
 use crate::worker_streams::{Reminder, WorkerStreams};
 
@@ -113,6 +114,7 @@ struct Directory {
     tokens: Tokens,
     allowed_level: Arc<Mutex<FeatureLevel>>,
     worker_streams: WorkerStreams,
+    task_queues: TaskQueues,
     hosted: RwLock<BTreeMap<PartitionId, Hosted>>,
     /// Held while replicas are started or stopped.
     changing: tokio::sync::Mutex<()>,
@@ -132,6 +134,7 @@ impl Partitions {
             tokens: Tokens::new(&setup.token_key),
             allowed_level: Arc::new(Mutex::new(setup.config.level)),
             worker_streams: WorkerStreams::default(),
+            task_queues: TaskQueues::default(),
             hosted: RwLock::default(),
             changing: tokio::sync::Mutex::default(),
             setup,
@@ -287,6 +290,12 @@ impl Partitions {
         &self.0.worker_streams
     }
 
+    /// Returns the task queues as this node knows them.
+    #[must_use]
+    pub fn task_queues(&self) -> &TaskQueues {
+        &self.0.task_queues
+    }
+
     /// Returns the lease of a completion token, or `None` if the token was not created for this hub
     /// and kind of work. The partition need not be hosted here.
     #[must_use]
@@ -385,6 +394,8 @@ impl Directory {
             early_turns_dropped: metrics::counter!("longhaul_early_turns_dropped_total"),
             timers_changed: Notify::new(),
             outbox_changed: Notify::new(),
+            task_queues: self.task_queues.clone(),
+            task_queues_changed: Notify::new(),
             unwritten_bytes_max: setup.config.unwritten_bytes_max.into(),
             leadership,
             on_fault: table_faults(setup.on_fault.clone()),

@@ -128,8 +128,16 @@ impl Proposer {
                 Err(error) => refused.push((caller, error)),
             }
         }
-        if let Some(leader) = &mut core.leader {
+        if let Core {
+            tables,
+            leader: Some(leader),
+            ..
+        } = &mut *core
+        {
             notifications.work = leader.dispatcher.take_woken();
+            if let Err(fault) = leader.sort(tables, &mut notifications) {
+                (shared.on_fault)(shared.id, fault);
+            }
         }
         drop(core);
         self.taken = taken;

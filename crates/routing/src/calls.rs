@@ -10,6 +10,7 @@ pub(crate) mod instances;
 mod pages;
 pub(crate) mod propose;
 pub(crate) mod queries;
+mod task_queues;
 
 use std::any::Any;
 
@@ -139,6 +140,10 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::RemoveHub(it) => of::<hubs::RemoveHub>(it),
         Request::Tombstones(it) => of::<blobs::Tombstones>(it),
         Request::NeededBlobs(it) => of::<blobs::FindNeededBlobs>(it),
+        Request::Report(it) => of::<task_queues::ReportUsage>(it),
+        Request::AwaitPermits(it) => of::<task_queues::AwaitPermits>(it),
+        Request::ConfirmQueues(it) => of::<task_queues::ConfirmQueues>(it),
+        Request::ListTenants(it) => of::<task_queues::ListTenants>(it),
     }
 }
 

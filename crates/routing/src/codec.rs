@@ -2,6 +2,7 @@
 
 mod failure;
 pub(crate) mod inspection;
+pub(crate) mod limiter;
 pub(crate) mod search;
 #[cfg(test)]
 mod tests;

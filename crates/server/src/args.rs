@@ -16,7 +16,7 @@ use longhaul_cli::WatchedHub;
 use longhaul_cli::kubernetes;
 use longhaul_cli::manage::{
     AuthCommand, BatchCommand, ContextCommand, DebugCommand, EntityCommand, HubCommand,
-    InstanceCommand, KeyCommand, ScheduleCommand, TailArgs, WorkerCommand,
+    InstanceCommand, KeyCommand, QueueCommand, ScheduleCommand, TailArgs, WorkerCommand,
 };
 use longhaul_cli::operate::{self, BackupCommand, NodeCommand, PartitionCommand};
 use longhaul_cli::probe::ProbeArgs;
@@ -65,6 +65,9 @@ pub enum Command {
     /// List, pause and resume schedules that were created with an SDK
     #[command(subcommand)]
     Schedule(ScheduleCommand),
+    /// Limit, order, pause and time out work with task queues
+    #[command(subcommand)]
+    Queue(QueueCommand),
     /// Run one operation on many instances, as a batch job
     #[command(subcommand)]
     Batch(BatchCommand),

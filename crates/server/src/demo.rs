@@ -1,10 +1,19 @@
 //! Connects the shop of `longhaul dev --demo` to the nodes.
 
 use std::io::Write;
+use std::time::Duration;
 
+use longhaul_cli::exit_code::Failure;
+use longhaul_cli::manage::Api;
+use longhaul_client::Endpoint;
 use longhaul_config::ListenAddress;
 use longhaul_config::{Config, Loaded};
 use longhaul_types::HubName;
+use serde_json::{Value, json};
+
+/// A new cluster refuses task queues until its nodes have agreed on a protocol version, so their creation is repeated.
+const ATTEMPTS: u32 = 40;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Adds the task hub of the demo to those that the nodes create.
 pub(crate) fn add_hub(loaded: &mut Loaded) {
@@ -26,8 +35,40 @@ pub(crate) fn start<'a>(nodes: impl IntoIterator<Item = &'a ListenAddress>) {
                 "  The commands find this server after: export LONGHAUL_ENDPOINT={url}\n\n"
             );
         }
+        if nth == 0 {
+            tokio::spawn(add_task_queue(url.clone()));
+        }
         tokio::spawn(longhaul_demo::run(url));
     }
     // Errors are ignored, because standard output may be closed.
     let _ = std::io::stdout().write_all(guide.as_bytes());
+}
+
+/// Limits the calls of the shop's bank, as its operator would.
+async fn add_task_queue(url: String) {
+    let Ok(endpoint) = Endpoint::new(&url) else {
+        return;
+    };
+    let endpoint = endpoint.with_task_hub(longhaul_demo::HUB);
+    for attempt in 1..=ATTEMPTS {
+        match create_unless_there(&endpoint).await {
+            Ok(()) => return,
+            Err(error) if attempt == ATTEMPTS => {
+                tracing::warn!(%error, "the demo cannot create its task queue");
+            }
+            Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
+        }
+    }
+}
+
+/// Leaves an existing task queue alone, because the user may have changed it.
+async fn create_unless_there(endpoint: &Endpoint) -> Result<(), Failure> {
+    let api = Api::of(endpoint)?;
+    let path = api.in_hub(&["queues", "payments"]);
+    if api.get::<Value>(&path, &[]).await.is_err() {
+        let settings =
+            json!({ "activities": ["charge", "refund"], "concurrency": 2, "rate": "5/s" });
+        api.post::<Value>(&path, &settings).await?;
+    }
+    Ok(())
 }

@@ -11,6 +11,7 @@ use longhaul_gateway::Gateway;
 use longhaul_gateway::auth::NodeAccounts;
 use longhaul_gateway::sdk_service::SdkService;
 use longhaul_http_api::{Api, Calls, Diagnose, HubRefusal, LateApi, OwnSettings, Settings, Setup};
+use longhaul_limiter::{Change, HubQueues};
 use longhaul_node::Node;
 use longhaul_node::data_dir::hex;
 use longhaul_node::hubs::{HubError, HubRegistry};
@@ -186,6 +187,30 @@ impl longhaul_http_api::Hubs for ShownHubs {
         .boxed()
     }
 
+    fn newest_queues(
+        &self,
+        name: HubName,
+    ) -> BoxFuture<'static, Result<Arc<HubQueues>, HubRefusal>> {
+        let registry = self.registry.clone();
+        async move { registry.newest_queues(&name).await.map_err(refused) }.boxed()
+    }
+
+    fn change_queues(
+        &self,
+        name: HubName,
+        base: u64,
+        change: Change,
+    ) -> BoxFuture<'static, Result<bool, HubRefusal>> {
+        let registry = self.registry.clone();
+        async move {
+            registry
+                .change_queues(&name, base, change)
+                .await
+                .map_err(refused)
+        }
+        .boxed()
+    }
+
     fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubRefusal>> {
         let registry = self.registry.clone();
         async move { registry.delete(&name).await.map_err(refused) }.boxed()
@@ -194,7 +219,9 @@ impl longhaul_http_api::Hubs for ShownHubs {
 
 fn refused(error: HubError) -> HubRefusal {
     match error {
-        HubError::Full { .. } | HubError::Upgrading => HubRefusal::NotNow(error.to_string()),
+        HubError::Full { .. } | HubError::QueuesFull | HubError::Upgrading => {
+            HubRefusal::NotNow(error.to_string())
+        }
         HubError::Unavailable(_) => HubRefusal::Unavailable(error.to_string()),
     }
 }

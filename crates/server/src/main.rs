@@ -34,6 +34,7 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
         Command::Instance(command) => return manage::run(manage::Command::Instance(command)),
         Command::Entity(command) => return manage::run(manage::Command::Entity(command)),
         Command::Schedule(command) => return manage::run(manage::Command::Schedule(command)),
+        Command::Queue(command) => return manage::run(manage::Command::Queue(command)),
         Command::Batch(command) => return manage::run(manage::Command::Batch(command)),
         Command::Worker(command) => return manage::run(manage::Command::Worker(command)),
         Command::Backlog(args) => return manage::run(manage::Command::Backlog(args)),

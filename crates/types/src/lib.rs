@@ -11,6 +11,7 @@ mod partition;
 mod partition_map;
 pub mod text;
 mod timestamp;
+mod work_kind;
 
 pub use hash_range::HashRange;
 pub use hub::{HubId, HubName, InvalidHubName};
@@ -19,3 +20,4 @@ pub use node::NodeId;
 pub use partition::{PartitionCount, PartitionId};
 pub use partition_map::PartitionMap;
 pub use timestamp::Timestamp;
+pub use work_kind::WorkKind;

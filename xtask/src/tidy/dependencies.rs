@@ -73,9 +73,16 @@ pub(super) const TABLE: &[Rule] = &[
         OUTSIDE_WORLD,
     ),
     rule(
+        "longhaul-limiter",
+        "task queues: definitions, selection, and limits for the whole cluster; pure",
+        &["longhaul-types"],
+        OUTSIDE_WORLD,
+    ),
+    rule(
         "longhaul-cluster",
         "formation, the meta group and the controller",
         &[
+            "longhaul-limiter",
             "longhaul-auth",
             "longhaul-types",
             "longhaul-placement",
@@ -131,6 +138,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-partition",
         "the runtime around the engine: proposing, dispatching, timers, outbox",
         &[
+            "longhaul-limiter",
             "longhaul-types",
             "longhaul-engine",
             "longhaul-storage",
@@ -142,6 +150,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-routing",
         "calls to the leader of a partition, on this node or another",
         &[
+            "longhaul-limiter",
             "longhaul-types",
             "longhaul-engine",
             "longhaul-storage",
@@ -192,6 +201,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-http-api",
         "the HTTP API, and the dashboard's embedded files",
         &[
+            "longhaul-limiter",
             "longhaul-auth",
             "longhaul-types",
             "longhaul-engine",
@@ -269,6 +279,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-node",
         "a running node: its data directory, membership, replicas and background jobs",
         &[
+            "longhaul-limiter",
             "longhaul-types",
             "longhaul-cluster",
             "longhaul-peer",
@@ -312,6 +323,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-admin",
         "the Admin service: status, findings, task hubs, keys, backups; the scaler for KEDA",
         &[
+            "longhaul-limiter",
             "longhaul-types",
             "longhaul-auth",
             "longhaul-cluster",
@@ -336,6 +348,8 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-server",
         "the binary: arguments, the assembly of node and gateway, and the subcommands that work on local files",
         &[
+            "longhaul-limiter",
+            "longhaul-client",
             "longhaul-types",
             "longhaul-auth",
             "longhaul-cluster",
@@ -381,6 +395,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-sim",
         "the deterministic simulation, in `chaos/sim`",
         &[
+            "longhaul-limiter",
             "longhaul-types",
             "longhaul-engine",
             "longhaul-proto",

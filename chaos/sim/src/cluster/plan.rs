@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use longhaul_limiter::Definition;
+
 use super::network::HostId;
 use crate::plan::Plan;
 use crate::rng::Rng;
@@ -88,6 +90,8 @@ pub(crate) struct ClusterPlan {
     pub(crate) auto_split: bool,
     /// Whether there is one worker, on the first host, instead of any numbers of them.
     pub(crate) has_one_worker: bool,
+    /// The task queue that takes all work.
+    pub(crate) task_queue: Option<Definition>,
     /// Whether the faults begin while the cluster forms.
     pub(crate) troubled_from_the_start: bool,
     /// How long faults are injected.
@@ -144,6 +148,7 @@ impl ClusterPlan {
             holds_log: rng.percent(40),
             auto_split: false,
             has_one_worker: false,
+            task_queue: None,
         };
         if plan.zones > 0 && rng.percent(70) {
             plan.troubles.push(Trouble::Zone);

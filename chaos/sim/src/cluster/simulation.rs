@@ -19,6 +19,7 @@ use crate::Outcome;
 use crate::clients::Client;
 use crate::clock::{SimClock, TrueTime};
 use crate::panics;
+use crate::plan::Plan;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 use crate::script_progress::Stories;
@@ -39,6 +40,10 @@ const CLIENT_TIMEOUT: Duration = Duration::from_millis(400);
 #[must_use]
 pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
     let (plan, work) = ClusterPlan::of(seed);
+    run_plan(plan, work, sabotage, echo)
+}
+
+pub(super) fn run_plan(plan: ClusterPlan, work: Plan, sabotage: Sabotage, echo: bool) -> Outcome {
     if echo {
         eprintln!("{plan:#?}\n{work:#?}");
     }
@@ -159,6 +164,9 @@ impl Simulation {
         if !self.plan.troubled_from_the_start && !self.until(FORMATION_TIMEOUT, Self::is_up) {
             let text = "not all nodes have started, although there were no faults".to_owned();
             self.world.broken("the cluster forms", text);
+        }
+        if let Some(definition) = self.plan.task_queue.clone() {
+            self.set_task_queue(definition);
         }
         self.origin = Some(self.now);
         let ends = self.now + self.plan.troubled;

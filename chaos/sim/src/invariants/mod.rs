@@ -9,6 +9,7 @@ mod convergence;
 mod events;
 mod grammar;
 mod leaders;
+mod limits;
 mod operations;
 mod outcomes;
 mod prefixes;
@@ -41,7 +42,7 @@ pub trait Invariant: Send {
 /// Returns every promise, for a run of this plan.
 #[must_use]
 pub fn all(plan: &Plan) -> Vec<Box<dyn Invariant>> {
-    vec![
+    let mut all: Vec<Box<dyn Invariant>> = vec![
         Box::new(recovery::Recovery),
         Box::new(acknowledged_starts::AcknowledgedStarts::default()),
         Box::new(prefixes::Prefixes::default()),
@@ -61,5 +62,7 @@ pub fn all(plan: &Plan) -> Vec<Box<dyn Invariant>> {
         Box::new(leaders::Leaders::default()),
         Box::new(replicas::Replicas),
         Box::new(convergence::Convergence),
-    ]
+    ];
+    all.extend(plan.counted_limits.into_iter().flat_map(limits::of));
+    all
 }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use longhaul_node::gauges::LABELLED_HUBS_MAX;
-use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, WorkKind};
+use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, QueueStats, WorkKind};
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName};
 use metrics::{counter, histogram};
@@ -16,6 +16,9 @@ const RETURNED: &str = "longhaul_work_items_returned_total";
 const STALE: &str = "longhaul_stale_completions_total";
 const ACTIVITY_RUNS: &str = "longhaul_activity_runs_total";
 const ACTIVITY_FAILURES: &str = "longhaul_activity_failures_total";
+const QUEUE_DISPATCHED: &str = "longhaul_queue_dispatched_total";
+const QUEUE_WAIT: &str = "longhaul_queue_wait_seconds";
+const QUEUE_FAILED: &str = "longhaul_queue_failed_total";
 const DISPATCH: &str = "longhaul_work_item_dispatch_latency_seconds";
 const TURNAROUND: &str = "longhaul_work_item_turnaround_seconds";
 const LATENESS: &str = "longhaul_timer_lateness_seconds";
@@ -81,6 +84,14 @@ impl Meters {
             let name = label(hub);
             hub_metrics::record(&name, || record_hub(name.clone(), stats));
         }
+        for ((hub, queue), stats) in stats
+            .queues
+            .iter()
+            .filter(|((hub, _), _)| names.contains_key(hub))
+        {
+            let labels = [("hub", label(hub)), ("queue", queue.to_string())];
+            hub_metrics::record(&label(hub), || record_queue(labels, stats));
+        }
     }
 
     /// Removes the series of task hubs that were deleted.
@@ -134,6 +145,22 @@ fn record_hub(name: String, stats: &HubStats) {
         observe(TURNAROUND, &labels, &work.answered);
     }
     observe(LATENESS, &[("hub", name)], &stats.timers);
+}
+
+fn record_queue(labels: [(&'static str, String); 2], stats: &QueueStats) {
+    count(QUEUE_DISPATCHED, &labels, stats.dispatched.count());
+    observe(QUEUE_WAIT, &labels, &stats.dispatched);
+    for (reason, failed) in [
+        ("timeout", stats.timed_out),
+        ("deliveries", stats.undelivered),
+    ] {
+        let [hub, queue] = labels.clone();
+        count(
+            QUEUE_FAILED,
+            &[hub, queue, ("reason", reason.to_owned())],
+            failed,
+        );
+    }
 }
 
 /// Adds to a counter. A series exists only after its first event.

@@ -1,8 +1,8 @@
 //! The HTTP routes.
 
 use super::{
-    ADD_EVENTS, ANY_ROLE, MANAGE, NUMBERS, OBSERVE, OPERATE, OWN, PUBLIC, READ, Rule, SIGN_IN,
-    START,
+    ADD_EVENTS, ANY_ROLE, MANAGE, NUMBERS, OBSERVE, OPERATE, OWN, PAUSE, PUBLIC, QUEUES, READ,
+    Rule, SIGN_IN, START,
 };
 
 /// The two prefixes of the routes for Azure's tools.
@@ -64,6 +64,17 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/hubs/{hub}/load", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/workers", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/names", READ),
+    // Task queues.
+    ("POST", "/api/v1/hubs/{hub}/pause", PAUSE),
+    ("POST", "/api/v1/hubs/{hub}/resume", PAUSE),
+    ("GET", "/api/v1/hubs/{hub}/queues", QUEUES),
+    ("POST", "/api/v1/hubs/{hub}/queues", OPERATE),
+    ("GET", "/api/v1/hubs/{hub}/queues/{name}", QUEUES),
+    ("POST", "/api/v1/hubs/{hub}/queues/{name}", OPERATE),
+    ("DELETE", "/api/v1/hubs/{hub}/queues/{name}", OPERATE),
+    ("POST", "/api/v1/hubs/{hub}/queues/{name}/pause", PAUSE),
+    ("POST", "/api/v1/hubs/{hub}/queues/{name}/resume", PAUSE),
+    ("GET", "/api/v1/hubs/{hub}/queues/{name}/tenants", READ),
     // Orchestrations.
     ("GET", "/api/v1/hubs/{hub}/orchestrations", READ),
     ("POST", "/api/v1/hubs/{hub}/orchestrations", START),

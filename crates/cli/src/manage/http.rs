@@ -110,6 +110,15 @@ impl Api {
         Ok(())
     }
 
+    /// Sends `DELETE path`, and reads the JSON of the answer.
+    pub(crate) async fn delete_and_read<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<T, Failure> {
+        self.call(Method::DELETE, path, Some(Bytes::from_static(b"{}")))
+            .await
+    }
+
     async fn call<T: DeserializeOwned>(
         &self,
         method: Method,

@@ -1,10 +1,11 @@
-//! `longhaul hub`: lists, shows, creates, changes and deletes task hubs.
+//! `longhaul hub`: lists, shows, creates, changes, pauses and deletes task hubs.
 
 use clap::Subcommand;
-use longhaul_api::{Confirmation, Hub, HubChange, HubCreation, HubList, encoded};
+use longhaul_api::{Confirmation, Hub, HubChange, HubCreation, HubList, PauseRequest, encoded};
 use serde_json::json;
 
-use super::{Api, shown};
+use super::{Api, queue, shown};
+use crate::clock::Clock;
 use crate::document::Document;
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
@@ -48,6 +49,25 @@ pub enum HubCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// Hand out no further work of a task hub; calls are accepted, and work that is at workers continues
+    Pause {
+        /// Name of the task hub
+        name: String,
+        /// Explanation that `why` and the dashboard show
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
+        /// The server
+        #[command(flatten)]
+        target: Target,
+    },
+    /// End the pause of a task hub
+    Resume {
+        /// Name of the task hub
+        name: String,
+        /// The server
+        #[command(flatten)]
+        target: Target,
+    },
     /// Delete a task hub with all its instances and entities
     Delete {
         /// Name of the task hub
@@ -81,11 +101,11 @@ pub(super) async fn execute(
             let path = format!("{HUBS}/{}", encoded(&name));
             // A server of an earlier release counts the instances only for this call.
             let counting = format!("{path}/orchestrations/counts");
-            let look = async |_| {
+            let look = async |clock| {
                 let counts = api.get(&counting, &[]).await?;
                 let mut hub: Hub = api.get(&path, &[]).await?;
                 hub.summary.counts = Some(counts);
-                let table = one(&hub);
+                let table = one(&hub, &clock);
                 Ok(shown(&hub, table))
             };
             session.show(target.output, watch, look).await?;
@@ -113,6 +133,22 @@ pub(super) async fn execute(
             let mut facts = vec![("hub", hub.summary.name.clone())];
             facts.extend(settings(&hub));
             session.say(target.output, shown(&hub, Document::facts(facts)))?;
+        }
+        HubCommand::Pause {
+            name,
+            reason,
+            target,
+        } => {
+            let path = format!("{HUBS}/{}/pause", encoded(&name));
+            let changed = Api::open(&target)?
+                .post(&path, &PauseRequest { reason })
+                .await?;
+            queue::report(session, target.output, &changed, format!("{name}: paused"))?;
+        }
+        HubCommand::Resume { name, target } => {
+            let path = format!("{HUBS}/{}/resume", encoded(&name));
+            let changed = Api::open(&target)?.post(&path, &json!({})).await?;
+            queue::report(session, target.output, &changed, format!("{name}: active"))?;
         }
         HubCommand::Delete { name, yes, target } => {
             if !yes {
@@ -143,10 +179,14 @@ fn list(hubs: &HubList) -> Document {
         ]
     });
     let heading = ["HUB", "WORKERS", "QUEUED", "AT WORKERS", "PARKED"];
-    Document::table(&heading, rows.collect())
+    let mut text = Document::table(&heading, rows.collect());
+    for hub in hubs.items.iter().filter(|it| it.pause.is_some()) {
+        text.push(format!("Task hub {} is paused.\n", hub.summary.name));
+    }
+    text
 }
 
-fn one(hub: &Hub) -> Document {
+fn one(hub: &Hub, clock: &Clock) -> Document {
     let summary = &hub.summary;
     let counts = summary.counts.iter();
     let counts: Vec<String> = counts
@@ -169,7 +209,11 @@ fn one(hub: &Hub) -> Document {
             ),
         ),
     ];
-    Document::facts(facts.into_iter().chain(settings(hub)))
+    let pause = hub
+        .pause
+        .as_ref()
+        .map(|it| ("state", queue::tables::paused(it, clock)));
+    Document::facts(facts.into_iter().chain(pause).chain(settings(hub)))
 }
 
 fn settings(hub: &Hub) -> impl Iterator<Item = (&'static str, String)> {

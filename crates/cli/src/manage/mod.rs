@@ -1,5 +1,5 @@
-//! Commands for the content of task hubs: `longhaul instance`, `entity`, `schedule`, `hub`, `batch`, `worker`,
-//! `backlog`.
+//! Commands for the content of task hubs: `longhaul instance`, `entity`, `schedule`, `queue`, `hub`, `batch`,
+//! `worker`, `backlog`.
 //!
 //! ```text
 //! arguments ─► http: the dashboard's API, on the port for SDKs ─► tables: pure functions ─► session
@@ -17,6 +17,7 @@ mod hub;
 mod input;
 mod instance;
 mod key;
+mod queue;
 mod schedule;
 mod tail;
 #[cfg(test)]
@@ -38,6 +39,7 @@ pub use entity::EntityCommand;
 pub use hub::HubCommand;
 pub use instance::InstanceCommand;
 pub use key::KeyCommand;
+pub use queue::QueueCommand;
 pub use schedule::ScheduleCommand;
 pub use tail::TailArgs;
 pub use work::WorkerCommand;
@@ -57,6 +59,8 @@ pub enum Command {
     Entity(EntityCommand),
     /// `longhaul schedule …`
     Schedule(ScheduleCommand),
+    /// `longhaul queue …`
+    Queue(QueueCommand),
     /// `longhaul hub …`
     Hub(HubCommand),
     /// `longhaul batch …`
@@ -91,6 +95,7 @@ impl Command {
             Self::Instance(command) => instance::execute(command, session).await,
             Self::Entity(command) => entity::execute(command, session).await,
             Self::Schedule(command) => schedule::execute(command, session).await,
+            Self::Queue(command) => queue::execute(command, session).await,
             Self::Hub(command) => hub::execute(command, session).await,
             Self::Batch(command) => batch::execute(command, session).await,
             Self::Worker(command) => work::execute(command, session).await,

@@ -149,6 +149,11 @@ fn waiting(found: &Backlog, clock: &Clock) -> Document {
         "TAKEN BY",
     ];
     let mut text = Document::table(&heading, rows.collect());
+    if let held @ 1.. = found.items.iter().filter_map(|row| row.held).sum::<u64>() {
+        text.push(format!(
+            "Limits or pauses hold back {held} more; see `longhaul queue list`.\n"
+        ));
+    }
     if !found.unreachable_partitions.is_empty() {
         let partitions = &found.unreachable_partitions;
         text.push(format!(

@@ -19,6 +19,7 @@ const LASTING_WARNINGS: &[&str] = &[
     "disk-nearly-full",
     "clocks-apart",
     "few-partitions",
+    "paused-for-long",
     "work-without-worker",
     "work-delayed",
     "work-parked",

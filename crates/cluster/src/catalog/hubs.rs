@@ -6,8 +6,10 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_limiter::{Change, HubQueues, QUEUES_MAX};
 use longhaul_types::{HubId, HubName, limits};
 
 use super::Refusal;
@@ -21,6 +23,8 @@ pub struct Hub {
     pub name: HubName,
     /// Its own settings.
     pub settings: HubSettings,
+    /// Its task queues and its pause.
+    pub queues: Arc<HubQueues>,
 }
 
 /// The settings of one task hub. Where one is `None`, the configuration of the nodes applies.
@@ -82,8 +86,8 @@ impl HubSettings {
 
 impl PartialEq for Hub {
     fn eq(&self, other: &Self) -> bool {
-        (self.id, self.name.as_str(), self.settings)
-            == (other.id, other.name.as_str(), other.settings)
+        (self.id, self.name.as_str(), self.settings, &self.queues)
+            == (other.id, other.name.as_str(), other.settings, &other.queues)
     }
 }
 
@@ -101,7 +105,7 @@ impl Hubs {
     pub(super) fn create(&mut self, name: HubName) -> Result<HubId, Refusal> {
         match self.get(&name) {
             Some(hub) => Ok(hub.id),
-            None => self.add(name, HubSettings::default()),
+            None => self.add(name, Default::default()),
         }
     }
 
@@ -112,8 +116,10 @@ impl Hubs {
         if self.len() + usize::from(listed) > limits::HUBS_MAX {
             return Err(full(&name));
         }
-        // Programs replace their hub to empty it. The settings are the operator's, and stay.
-        let settings = self.get(&name).map(|hub| hub.settings);
+        // Programs replace their hub to empty it. The settings and task queues are the operator's, and stay.
+        let settings = self
+            .get(&name)
+            .map(|hub| (hub.settings, hub.queues.clone()));
         self.delete(&name);
         self.add(name, settings.unwrap_or_default())
     }
@@ -123,6 +129,25 @@ impl Hubs {
         if let Some(hub) = self.by_folded_name.get_mut(&name.folded()) {
             hub.settings = hub.settings.with(setting);
         }
+    }
+
+    pub(super) fn change_queues(
+        &mut self,
+        name: &HubName,
+        base: Option<u64>,
+        change: Change,
+    ) -> Result<(), Refusal> {
+        let all: usize = self.list().map(|hub| hub.queues.all().len()).sum();
+        let hub = self.by_folded_name.get_mut(&name.folded());
+        let hub = hub
+            .filter(|hub| base.is_none_or(|it| it == hub.queues.revision()))
+            .ok_or(Refusal::QueuesChanged)?;
+        let changed = hub.queues.changed(change);
+        if all - hub.queues.all().len() + changed.all().len() > QUEUES_MAX {
+            return Err(Refusal::QueuesFull);
+        }
+        hub.queues = Arc::new(changed);
+        Ok(())
     }
 
     pub(super) fn delete(&mut self, name: &HubName) {
@@ -161,14 +186,25 @@ impl Hubs {
         self.by_folded_name.len() + self.being_deleted.len()
     }
 
-    fn add(&mut self, name: HubName, settings: HubSettings) -> Result<HubId, Refusal> {
+    fn add(
+        &mut self,
+        name: HubName,
+        (settings, queues): (HubSettings, Arc<HubQueues>),
+    ) -> Result<HubId, Refusal> {
         if self.len() >= limits::HUBS_MAX {
             return Err(full(&name));
         }
         self.last_id += 1;
         let id = HubId(self.last_id);
-        self.by_folded_name
-            .insert(name.folded(), Hub { id, name, settings });
+        self.by_folded_name.insert(
+            name.folded(),
+            Hub {
+                id,
+                name,
+                settings,
+                queues,
+            },
+        );
         Ok(id)
     }
 }

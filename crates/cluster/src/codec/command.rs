@@ -8,7 +8,7 @@ use prost::Message;
 use super::{
     DecodeFault, array, decode, hub_name, hubs::set_hub, hubs::set_hub_message, ids, keys::key,
     keys::key_id, keys::key_message, keys::revoke, keys::revoke_message, move_message, move_of,
-    needed, nodes, numbers, partition, partition_count, partitions, state::member_state,
+    needed, nodes, numbers, partition, partition_count, partitions, queues, state::member_state,
     state::member_state_message,
 };
 use crate::catalog::{Addresses, ClusterSpec, Command, Join, Split};
@@ -114,6 +114,11 @@ fn command_message(command: &Command) -> proto::Command {
         Command::EndSessions(since) => Kind::EndSessions(*since),
         Command::RaiseProtocol(version) => Kind::RaiseProtocol(*version),
         Command::Revoke(revoke) => Kind::Revoke(revoke_message(revoke)),
+        Command::ChangeQueues { hub, base, change } => Kind::ChangeQueues(proto::ChangeQueues {
+            hub: hub.as_str().to_owned(),
+            base: *base,
+            change: Some(queues::change_message(change)),
+        }),
         Command::SetHub(name, setting) => Kind::SetHub(set_hub_message(name, *setting)),
     };
     proto::Command { kind: Some(kind) }
@@ -159,6 +164,11 @@ fn command(message: proto::Command) -> Result<Command, DecodeFault> {
         Kind::Lead(message) => Command::Lead {
             partition: partition(message.partition)?,
             node: NodeId(message.node),
+        },
+        Kind::ChangeQueues(message) => Command::ChangeQueues {
+            hub: hub_name(&message.hub)?,
+            base: message.base,
+            change: queues::change(message.change)?,
         },
         Kind::SetHub(message) => set_hub(message)?,
         Kind::CreateHub(name) => Command::CreateHub(hub_name(&name)?),

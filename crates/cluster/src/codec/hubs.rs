@@ -3,6 +3,7 @@
 use longhaul_proto::cluster::v1::{self as proto, set_hub};
 use longhaul_types::{HubId, HubName};
 
+use super::queues::{queues, queues_message};
 use super::{DecodeFault, hub_name, needed};
 use crate::catalog::{Command, Hub, HubSetting, HubSettings, Hubs, Keep};
 
@@ -12,6 +13,7 @@ pub(super) fn hubs_message(hubs: &Hubs) -> proto::Hubs {
         name: hub.name.as_str().to_owned(),
         payload_bytes: hub.settings.payload_bytes,
         retention: hub.settings.retention.map(keep_message),
+        queues: queues_message(&hub.queues),
     });
     proto::Hubs {
         last_id: hubs.last_id,
@@ -29,6 +31,7 @@ pub(super) fn hubs(message: proto::Hubs) -> Result<Hubs, DecodeFault> {
                 payload_bytes: hub.payload_bytes,
                 retention: hub.retention.map(keep),
             },
+            queues: queues(hub.queues)?.into(),
         };
         Ok((hub.name.folded(), hub))
     });

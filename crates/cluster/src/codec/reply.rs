@@ -51,6 +51,8 @@ fn refusal_message(refusal: &Refusal) -> proto::Refusal {
         Refusal::Outdated(partition) => refusal::Kind::Outdated(partition.0.into()),
         Refusal::HubsFull { name } => refusal::Kind::HubsFull(name.to_string()),
         Refusal::KeysFull { name } => refusal::Kind::KeysFull(name.to_string()),
+        Refusal::QueuesChanged => refusal::Kind::QueuesChanged(proto::Nothing {}),
+        Refusal::QueuesFull => refusal::Kind::QueuesFull(proto::Nothing {}),
         Refusal::RevocationsFull => refusal::Kind::RevocationsFull(proto::Nothing {}),
     };
     proto::Refusal { kind: Some(kind) }
@@ -80,6 +82,8 @@ fn refusal(message: proto::Refusal) -> Result<Refusal, DecodeFault> {
         refusal::Kind::Outdated(number) => Refusal::Outdated(partition(number)?),
         refusal::Kind::HubsFull(name) => Refusal::HubsFull { name: name.into() },
         refusal::Kind::KeysFull(name) => Refusal::KeysFull { name: name.into() },
+        refusal::Kind::QueuesChanged(_) => Refusal::QueuesChanged,
+        refusal::Kind::QueuesFull(_) => Refusal::QueuesFull,
         refusal::Kind::RevocationsFull(_) => Refusal::RevocationsFull,
     })
 }

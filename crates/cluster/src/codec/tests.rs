@@ -189,6 +189,7 @@ fn state() -> State {
     };
     let name = HubName::parse("Orders").expect("a name");
     let hub = Hub {
+        queues: Default::default(),
         id: HubId(2),
         name: name.clone(),
         settings: HubSettings::default(),

@@ -249,10 +249,17 @@ pub fn execution_rewound(at: Timestamp, reason: Option<&[u8]>) -> Bytes {
 /// Encodes `TaskFailureDetails` for a failure that the server itself reports. It is marked as not worth a retry.
 #[must_use]
 pub fn failure_details(error_type: &str, message: &str) -> Bytes {
+    let mut out = BytesMut::from(retriable_failure(error_type, message));
+    put_bool(&mut out, 5, true);
+    out.freeze()
+}
+
+/// Does the same for a failure to which retry policies apply.
+#[must_use]
+pub fn retriable_failure(error_type: &str, message: &str) -> Bytes {
     let mut out = BytesMut::new();
     put_text(&mut out, 1, error_type);
     put_text(&mut out, 2, message);
-    put_bool(&mut out, 5, true);
     out.freeze()
 }
 

@@ -8,6 +8,7 @@ use longhaul_types::{InstanceId, Timestamp};
 
 use super::event::EXECUTION_MICROS;
 use super::fields::{Field, Fields, Value};
+use crate::instance::Tags;
 
 /// A stored event, with the fields that the engine needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,6 +141,21 @@ pub fn execution_time(event: &[u8]) -> Option<Duration> {
 #[must_use]
 pub fn read(event: &Bytes) -> Stored {
     read_event(event).unwrap_or(Stored::Other)
+}
+
+/// Returns the tags in the TaskScheduled event of an activity.
+#[must_use]
+pub fn activity_tags(event: &[u8]) -> Tags {
+    let entries = contents(content(event, 6).unwrap_or_default(), 5);
+    entries
+        .map(|entry| (text(entry, 1), text(entry, 2)))
+        .collect()
+}
+
+/// Returns the name in an encoded `ParentInstanceInfo`.
+#[must_use]
+pub fn parent_name(info: &[u8]) -> String {
+    wrapped_text(info, 2).unwrap_or_default()
 }
 
 /// Returns the output that an ExecutionTerminated event gives the instance.

@@ -267,6 +267,7 @@ fn hub(
         retention: retention(dashboard.hubs().retention(id), origin),
         payload_bytes: Some(settings.payload_bytes),
         manageable: manages(dashboard, caller),
+        pause: dashboard.queues(id).pause().map(crate::queues::pause),
     }
 }
 

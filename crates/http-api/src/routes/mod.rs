@@ -16,6 +16,7 @@ mod instance;
 mod live;
 mod orchestrations;
 mod overview;
+mod queues;
 mod runs;
 mod schedules;
 mod work;
@@ -54,6 +55,7 @@ pub(crate) use live::{LISTENERS_MAX, pulse};
     tags(
         (name = "server", description = "The server and its health"),
         (name = "hubs", description = "Task hubs, their workers and their backlog"),
+        (name = "queues", description = "Task queues, and pauses"),
         (name = "orchestrations", description = "Search and details of instances"),
         (name = "steering", description = "Start and change instances"),
         (name = "batches", description = "Batch jobs, which apply one action to many instances"),
@@ -82,6 +84,13 @@ pub(crate) fn all(body_bytes_max: usize) -> (axum::Router<Dashboard>, utoipa::op
         .routes(routes!(work::workers))
         .routes(routes!(work::backlog))
         .routes(routes!(work::load))
+        .routes(routes!(queues::list, queues::apply).layer(large))
+        .routes(routes!(queues::get, queues::set, queues::delete).layer(large))
+        .routes(routes!(queues::pause))
+        .routes(routes!(queues::resume))
+        .routes(routes!(queues::tenants))
+        .routes(routes!(queues::pause_hub))
+        .routes(routes!(queues::resume_hub))
         .routes(routes!(orchestrations::list, orchestrations::start).layer(large))
         .routes(routes!(orchestrations::counts))
         .routes(routes!(breakdown::breakdown))

@@ -118,6 +118,7 @@ fn row(waiting: &admin::WaitingWork, streams: &[admin::WorkerStream]) -> Backlog
         name: waiting.name.clone(),
         version: waiting.version.clone(),
         queued: waiting.queued,
+        held: Some(waiting.held.iter().map(|it| it.items).sum()).filter(|it| *it > 0),
         out: waiting.out,
         delayed: waiting.delayed,
         parked: waiting.parked,

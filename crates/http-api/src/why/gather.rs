@@ -6,15 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::join_all;
 use longhaul_api::{ChainLink, Concern, Reason, ReasonKind, Why, WorkKind};
 use longhaul_engine::{InstanceKey, Status};
-use longhaul_partition::{Awaited, Inspection};
+use longhaul_limiter::{Account, HubQueues};
+use longhaul_partition::{Awaited, Inspection, TenantFigures};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_routing::ReadError;
-use longhaul_types::InstanceId;
+use longhaul_types::{HubId, InstanceId};
 use prost::Message;
 
 use super::{Call, Facts, explain, reason};
 use crate::history;
+use crate::queues::{self, QueueFacts};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::state::{Dashboard, Hub};
@@ -25,6 +27,8 @@ const EVENTS_MAX: u64 = 20_000;
 const CHAIN_MAX: usize = 10;
 /// Maximum number of entities that are read to find the holders of their locks.
 const LOCKS_MAX: usize = 10;
+/// Maximum number of tenants whose numbers are read.
+const TENANTS_MAX: usize = 3;
 
 /// Explains why an instance or entity is waiting. If it waits for another one, the explanation follows them to the last
 /// cause.
@@ -105,7 +109,9 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
         Err(ReadError::Lost) => return Ok(no_leader(dashboard, &ReadError::Lost.to_string())),
         Err(fault @ ReadError::Fault(_)) => return Err(fault.into()),
     };
-    let (work, past, holders) = tokio::join!(
+    let queues = dashboard.queues(hub.id);
+    let (tenants, work, past, holders) = tokio::join!(
+        tenants(dashboard, (hub.id, &queues), &inspection),
         dashboard.work(Some(hub.id)),
         past(dashboard, &key, &inspection),
         holders(dashboard, &key, &inspection),
@@ -120,6 +126,12 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
         suspended_because: past.suspended_because,
         calls: past.calls,
         holders,
+        queues: QueueFacts {
+            hub: hub.id,
+            queues: &queues,
+            work: &work,
+        },
+        tenants,
     };
     Ok(explain(&facts))
 }
@@ -218,6 +230,46 @@ fn read(events: impl Iterator<Item = HistoryEvent>) -> Past {
     }
     past.calls = open.into_values().collect();
     past
+}
+
+/// Reads the numbers of the tenants whose items wait for a permit.
+async fn tenants(
+    dashboard: &Dashboard,
+    (hub, queues): (HubId, &HubQueues),
+    inspection: &Inspection,
+) -> BTreeMap<Account, TenantFigures> {
+    let activities = inspection
+        .awaited
+        .iter()
+        .filter_map(|awaited| match awaited {
+            Awaited::Activity { standing, .. } => standing.as_ref(),
+            _ => None,
+        });
+    let accounts = inspection
+        .work
+        .iter()
+        .chain(activities)
+        .filter_map(|it| Some(&it.hold.as_ref()?.account));
+    let accounts: BTreeSet<&Account> = accounts
+        .filter(|it| {
+            queues
+                .get(&it.queue)
+                .is_some_and(|it| it.definition.tenant.is_some())
+        })
+        .collect();
+    let asked = accounts
+        .into_iter()
+        .take(TENANTS_MAX)
+        .map(|account| async move {
+            // Without them, the explanation is only less precise, so an error is ignored.
+            let (_, figures) =
+                queues::tenants(dashboard, hub, &account.queue, Some(&account.tenant))
+                    .await
+                    .ok()?
+                    .pop()?;
+            Some((account.clone(), figures))
+        });
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Finds the holders of the locks that the instance needs. It may have some of them already.

@@ -10,16 +10,19 @@
 
 mod format;
 mod gather;
+mod limits;
 mod work;
 
 use std::collections::BTreeMap;
 
 use longhaul_api::{Concern, Reason, ReasonKind, Time, Why, WorkKind};
 use longhaul_engine::Status;
-use longhaul_partition::{Awaited, Inspection};
+use longhaul_limiter::Account;
+use longhaul_partition::{Awaited, Inspection, TenantFigures};
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::{InstanceId, Timestamp};
 
+use crate::queues::QueueFacts;
 use crate::render;
 
 pub(crate) use gather::instance;
@@ -47,6 +50,10 @@ pub(crate) struct Facts<'a> {
     pub(crate) calls: Vec<Call>,
     /// Holders of locks, by entity, as far as they were looked up.
     pub(crate) holders: BTreeMap<InstanceId, InstanceId>,
+    /// The task queues of the hub.
+    pub(crate) queues: QueueFacts<'a>,
+    /// The numbers of the tenants whose items wait for a permit, as far as they were looked up.
+    pub(crate) tenants: BTreeMap<Account, TenantFigures>,
 }
 
 /// A call of an entity without a result.

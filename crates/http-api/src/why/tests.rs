@@ -1,16 +1,20 @@
 //! Tests of the explanations for each kind of reason.
 
+mod limits;
+
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use longhaul_api::Concern::{Attention, Ok as Fine};
 use longhaul_api::ReasonKind as Kind;
+use longhaul_limiter::HubQueues;
 use longhaul_partition::{ItemLocation, ItemStatus, Recorded, StreamAddress};
-use longhaul_proto::admin::v1::{StreamFilter, StreamFilters};
-use longhaul_types::NodeId;
+use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, Work};
+use longhaul_types::{HubId, NodeId};
 
 use super::*;
 
+static NO_QUEUES: LazyLock<(HubQueues, Work)> = LazyLock::new(Default::default);
 static ORDER: LazyLock<InstanceId> = LazyLock::new(|| InstanceId::trusted("order"));
 
 fn now() -> Timestamp {
@@ -63,6 +67,8 @@ fn at(place: ItemLocation, setbacks: u32) -> ItemStatus {
         parked: setbacks > 20,
         overlong_bytes: None,
         abandon_reason: None,
+        hold: None,
+        ignored_priority: None,
     }
 }
 
@@ -135,6 +141,12 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
         suspended_because: None,
         calls: Vec::new(),
         holders: BTreeMap::new(),
+        queues: QueueFacts {
+            hub: HubId(1),
+            queues: &NO_QUEUES.0,
+            work: &NO_QUEUES.1,
+        },
+        tenants: BTreeMap::new(),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use longhaul_api::{Concern, Reason, ReasonKind, WorkKind, WorkerRef};
+use longhaul_limiter::{Hold, PRIORITY_TAG};
 use longhaul_partition::{Awaited, Filters, ItemLocation, ItemStatus, NameFilter, StreamAddress};
 use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, WorkerStream};
 use longhaul_types::Timestamp;
@@ -70,6 +71,8 @@ impl<'a> WorkerPool<'a> {
                 parked: false,
                 overlong_bytes: None,
                 abandon_reason: None,
+                hold: None,
+                ignored_priority: None,
             };
             let group = Group::of(
                 WorkKind::Activity,
@@ -78,7 +81,11 @@ impl<'a> WorkerPool<'a> {
             );
             // Leased and delayed ones have a reason of their own.
             let alone = !matches!(group.place, ItemLocation::Queued);
-            let key = (alone.then_some(*task_id), class);
+            let key = (
+                alone.then_some(*task_id),
+                class,
+                group.hold.as_ref().map(|it| it.account.queue.clone()),
+            );
             groups
                 .entry(key)
                 .and_modify(|known| known.join(&group))
@@ -102,7 +109,11 @@ impl<'a> WorkerPool<'a> {
             },
             None => reason,
         };
+        let ignored = group.ignored_priority.as_ref().map(|it| {
+            format!(" Its tag {PRIORITY_TAG}={it:?} is ignored, because it is not 1 to 5.")
+        });
         Reason {
+            text: reason.text + &ignored.unwrap_or_default(),
             work: Some(group.kind),
             name: Some(group.class.0.to_owned()),
             version: group.class.1.map(str::to_owned),
@@ -116,6 +127,10 @@ impl<'a> WorkerPool<'a> {
         let subject = group.subject();
         let since = self.facts.ago(group.since);
         let hub = self.facts.hub;
+        let waited = format!("{subject} {since}");
+        if let Some(paused) = self.facts.paused(&waited, group.hold.as_ref()) {
+            return paused;
+        }
         let connected = self.members.len() as u64;
         let workers = format::count(connected, "worker is connected", "workers are connected");
         if connected == 0 {
@@ -150,6 +165,13 @@ impl<'a> WorkerPool<'a> {
                 )
             };
         }
+        if let Some(limited) = group
+            .hold
+            .as_ref()
+            .and_then(|hold| self.facts.limited(&waited, hold))
+        {
+            return limited;
+        }
         let (used, total) = takers.iter().fold((0, 0), |(used, total), taker| {
             let slots = taker.slots(group.kind);
             (used + u64::from(slots.0), total + u64::from(slots.1))
@@ -168,11 +190,19 @@ impl<'a> WorkerPool<'a> {
                 )
             };
         }
+        // The numbers of the limiter may be older than the item.
+        let (kind, place) = match &group.hold {
+            Some(hold) => (
+                ReasonKind::Limited,
+                format!("for a permit of task queue {}", hold.account.queue),
+            ),
+            None => (ReasonKind::Queued, "in the queue".to_owned()),
+        };
         Reason {
             workers: Some(takers.len() as u64),
             ..reason(
-                ReasonKind::Queued,
-                format!("{subject} {since} in the queue; a worker has a free slot for it."),
+                kind,
+                format!("{waited} {place}; a worker has a free slot for it."),
             )
         }
     }
@@ -275,6 +305,8 @@ struct Group<'a> {
     parked: bool,
     overlong_bytes: Option<u64>,
     abandon_reason: Option<String>,
+    hold: Option<Hold>,
+    ignored_priority: Option<String>,
     count: u64,
 }
 
@@ -289,6 +321,8 @@ impl<'a> Group<'a> {
             parked: item_status.parked,
             overlong_bytes: item_status.overlong_bytes,
             abandon_reason: item_status.abandon_reason.clone(),
+            hold: item_status.hold.clone(),
+            ignored_priority: item_status.ignored_priority.clone(),
             count: 1,
         }
     }

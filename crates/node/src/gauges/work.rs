@@ -9,6 +9,8 @@ use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName, Timestamp};
 use metrics::gauge;
 
+use super::task_queues::QueueGauges;
+
 const PENDING: &str = "longhaul_work_items_pending";
 const INFLIGHT: &str = "longhaul_work_items_inflight";
 const OLDEST: &str = "longhaul_work_item_oldest_age_seconds";
@@ -26,6 +28,7 @@ pub struct WorkGauges {
     partitions: Partitions,
     clock: Arc<dyn Clock>,
     hubs: HubNames,
+    queues: QueueGauges,
 }
 
 /// The values for the gauges of a hub.
@@ -50,6 +53,7 @@ impl WorkGauges {
             partitions,
             clock,
             hubs,
+            queues: QueueGauges::default(),
         }
     }
 
@@ -57,7 +61,10 @@ impl WorkGauges {
     pub(crate) fn refresh(&self) {
         let mut counted = self.counted();
         let now = self.clock.now();
-        for (hub, name) in (self.hubs)().iter().take(LABELLED_HUBS_MAX) {
+        let mut hubs = (self.hubs)();
+        hubs.truncate(LABELLED_HUBS_MAX);
+        self.queues.refresh(&self.partitions, &hubs);
+        for (hub, name) in &hubs {
             let counted = counted.remove(hub).unwrap_or_default();
             hub_metrics::record(name.as_str(), || counted.set_gauges(name, now));
         }

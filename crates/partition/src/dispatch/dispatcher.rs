@@ -22,7 +22,9 @@ mod load_item;
 mod redelivery;
 mod slow_workers;
 mod takeover;
+mod task_queues;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -32,6 +34,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::batch::BatchContext;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::Answer;
+use longhaul_limiter::Priority;
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
 use super::fair_queue::{Class, FairQueue};
@@ -45,11 +48,14 @@ use super::{DispatchStats, Item, LeaseId, ReadyCounts, StreamState, Tokens, Work
 pub(crate) use claim::{ClaimRequest, Served};
 use early::EarlyMessage;
 pub(crate) use extended_sessions::{Asked, Continued};
-pub use inspect::{Backlog, ItemLocation, ItemStatus, StreamAddress};
+pub use inspect::{Backlog, HeldWork, ItemLocation, ItemStatus, StreamAddress};
 pub(crate) use redelivery::Overlong;
 use slow_workers::Stalled;
 pub use takeover::RECONNECT_MAX;
 pub(crate) use takeover::Takeover;
+use task_queues::TaskQueues;
+pub(crate) use task_queues::{Failure, HubGate, ignored_priority, instant};
+pub use task_queues::{FailureCause, QueueFigures, TenantFigures};
 
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
@@ -86,6 +92,7 @@ pub(crate) struct Dispatcher {
     changes: HashMap<HubId, u64>,
     /// Streams from which a turn was taken over, and which get no new items for a while.
     stalled: Vec<Stalled>,
+    task_queues: TaskQueues,
 }
 
 /// The queued items of one hub and kind.
@@ -110,12 +117,36 @@ struct Delay {
 }
 
 #[derive(Debug)]
-struct Queued {
+pub(crate) struct Queued {
     item: Item,
     /// Must match the ticket in the item's [`ItemState`]. If it does not, the entry is outdated.
     ticket: u64,
     /// The second in which it was queued.
     since: i64,
+    priority: Priority,
+}
+
+/// An item on its way into a queue.
+#[derive(Debug)]
+struct Entry {
+    item: Item,
+    class: Class,
+    ticket: u64,
+    /// Since when it has been ready.
+    since: Timestamp,
+    end: End,
+}
+
+impl Entry {
+    fn into_queued(self) -> (Class, Queued) {
+        let queued = Queued {
+            item: self.item,
+            ticket: self.ticket,
+            since: self.since.seconds,
+            priority: self.class.priority,
+        };
+        (self.class, queued)
+    }
 }
 
 /// The end of the queue at which an item is added.
@@ -188,6 +219,7 @@ impl Dispatcher {
             stats: DispatchStats::default(),
             changes: HashMap::default(),
             stalled: Vec::new(),
+            task_queues: TaskQueues::default(),
         }
     }
 
@@ -225,30 +257,52 @@ impl Dispatcher {
         kind: WorkKind,
         admit: impl Fn(&Class) -> bool,
     ) -> bool {
-        let waiting = self.queues.get(&(hub, kind)).into_iter();
-        let mut classes = waiting.flat_map(|waiting| waiting.queue.classes());
-        classes.any(|(class, _, _)| admit(class))
+        self.offered(hub, kind)
+            .any(|(class, _)| !class.is_given_back() && admit(class))
+    }
+
+    /// Returns the classes of a hub and kind for which streams should ask, each with a number of items.
+    fn offered(&self, hub: HubId, kind: WorkKind) -> impl Iterator<Item = (&Class, usize)> {
+        let waiting = self
+            .queues
+            .get(&(hub, kind))
+            .filter(|_| !self.task_queues.is_paused(hub))
+            .into_iter();
+        let classes =
+            waiting.flat_map(|waiting| waiting.given_back.classes().chain(waiting.queue.classes()));
+        classes
+            .map(|(class, items, _)| (class, items))
+            .chain(self.task_queues.offered(hub, kind))
     }
 
     /// Returns the classes of all items that streams may claim, each with the number of its items.
     pub(crate) fn claimable(&self) -> Vec<(HubId, WorkKind, Class, usize)> {
-        let mut all = Vec::new();
-        for (&(hub, kind), waiting) in &self.queues {
-            let classes = waiting.given_back.classes().chain(waiting.queue.classes());
-            all.extend(classes.map(|(class, items, _)| (hub, kind, class.clone(), items)));
-        }
+        let gated = self
+            .task_queues
+            .gates()
+            .flat_map(|(hub, _)| WorkKind::ALL.map(|kind| (hub, kind)));
         // Sorted, so that a simulation wakes the streams in the same order in every run.
-        all.sort_by_key(|(hub, kind, ..)| (*hub, *kind as u8));
-        all
+        let all: BTreeSet<(HubId, WorkKind)> = self.queues.keys().copied().chain(gated).collect();
+        let classes = all.into_iter().flat_map(|(hub, kind)| {
+            self.offered(hub, kind)
+                .map(move |(class, items)| (hub, kind, class.clone(), items))
+        });
+        classes.collect()
+    }
+
+    /// Returns the first priority of the items that a stream accepts.
+    pub(crate) fn first_priority(&self, kind: WorkKind, stream: &StreamState) -> Option<Priority> {
+        let classes = self.offered(stream.spec.hub, kind).map(|(class, _)| class);
+        classes
+            .filter(|class| stream.admits(kind, class))
+            .map(|class| class.priority)
+            .min()
     }
 
     /// Returns whether there are items that other streams may claim but this one may not: it has abandoned them, has too many
     /// suspects, or is stalled.
     pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
-        let waiting = self.queues.get(&(stream.spec.hub, kind)).into_iter();
-        let mut classes =
-            waiting.flat_map(|waiting| waiting.given_back.classes().chain(waiting.queue.classes()));
-        classes.any(|(class, _, _)| {
+        self.offered(stream.spec.hub, kind).any(|(class, _)| {
             let is_refused = class.is_refused_by(stream.id)
                 || !stream.has_room_for(kind, class)
                 || stream.is_stalled();
@@ -288,7 +342,7 @@ impl Dispatcher {
             // [`Dispatcher::hold`].
             Some(ItemState::Delayed { ticket, lost }) if self.tracker.overlong(&item).is_some() => {
                 self.delays.remove(&ticket);
-                self.purge(item.key(), item.kind(), |queued| queued.ticket == ticket);
+                self.purge(item.key(), item.kind(), |it| it == ticket);
                 self.queue(item, class, lost, End::Back);
             }
             Some(ItemState::Queued { .. } | ItemState::Delayed { .. }) => {}
@@ -300,21 +354,34 @@ impl Dispatcher {
         let place = ItemState::Queued { ticket, lost };
         let since = self.ready_since.unwrap_or(self.now);
         self.tracker.put(&item, place, since);
-        let (hub, kind) = (item.key().hub, item.kind());
         let class = class.for_all_streams();
-        let Waiting { queue, ages, .. } = self.queues.entry((hub, kind)).or_default();
-        let flow = item.key().clone();
-        ages.add(since.seconds);
-        let queued = Queued {
+        self.enqueue(Entry {
             item,
+            class,
             ticket,
-            since: since.seconds,
+            since,
+            end,
+        });
+    }
+
+    /// Adds an entry to the ordinary queue, or to the one for items that were given back.
+    fn push(&mut self, entry: Entry) {
+        let (since, end, flow) = (entry.since, entry.end, entry.item.key().clone());
+        let (hub, kind) = (flow.hub, entry.item.kind());
+        let (class, queued) = entry.into_queued();
+        let waiting = self.queues.entry((hub, kind)).or_default();
+        let queue = match class.is_given_back() {
+            true => &mut waiting.given_back,
+            false => {
+                waiting.ages.add(since.seconds);
+                &mut waiting.queue
+            }
         };
         match end {
             End::Front => queue.push_front(&class, &flow, queued, since),
             End::Back => queue.push_back(&class, &flow, queued, since),
         }
-        self.ready.add(kind);
+        self.ready.add(kind, class.priority);
         self.woken.push((hub, kind, class));
     }
 
@@ -336,12 +403,14 @@ impl Dispatcher {
             let numbers = self.by_stream.entry(stream.id).or_default();
             numbers.insert(number);
         }
+        self.task_queues.note_lease(&lease);
         self.leases.insert(number, lease);
     }
 
     /// Removes a stream. Returns the numbers of its leases, newest first: if items are added to the front of the queue
     /// in this order, the oldest ends up first.
     fn remove_stream(&mut self, stream: u64) -> Vec<u64> {
+        self.task_queues.end_stream(stream);
         let numbers = self.by_stream.remove(&stream).into_iter().flatten();
         let mut numbers: Vec<u64> = numbers.collect();
         numbers.sort_unstable_by(|a, b| b.cmp(a));
@@ -385,6 +454,7 @@ impl Dispatcher {
     /// Begins the completion of the activity that is leased under `id`. It lasts until [`Dispatcher::settle`].
     pub(crate) fn begin_activity(&mut self, id: LeaseId) -> Option<ActivityOut> {
         let is_own = self.is_own(id);
+        self.note_late_answer(id);
         let lease = self.lease_mut(id)?;
         let (Body::Activity { execution, task_id }, Item::Activity(key, seq)) =
             (&lease.body, &lease.item)
@@ -401,6 +471,7 @@ impl Dispatcher {
             task_id: *task_id,
         };
         lease.committing += 1;
+        self.task_queues.end_lease(id.number);
         Some(found)
     }
 
@@ -412,6 +483,7 @@ impl Dispatcher {
         };
         let context = context.clone();
         lease.committing += 1;
+        self.task_queues.end_lease(id.number);
         Some(context)
     }
 
@@ -473,6 +545,7 @@ impl Dispatcher {
     /// Removes the instance's turn or the entity's batch, which is no longer wanted, and ends its lease.
     pub(crate) fn void_turn(&mut self, key: &InstanceKey) {
         self.end(&Item::main_of(key));
+        self.task_queues.note_instance(key);
     }
 
     /// Removes an item. Returns its lease if it had one, which ends with it.
@@ -481,7 +554,7 @@ impl Dispatcher {
         match place {
             ItemState::Queued { ticket, .. } | ItemState::Delayed { ticket, .. } => {
                 self.delays.remove(&ticket);
-                self.purge(item.key(), item.kind(), |queued| queued.ticket == ticket);
+                self.purge(item.key(), item.kind(), |it| it == ticket);
             }
             ItemState::Leased { .. } => {}
         }
@@ -517,23 +590,29 @@ impl Dispatcher {
             if let ItemState::Delayed { ticket, .. } = place {
                 self.delays.remove(&ticket);
             }
-            if let Some(lease) = place.delivery() {
-                self.remove_lease(lease);
+            if let Some(lease) = place.delivery().and_then(|it| self.take_lease(it)) {
+                self.task_queues.void_lease(&lease);
             }
         }
     }
 
-    fn purge(&mut self, key: &InstanceKey, kind: WorkKind, matches: impl Fn(&Queued) -> bool) {
+    /// Removes the queue entries of an instance whose ticket matches.
+    fn purge(&mut self, key: &InstanceKey, kind: WorkKind, matches: impl Fn(u64) -> bool) {
         if let Some(waiting) = self.queues.get_mut(&(key.hub, kind)) {
-            let purged = waiting.queue.purge(key, |queued| {
-                let goes = matches(queued);
-                if goes {
-                    waiting.ages.remove(queued.since);
-                }
-                goes
+            let goes = |queued: &Queued| {
+                matches(queued.ticket)
+                    .then(|| self.ready.subtract(kind, queued.priority, 1))
+                    .is_some()
+            };
+            waiting.queue.purge(key, |queued| {
+                goes(queued)
+                    .then(|| waiting.ages.remove(queued.since))
+                    .is_some()
             });
-            let given_back = waiting.given_back.purge(key, &matches);
-            self.ready.subtract(kind, purged + given_back);
+            waiting.given_back.purge(key, goes);
+        }
+        if let Some(gate) = self.task_queues.gate_mut(key.hub) {
+            gate.remove(key, |(of, _), ticket| *of == kind && matches(ticket));
         }
     }
 
@@ -554,6 +633,12 @@ impl Dispatcher {
     }
 
     fn remove_lease(&mut self, number: u64) -> Option<Lease> {
+        self.task_queues.end_lease(number);
+        self.take_lease(number)
+    }
+
+    /// Removes a lease, which still counts in its task queue.
+    fn take_lease(&mut self, number: u64) -> Option<Lease> {
         self.withdraw_offer(number);
         let lease = self.leases.remove(&number)?;
         if let Some(stream) = &lease.stream {

@@ -12,6 +12,8 @@
 //! flows cannot overtake it again and again. A flow without items is removed. Adding or taking an item costs the
 //! logarithm of the number of flows.
 //!
+//! Classes with an earlier priority go before all of this.
+//!
 //! A *backlog* is a class with the first work of many new instances. While other items wait, it gets one turn in ten, so
 //! that running instances end and new ones still begin.
 
@@ -22,6 +24,7 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use longhaul_engine::{Dialect, InstanceKey};
+use longhaul_limiter::{Priority, QueueName};
 use longhaul_types::Timestamp;
 
 use super::Capabilities;
@@ -46,6 +49,9 @@ pub(crate) struct Class {
     pub(crate) suspicion: Suspicion,
     /// Whether it is the first turn of an instance, or an activity of that turn.
     is_first: bool,
+    pub(crate) priority: Priority,
+    /// Its task queue.
+    pub(crate) queue: Option<QueueName>,
 }
 
 impl Class {
@@ -57,6 +63,8 @@ impl Class {
             refused_by: None,
             suspicion: Suspicion::default(),
             is_first: false,
+            priority: Priority::DEFAULT,
+            queue: None,
         }
     }
 
@@ -112,8 +120,8 @@ impl Class {
 #[derive(Debug)]
 pub(crate) struct FairQueue<F, T> {
     classes: HashMap<Class, ClassQueue<F, T>>,
-    /// Rank of the first flow of each class.
-    heads: BTreeMap<i64, Class>,
+    /// Each class by its priority and the rank of its first flow.
+    heads: BTreeMap<(Priority, i64), Class>,
     first_rank: i64,
     last_rank: i64,
     len: usize,
@@ -227,13 +235,15 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         now: Timestamp,
         mut admit: impl FnMut(&Class) -> bool,
     ) -> Option<Taken<T>> {
-        let heads = self.heads.iter().map(|(rank, class)| (*rank, class));
+        let heads = self.heads.iter().map(|((_, rank), class)| (*rank, class));
         let mut admitted = heads.filter(|(_, class)| admit(class));
         let first = admitted.next()?;
         let is_backlog = self.is_backlog(first);
         let gives_way = is_backlog && self.overtaken < BEFORE_BACKLOG;
         let overtaking = match gives_way {
-            true => admitted.find(|head| !self.is_backlog(*head)),
+            true => admitted
+                .take_while(|(_, class)| class.priority == first.1.priority)
+                .find(|head| !self.is_backlog(*head)),
             false => None,
         };
         let (overtakes, (rank, class)) = (overtaking.is_some(), overtaking.unwrap_or(first));
@@ -331,9 +341,9 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         queue.flows.insert(rank, flow);
         if head.is_none_or(|head| rank < head) {
             if let Some(head) = head {
-                self.heads.remove(&head);
+                self.heads.remove(&(class.priority, head));
             }
-            self.heads.insert(rank, class.clone());
+            self.heads.insert((class.priority, rank), class.clone());
         }
     }
 
@@ -343,10 +353,10 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         queue.len -= flow.items.len();
         queue.ranks.remove(&flow.of);
         let next = queue.flows.keys().next().copied();
-        if self.heads.remove(&rank).is_some()
+        if self.heads.remove(&(class.priority, rank)).is_some()
             && let Some(next) = next
         {
-            self.heads.insert(next, class.clone());
+            self.heads.insert((class.priority, next), class.clone());
         }
         if next.is_none() {
             self.classes.remove(class);

@@ -20,10 +20,13 @@ mod tracker;
 mod waits;
 
 pub(crate) use dispatcher::{
-    Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Offer, Overlong, Served,
-    Settled, Takeover,
+    Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate, Offer,
+    Overlong, Served, Settled, Takeover, ignored_priority, instant,
 };
-pub use dispatcher::{Backlog, ItemLocation, ItemStatus, RECONNECT_MAX, StreamAddress};
+pub use dispatcher::{
+    Backlog, FailureCause, HeldWork, ItemLocation, ItemStatus, QueueFigures, RECONNECT_MAX,
+    StreamAddress, TenantFigures,
+};
 pub(crate) use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use lease::{
@@ -32,42 +35,17 @@ pub use lease::{
 pub(crate) use lease::{ActivityOut, Parts};
 pub use load::Load;
 use longhaul_engine::InstanceKey;
+pub use longhaul_types::WorkKind;
 pub(crate) use ready_counts::ReadyCounts;
 pub(crate) use redelivery_policy::RedeliveryPolicy;
 pub use stats::{
-    DispatchStats, FailureSample, HubStats, LatencyHistogram, TerminalCounts, WorkStats,
+    DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,
 };
 pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
 pub use stream_state::{Capabilities, EncodedItem, Introduction, StreamSpec, WorkerName};
 pub(crate) use stream_state::{Foreign, Share, StreamState};
 pub(crate) use token::Tokens;
-pub use waits::Wait;
-
-/// The kinds of work item, each with its own limit per stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum WorkKind {
-    /// A turn of an orchestration.
-    Orchestration = 0,
-    /// An activity.
-    Activity = 1,
-    /// A batch of an entity's operations.
-    Entity = 2,
-}
-
-impl WorkKind {
-    /// All kinds.
-    pub const ALL: [Self; 3] = [Self::Orchestration, Self::Activity, Self::Entity];
-
-    /// Returns the name of the kind in logs and metrics.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Orchestration => "orchestration",
-            Self::Activity => "activity",
-            Self::Entity => "entity",
-        }
-    }
-}
+pub use waits::{Urgency, Wait};
 
 /// Identifies a work item.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::config::Config;
 
 /// Longest delay of an item that is not parked.
-const DELAY_MAX: Duration = Duration::from_secs(60);
+pub(super) const DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// The reason why an item is offered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,9 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use foldhash::HashMap;
 use longhaul_engine::{Instance, InstanceKey, Status};
+use longhaul_limiter::QueueName;
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
-use super::WorkKind;
+use super::{FailureCause, WorkKind};
 
 /// Maximum number of names whose failures are counted between two collections.
 const FAILING_NAMES_MAX: usize = 100;
@@ -29,6 +30,28 @@ pub struct DispatchStats {
     pub failing: HashMap<(HubId, WorkKind, Arc<str>), FailureSample>,
     /// Activities that workers have run, by name, whether they failed or not.
     pub activities: HashMap<(HubId, Arc<str>), u64>,
+    /// By task queue.
+    pub queues: HashMap<(HubId, QueueName), QueueStats>,
+}
+
+/// Statistics of a task queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueStats {
+    /// Time from ready to leased.
+    pub dispatched: LatencyHistogram,
+    /// Activities that have failed by its timeout.
+    pub timed_out: u64,
+    /// Activities that have failed because they were delivered too often.
+    pub undelivered: u64,
+}
+
+impl QueueStats {
+    pub(crate) fn count_failure(&mut self, cause: FailureCause) {
+        match cause {
+            FailureCause::Timeout(_) => self.timed_out += 1,
+            FailureCause::Deliveries(_) => self.undelivered += 1,
+        }
+    }
 }
 
 /// Statistics of a task hub.
@@ -199,6 +222,10 @@ fn floor_us(bucket: usize) -> u64 {
 }
 
 impl DispatchStats {
+    pub(crate) fn queue(&mut self, hub: HubId, queue: &QueueName) -> &mut QueueStats {
+        self.queues.entry((hub, queue.clone())).or_default()
+    }
+
     /// Adds the statistics of another partition.
     pub fn merge(&mut self, other: Self) {
         for (hub, more) in other.hubs {

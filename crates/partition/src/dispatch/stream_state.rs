@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use bytes::Bytes;
 use futures::task::AtomicWaker;
 use longhaul_engine::InstanceKey;
+use longhaul_limiter::Priority;
 use longhaul_types::{HubId, NodeId, Timestamp};
 use parking_lot::Mutex;
 
@@ -64,6 +65,8 @@ pub(crate) struct Share {
     pub(crate) takers: u32,
     /// Whether the claim ends when only a backlog is left, because running instances may wait in other partitions.
     pub(crate) defers_backlog: bool,
+    /// Items with a later priority are left, because other partitions may have some with an earlier one.
+    pub(crate) last_priority: Priority,
 }
 
 impl Share {
@@ -72,6 +75,7 @@ impl Share {
             free,
             takers,
             defers_backlog: false,
+            last_priority: Priority::LAST,
         }
     }
 

@@ -3,12 +3,37 @@
 //! The estimate is the wait of the last item that was taken there, plus the time since. It grows until the next claim, so
 //! every partition and node gets its turn. Only durations are compared, because the clocks of nodes differ.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
+use longhaul_limiter::Priority;
 use longhaul_types::PartitionId;
 use tokio::time::Instant;
 
 use super::WorkKind;
+
+/// Orders the work of nodes: by its first priority, then by its wait. The greatest goes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Urgency(Reverse<Priority>, Duration);
+
+impl Urgency {
+    /// All work is at least this urgent.
+    pub const MIN: Self = Self::new(Priority::LAST, Duration::ZERO);
+    /// No work is this urgent.
+    pub const MAX: Self = Self::new(Priority::FIRST, Duration::MAX);
+
+    /// Returns the urgency of work with this priority and wait.
+    #[must_use]
+    pub const fn new(priority: Priority, wait: Duration) -> Self {
+        Self(Reverse(priority), wait)
+    }
+
+    /// Returns the priority.
+    #[must_use]
+    pub fn priority(self) -> Priority {
+        self.0.0
+    }
+}
 
 /// The estimated wait of the next item in one place.
 #[derive(Clone, Copy, Debug)]

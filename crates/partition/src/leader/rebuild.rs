@@ -4,6 +4,7 @@
 //! The dispatcher ignores the second offer, and the engine the second firing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use longhaul_engine::history::read::time_of;
 use longhaul_engine::instance::Activity;
@@ -13,8 +14,9 @@ use longhaul_engine::{
 };
 use longhaul_types::Timestamp;
 
-use super::{EarlierLeases, Leader, Notifications, activity_class};
+use super::{EarlierLeases, Leader, Notifications};
 use crate::dispatch::{Dispatcher, Item};
+use crate::task_queues::limiters::Limiters;
 use crate::timers::Timers;
 use crate::waiters::Waiters;
 
@@ -48,6 +50,10 @@ impl Leader {
             earlier,
             withheld: Vec::new(),
             ahead: now.ahead,
+            definitions: Arc::default(),
+            limiters: Limiters::default(),
+            last_session: 0,
+            next_tending: None,
         };
         leader.dispatcher.time_is(now.at);
         for effect in outstanding_messages(tables)? {
@@ -124,7 +130,7 @@ impl Leader {
                     name,
                     version,
                 } if self.earlier == EarlierLeases::Possible => {
-                    let class = activity_class(tables, &key, name, version)?;
+                    let class = self.activity_class(tables, (&key, seq), name, version)?;
                     let item = Item::Activity(key, seq);
                     self.withheld.extend(self.dispatcher.withhold(item, class));
                 }

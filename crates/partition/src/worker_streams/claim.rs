@@ -1,9 +1,10 @@
-//! Takes a stream's share of the ready items from the partitions that this node leads, the oldest first.
+//! Takes a stream's share of the ready items from the partitions that this node leads: by priority, then the oldest first.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
 use super::WorkerStreams;
@@ -32,27 +33,35 @@ impl WorkerStreams {
             ready.sort_by_key(|it| Reverse(waits.of_partition(it.id(), kind, now)));
         }
         let end = out.len() + slots as usize;
-        // Backlogs fill only the slots that the running instances of all partitions leave.
-        for defers_backlog in [ready.len() > 1, false] {
-            ready.retain(|partition| {
-                let free = u32::try_from(end.saturating_sub(out.len())).unwrap_or(slots);
-                if free == 0 {
-                    return false;
-                }
-                let takers = self.takers(stream, kind, partition.shared.ready.count(kind));
-                let share = Share {
-                    free,
-                    takers,
-                    defers_backlog,
-                };
-                let here = partition.claim(stream, kind, share, out);
-                let mut waits = stream.waits.lock();
-                waits.set_partition(partition.id(), kind, here.waited);
-                served.left_to_others |= here.left_to_others;
-                served.waited = served.waited.max(here.waited);
-                waits.set_node(kind, served.waited);
-                here.has_deferred_backlog
-            });
+        for priority in Priority::ALL {
+            let mut left = Vec::from_iter(
+                ready
+                    .iter()
+                    .filter(|it| it.shared.ready.has(kind, priority)),
+            );
+            // Backlogs fill only the slots that the running instances of all partitions leave.
+            for defers_backlog in [left.len() > 1, false] {
+                left.retain(|partition| {
+                    let free = u32::try_from(end.saturating_sub(out.len())).unwrap_or(slots);
+                    if free == 0 {
+                        return false;
+                    }
+                    let takers = self.takers(stream, kind, partition.shared.ready.count(kind));
+                    let share = Share {
+                        free,
+                        takers,
+                        defers_backlog,
+                        last_priority: priority,
+                    };
+                    let here = partition.claim(stream, kind, share, out);
+                    let mut waits = stream.waits.lock();
+                    waits.set_partition(partition.id(), kind, here.waited);
+                    served.left_to_others |= here.left_to_others;
+                    served.waited = served.waited.max(here.waited);
+                    waits.set_node(kind, served.waited);
+                    here.has_deferred_backlog
+                });
+            }
         }
         served
     }
@@ -72,4 +81,25 @@ impl WorkerStreams {
         }
         count.max(1)
     }
+}
+
+/// Returns the first priority of the items that are ready for a stream; `None` if there are none. Partitions in which all items
+/// have the default priority are not locked, so their items count even if the stream does not accept them.
+pub(super) fn first_priority(
+    stream: &StreamState,
+    kind: WorkKind,
+    partitions: &[Partition],
+) -> Option<Priority> {
+    let of_partition = |Partition { shared, .. }: &Partition| {
+        let is_special = |it: &Priority| *it != Priority::DEFAULT && shared.ready.has(kind, *it);
+        match Priority::ALL.iter().any(is_special) {
+            true => shared
+                .with_leader(|leader, _, _| Ok(leader.dispatcher.first_priority(kind, stream)))?,
+            false => shared
+                .ready
+                .has(kind, Priority::DEFAULT)
+                .then_some(Priority::DEFAULT),
+        }
+    };
+    partitions.iter().filter_map(of_partition).min()
 }

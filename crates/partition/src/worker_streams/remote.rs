@@ -17,12 +17,14 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use longhaul_limiter::Priority;
 use longhaul_types::{HashRange, HubId, NodeId, PartitionId};
 
 use super::WorkerStreams;
+use super::claim::first_priority;
 use crate::dispatch::{
     AbandonDelay, Capabilities, Claimed, Class, EncodedItem, Filters, Foreign, Share, StreamLease,
-    StreamLeases, StreamSpec, StreamState, Takeover, Tokens, WorkKind,
+    StreamLeases, StreamSpec, StreamState, Takeover, Tokens, Urgency, WorkKind,
 };
 use crate::partition::Partition;
 
@@ -47,10 +49,10 @@ pub trait RemoteWork: Send + Sync + 'static {
 /// Gets work of other nodes for one stream. It is dropped when the stream ends. Items that are leased to the stream
 /// must then be given back.
 pub trait RemotePoller: Send + Sync + 'static {
-    /// Polls other nodes for work that has waited at least this long, by kind. Called before the stream polls this node, and
-    /// again with zero if it has free slots left. The stream waits for work already, so [`StreamHandle::wake`] makes it poll
+    /// Polls other nodes for work that is at least this urgent, by kind. Called before the stream polls this node, and
+    /// again for any work if it has free slots left. The stream waits for work already, so [`StreamHandle::wake`] makes it poll
     /// again. Must not block.
-    fn look(&mut self, waits_min: [Duration; 3]);
+    fn look(&mut self, urgencies_min: [Urgency; 3]);
 
     /// Hands the stream the items that other nodes have pushed, as far as it has slots. Called after
     /// [`StreamHandle::announce_push`]. Returns whether items are left.
@@ -134,8 +136,8 @@ impl StreamHandle {
 /// Gets notices about work for streams of other nodes. Must not block, because a partition may be locked.
 pub trait WorkListener: Send + Sync + 'static {
     /// Called when work has become ready that a [`WorkSubscription`] has polled for in vain. Not called again before
-    /// the next poll.
-    fn ready(&self, kind: WorkKind, poll: PollSeq);
+    /// the next poll, except for work with an earlier priority.
+    fn ready(&self, kind: WorkKind, poll: PollSeq, priority: Priority);
 }
 
 /// Numbers the polls and notices of one [`WorkSubscription`]. If a poll and a notice disagree about whether there is
@@ -161,6 +163,8 @@ pub(super) struct SubscriptionState {
     hungry: [AtomicBool; 3],
     /// Number of the node's streams that had a free slot at the last claim, by kind.
     streams: [AtomicU32; 3],
+    /// The number of the first priority here, as far as the node was told, by kind.
+    priorities: [AtomicU32; 3],
     polls: AtomicU64,
 }
 
@@ -192,9 +196,29 @@ impl SubscriptionState {
     /// Notifies the listener of new work if it waits for work of this class. Returns whether it waits, and its streams can replay
     /// the history.
     pub(super) fn wake(&self, kind: WorkKind, class: &Class) -> bool {
-        self.admits(kind, class)
-            && self.wake_if_looking(kind)
-            && class.is_spoken_by(self.capabilities)
+        if !self.admits(kind, class) {
+            return false;
+        }
+        let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
+        let has_news = is_looking || class.priority < self.priority(kind);
+        if has_news {
+            self.set_priority(kind, class.priority);
+            self.notify(kind);
+        }
+        has_news && class.is_spoken_by(self.capabilities)
+    }
+
+    fn priority(&self, kind: WorkKind) -> Priority {
+        Priority::new(self.priorities[kind as usize].load(Ordering::Relaxed)).unwrap_or_default()
+    }
+
+    fn set_priority(&self, kind: WorkKind, priority: Priority) {
+        self.priorities[kind as usize].store(priority.number(), Ordering::Relaxed);
+    }
+
+    fn notify(&self, kind: WorkKind) {
+        self.listener
+            .ready(kind, self.next_poll(), self.priority(kind));
     }
 
     pub(super) fn is_looking(&self, kind: WorkKind) -> bool {
@@ -204,7 +228,7 @@ impl SubscriptionState {
     pub(super) fn wake_if_looking(&self, kind: WorkKind) -> bool {
         let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
         if is_looking {
-            self.listener.ready(kind, self.next_poll());
+            self.notify(kind);
         }
         is_looking
     }
@@ -230,7 +254,7 @@ impl WorkSubscription {
     /// Notifies the listener, whether it waits for work or not.
     pub fn notify(&self, kind: WorkKind) {
         self.state.looking[kind as usize].store(false, Ordering::SeqCst);
-        self.state.listener.ready(kind, self.state.next_poll());
+        self.state.notify(kind);
     }
 }
 
@@ -262,6 +286,8 @@ pub struct ClaimResult {
     pub refused: bool,
     /// For how long the items have waited for their turn; see [`Wait`](crate::Wait).
     pub waited: Duration,
+    /// The first priority of the items that are left.
+    pub priority: Priority,
 }
 
 impl RemoteStream {
@@ -291,7 +317,10 @@ impl RemoteStream {
         let served = self
             .worker_streams
             .claim(&self.state, (kind, slots), &partitions, &mut items);
+        let priority = first_priority(&self.state, kind, &partitions).unwrap_or_default();
+        watch.state.set_priority(kind, priority);
         let mut found = ClaimResult {
+            priority,
             look,
             items,
             more: served.left_to_others,
@@ -486,6 +515,7 @@ impl WorkerStreams {
             looking: Default::default(),
             hungry: Default::default(),
             streams: [1; 3].map(AtomicU32::new),
+            priorities: [Priority::DEFAULT.number(); 3].map(AtomicU32::new),
             polls: AtomicU64::new(0),
         });
         self.add_watch(state.clone());

@@ -11,8 +11,11 @@ use std::time::Duration;
 use futures::Stream;
 use tokio::time::Sleep;
 
+use super::claim::first_priority;
 use super::{RemotePoller, WorkerStreams};
-use crate::dispatch::{Claimed, EncodedItem, Introduction, StreamSpec, StreamState, WorkKind};
+use crate::dispatch::{
+    Claimed, EncodedItem, Introduction, StreamSpec, StreamState, Urgency, WorkKind,
+};
 use crate::partition::Partition;
 
 /// How long a stream pauses after it has left items to other streams. That is long enough for each of them to poll, and
@@ -122,7 +125,7 @@ impl WorkerStream {
         if let Some(poller) = &mut self.outlook
             && WorkKind::ALL.iter().any(|kind| self.state.free(*kind) > 0)
         {
-            poller.look([Duration::ZERO; 3]);
+            poller.look([Urgency::MIN; 3]);
         }
         if left_for_others {
             let mut pause = Box::pin(tokio::time::sleep(SHARE_PAUSE));
@@ -162,24 +165,25 @@ impl WorkerStream {
         served.left_to_others
     }
 
-    /// Claims the work of other nodes that has waited clearly longer than the work that is ready here.
+    /// Claims the work of other nodes that has an earlier priority, or has waited clearly longer, than the work that is ready here.
     fn claim_older_elsewhere(&mut self, partitions: &[Partition]) {
         let Some(poller) = &mut self.outlook else {
             return;
         };
-        let waits_min = WorkKind::ALL.map(|kind| {
-            match self.state.free(kind) > 0 && partitions.iter().any(|it| it.has_ready(kind)) {
-                true => self
-                    .state
-                    .waits
-                    .lock()
-                    .of_node(kind)
-                    .saturating_add(HEAD_START),
-                false => Duration::MAX,
-            }
+        let state = &self.state;
+        let urgencies_min = WorkKind::ALL.map(|kind| {
+            let here = (state.free(kind) > 0)
+                .then(|| first_priority(state, kind, partitions))
+                .flatten();
+            here.map_or(Urgency::MAX, |priority| {
+                Urgency::new(
+                    priority,
+                    state.waits.lock().of_node(kind).saturating_add(HEAD_START),
+                )
+            })
         });
-        if waits_min != [Duration::MAX; 3] {
-            poller.look(waits_min);
+        if urgencies_min != [Urgency::MAX; 3] {
+            poller.look(urgencies_min);
         }
     }
 }

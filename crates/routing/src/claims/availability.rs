@@ -11,9 +11,9 @@
 //! item back before, another stream claims next.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use longhaul_partition::{PollSeq, Wait, WorkKind};
+use longhaul_limiter::Priority;
+use longhaul_partition::{PollSeq, Urgency, Wait, WorkKind};
 use tokio::time::Instant;
 
 use super::wire::{ByKind, Looked};
@@ -41,6 +41,7 @@ pub(super) struct Availability {
     /// Streams that have given back the items that are left.
     refused_by: ByKind<BTreeSet<u64>>,
     waits: ByKind<Wait>,
+    priorities: ByKind<Priority>,
 }
 
 impl Availability {
@@ -72,9 +73,12 @@ impl Availability {
         }
     }
 
-    /// Estimates for how long the node's next item of a kind has waited.
-    pub(super) fn wait(&self, kind: WorkKind, now: Instant) -> Duration {
-        self.waits[kind as usize].at(now)
+    /// Estimates how urgent the node's next item of a kind is.
+    pub(super) fn urgency(&self, kind: WorkKind, now: Instant) -> Urgency {
+        Urgency::new(
+            self.priorities[kind as usize],
+            self.waits[kind as usize].at(now),
+        )
     }
 
     /// Returns whether this stream has given back the items that are left of a kind. Only other streams may take them.
@@ -98,7 +102,8 @@ impl Availability {
         self.registered = true;
         self.probing &= !probes;
         let kinds = self.kinds.iter_mut().zip(&mut self.refused_by);
-        for (((kind, refused_by), wait), found) in kinds.zip(&mut self.waits).zip(found) {
+        let urgencies = self.waits.iter_mut().zip(&mut self.priorities);
+        for (((kind, refused_by), (wait, priority)), found) in kinds.zip(urgencies).zip(found) {
             let Some(found) = found else { continue };
             *wait = Wait::seen(found.waited);
             let supply = match found {
@@ -109,8 +114,11 @@ impl Availability {
             if supply == Supply::Hinted {
                 refused_by.insert(stream);
             }
-            if update(kind, found.look, supply) && supply != Supply::Hinted {
-                refused_by.clear();
+            if update(kind, found.look, supply) {
+                *priority = found.priority;
+                if supply != Supply::Hinted {
+                    refused_by.clear();
+                }
             }
         }
     }
@@ -130,11 +138,12 @@ impl Availability {
     }
 
     /// Records a notice that there is work.
-    pub(super) fn told(&mut self, kind: WorkKind, look: PollSeq) {
+    pub(super) fn told(&mut self, kind: WorkKind, look: PollSeq, priority: Priority) {
         if self.kinds[kind as usize].1 == Supply::Empty {
             self.waits[kind as usize] = Wait::default();
         }
         if update(&mut self.kinds[kind as usize], look, Supply::Hinted) {
+            self.priorities[kind as usize] = priority;
             self.refused_by[kind as usize].clear();
         }
     }
@@ -165,7 +174,8 @@ mod tests {
             more,
             unsent: 0,
             refused: false,
-            waited: Duration::ZERO,
+            waited: std::time::Duration::ZERO,
+            priority: Priority::DEFAULT,
         })
     }
 
@@ -211,7 +221,7 @@ mod tests {
         availability.begin([1; 3]);
         availability.end(STREAM, true, [looked(7, false); 3]);
         assert!(availability.is_idle() && !availability.offers(KIND));
-        availability.told(KIND, PollSeq(8));
+        availability.told(KIND, PollSeq(8), Priority::DEFAULT);
         assert!(
             availability.offers(KIND) && !availability.offers(OTHER) && !availability.is_idle()
         );
@@ -223,13 +233,13 @@ mod tests {
     fn the_latest_state_counts_whatever_the_order_of_arrival() {
         let mut availability = Availability::default();
         availability.begin(ONE);
-        availability.told(KIND, PollSeq(2));
+        availability.told(KIND, PollSeq(2), Priority::DEFAULT);
         availability.end(STREAM, true, found(1, false));
         assert!(availability.offers(KIND), "the notice came after the claim");
 
         availability.begin(ONE);
         availability.end(STREAM, true, found(4, false));
-        availability.told(KIND, PollSeq(3));
+        availability.told(KIND, PollSeq(3), Priority::DEFAULT);
         assert!(
             !availability.offers(KIND),
             "the claim came after the notice"
@@ -269,7 +279,7 @@ mod tests {
         availability.begin(ONE);
         availability.end(2, true, refused(2));
         assert!(availability.is_refused_by(STREAM, KIND) && availability.is_refused_by(2, KIND));
-        availability.told(KIND, PollSeq(3));
+        availability.told(KIND, PollSeq(3), Priority::DEFAULT);
         assert!(!availability.is_refused_by(STREAM, KIND) && !availability.is_refused_by(2, KIND));
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use longhaul_partition::{
-    LeaseHolder, RemotePoller, RemoteWork, StreamHandle, StreamLease, StreamLeases,
+    LeaseHolder, RemotePoller, RemoteWork, StreamHandle, StreamLease, StreamLeases, Urgency,
 };
 use longhaul_peer::{
     ConnectionEvents, Contact, RpcChannel, RpcEndpoint, RpcError, WeakRpcEndpoint,
@@ -89,8 +89,8 @@ impl Client {
         more
     }
 
-    fn look(&self, stream: u64, waits_min: [Duration; 3]) {
-        let claims = self.0.registry.lock().look(stream, waits_min);
+    fn look(&self, stream: u64, urgencies_min: [Urgency; 3]) {
+        let claims = self.0.registry.lock().look(stream, urgencies_min);
         for claim in claims {
             self.0.runtime.spawn(self.clone().claim(claim));
         }
@@ -335,9 +335,9 @@ struct StreamPoller {
 }
 
 impl RemotePoller for StreamPoller {
-    fn look(&mut self, waits_min: [Duration; 3]) {
+    fn look(&mut self, urgencies_min: [Urgency; 3]) {
         if !self.idle.load(Ordering::SeqCst) {
-            self.client.look(self.stream, waits_min);
+            self.client.look(self.stream, urgencies_min);
         }
     }
 
@@ -367,7 +367,8 @@ impl ConnectionEvents for Client {
                 profile,
                 kind,
                 look,
-            }) => registry.ready(node, profile, kind, look),
+                priority,
+            }) => registry.ready(node, profile, kind, (look, priority)),
             Ok(Notice::Pushed(pushed)) => self.give_back(registry.pushed(node, pushed)),
             Ok(Notice::Freed(streams)) => {
                 registry.freed(node, &streams);

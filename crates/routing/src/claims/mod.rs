@@ -9,9 +9,9 @@
 //!                ◄─ release ─     ◄─── Freed ─────        ◄─ leases that have ended
 //! ```
 //!
-//! A stream first takes the items that are ready on its own node, unless those of another node have waited clearly longer.
-//! For the slots that are left, it claims items of other nodes. The leader responds to a claim at once. If it had fewer
-//! items than were requested, it pushes the next few items when they are ready, and after those sends a notice of work.
+//! A stream first takes the items that are ready on its own node, unless those of another node have an earlier priority or have
+//! waited clearly longer. For the slots that are left, it claims items of other nodes. The leader responds to a claim at once.
+//! If it had fewer items than were requested, it pushes the next few items when they are ready, and after those sends a notice of work.
 //!
 //! The leader keeps the lease, on a [`RemoteStream`](longhaul_partition::RemoteStream) that represents the worker
 //! stream. If the stream ends or the link between the nodes breaks, the leader offers the item again. If the link

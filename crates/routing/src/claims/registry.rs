@@ -11,9 +11,11 @@ mod pushes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-use longhaul_partition::{LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLease, WorkKind};
+use longhaul_limiter::Priority;
+use longhaul_partition::{
+    LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLease, Urgency, WorkKind,
+};
 use longhaul_types::NodeId;
 use tokio::time::Instant;
 
@@ -221,41 +223,46 @@ impl<L: Clone> Registry<L> {
         last
     }
 
-    /// Reserves free slots of a stream for work that has waited at least `waits_min`, and returns the claims to send. The slots
-    /// are divided among the nodes that may have such work, beginning with the longest wait.
-    pub(super) fn look(&mut self, id: u64, waits_min: ByKind<Duration>) -> Vec<Outgoing<L>> {
+    /// Reserves free slots of a stream for work that is at least as urgent as `urgencies_min`, and returns the claims to send.
+    /// The slots are divided among the nodes that may have such work of the first priority, beginning with the longest wait.
+    pub(super) fn look(&mut self, id: u64, urgencies_min: ByKind<Urgency>) -> Vec<Outgoing<L>> {
         let Some(stream) = self.streams.get(&id) else {
             return Vec::new();
         };
         let Some(entry) = self.profiles.get(&stream.profile) else {
             return Vec::new();
         };
-        let waits_min = WorkKind::ALL.map(|kind| match entry.passing[kind as usize] == Some(id) {
-            true => Duration::MAX,
-            false => waits_min[kind as usize],
-        });
+        let urgencies_min =
+            WorkKind::ALL.map(|kind| match entry.passing[kind as usize] == Some(id) {
+                true => Urgency::MAX,
+                false => urgencies_min[kind as usize],
+            });
         let now = Instant::now();
         let nodes = self.nodes.iter_mut();
-        let offers = nodes.map(|(id, node)| (*id, node.offers(stream, waits_min, now), node));
-        let mut offers: Vec<_> = offers.filter(|(_, waits, _)| *waits != [None; 3]).collect();
+        let offers = nodes.map(|(id, node)| (*id, node.offers(stream, urgencies_min, now), node));
+        let mut offers: Vec<_> = offers
+            .filter(|(_, urgencies, _)| *urgencies != [None; 3])
+            .collect();
         if offers.is_empty() {
             return Vec::new();
         }
-        offers.sort_by_key(|(_, waits, _)| waits.iter().max().copied());
+        offers.sort_by_key(|(_, urgencies, _)| urgencies.iter().max().copied());
         let streams = WorkKind::ALL.map(|kind| {
             let sample = entry.streams.iter().take(SHARING_MAX);
             let free = sample.filter(|id| self.streams[id].handle.free(kind) > 0);
             free.map(|_| 1).sum()
         });
         let mut claims = Vec::new();
-        while let Some((node_id, waits, node)) = offers.pop() {
+        while let Some((node_id, urgencies, node)) = offers.pop() {
             let slots = WorkKind::ALL.map(|kind| {
                 let later = offers.iter().filter_map(|(_, it, _)| it[kind as usize]);
+                let priority = urgencies[kind as usize].map(Urgency::priority);
+                let later = later.filter(|it| Some(it.priority()) <= priority);
                 let share = stream
                     .handle
                     .free(kind)
                     .div_ceil(1 + later.map(|_| 1).sum::<u32>());
-                waits[kind as usize].map_or(0, |_| share.min(SLOTS_MAX))
+                urgencies[kind as usize].map_or(0, |_| share.min(SLOTS_MAX))
             });
             if slots == [0; 3] {
                 continue;
@@ -370,13 +377,19 @@ impl<L: Clone> Registry<L> {
     }
 
     /// Handles a notice that a node has work.
-    pub(super) fn ready(&mut self, node: NodeId, profile: u64, kind: WorkKind, look: PollSeq) {
+    pub(super) fn ready(
+        &mut self,
+        node: NodeId,
+        profile: u64,
+        kind: WorkKind,
+        (look, priority): (PollSeq, Priority),
+    ) {
         let node = self.nodes.get_mut(&node);
         let availability = node.and_then(|node| node.availabilities.get_mut(&profile));
         let (Some(availability), Some(entry)) = (availability, self.profiles.get(&profile)) else {
             return;
         };
-        availability.told(kind, look);
+        availability.told(kind, look, priority);
         let before = entry.last_woken[kind as usize];
         self.settle(profile);
         if let Some(entry) = self.profiles.get_mut(&profile)
@@ -552,13 +565,13 @@ fn node_of<L>(nodes: &mut BTreeMap<NodeId, Node<L>>, ticket: Ticket) -> Option<&
 }
 
 impl<L: Clone> Node<L> {
-    /// Returns the estimated wait of each kind of work that a stream may claim from the node now.
+    /// Returns the estimated urgency of each kind of work that a stream may claim from the node now.
     fn offers(
         &mut self,
         stream: &Stream,
-        waits_min: ByKind<Duration>,
+        urgencies_min: ByKind<Urgency>,
         now: Instant,
-    ) -> ByKind<Option<Duration>> {
+    ) -> ByKind<Option<Urgency>> {
         let id = stream.handle.id();
         let reservation = self.reservations.get(&id);
         if reservation.is_some_and(|reservation| reservation.reserved.is_some()) {
@@ -567,9 +580,9 @@ impl<L: Clone> Node<L> {
         let availability = self.availabilities.entry(stream.profile).or_default();
         WorkKind::ALL.map(|kind| {
             let offers = availability.offers(kind) && !availability.is_refused_by(id, kind);
-            let wait = availability.wait(kind, now);
-            (offers && stream.handle.free(kind) > 0 && wait >= waits_min[kind as usize])
-                .then_some(wait)
+            let urgency = availability.urgency(kind, now);
+            (offers && stream.handle.free(kind) > 0 && urgency >= urgencies_min[kind as usize])
+                .then_some(urgency)
         })
     }
 

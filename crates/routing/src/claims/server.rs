@@ -337,6 +337,7 @@ fn give(
                 more,
                 refused,
                 waited,
+                priority,
             } = remote_stream.claim(subscription, kind, at_once);
             longest = longest.max(waited);
             let count = u32::try_from(items.len()).unwrap_or(u32::MAX);
@@ -355,6 +356,7 @@ fn give(
                 unsent,
                 refused,
                 waited: longest,
+                priority,
             });
             if count < at_once || at_once == 0 {
                 break;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use longhaul_engine::InstanceKey;
+use longhaul_limiter::Priority;
 use longhaul_partition::{
     Capabilities, EncodedItem, Filters, NameFilter, PollSeq, StreamLease, StreamSpec, WorkKind,
 };
@@ -97,6 +98,8 @@ pub(super) struct Looked {
     pub(super) refused: bool,
     /// For how long the items have waited for their turn.
     pub(super) waited: Duration,
+    /// The first priority of the items that are left.
+    pub(super) priority: Priority,
 }
 
 /// A message that a leader sends without a request.
@@ -106,6 +109,7 @@ pub(super) enum Notice {
         profile: u64,
         kind: WorkKind,
         look: PollSeq,
+        priority: Priority,
     },
     /// Slots that are free again, by stream.
     Freed(BTreeMap<u64, Freed>),
@@ -195,6 +199,7 @@ pub(super) fn encode_given(given: Given) -> Bytes {
             unsent,
             refused,
             waited,
+            priority,
         } = looked?;
         Some(proto::ClaimedKind {
             kind: kind as u32,
@@ -203,6 +208,7 @@ pub(super) fn encode_given(given: Given) -> Bytes {
             unsent,
             refused,
             waited_millis: u32::try_from(waited.as_millis()).unwrap_or(u32::MAX),
+            priority: priority.number(),
         })
     });
     let claimed = proto::Claimed {
@@ -236,6 +242,7 @@ pub(super) fn decode_given(
             unsent: looked.unsent,
             refused: looked.refused,
             waited: Duration::from_millis(looked.waited_millis.into()),
+            priority: Priority::new(looked.priority).unwrap_or_default(),
         });
     }
     let unsaid = |(slots, said): (&u32, &Option<_>)| *slots > 0 && said.is_none();
@@ -268,10 +275,12 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
             profile,
             kind,
             look,
+            priority,
         } => Wire::Ready(proto::Ready {
             profile,
             kind: kind as u32,
             look: look.0,
+            priority: priority.number(),
         }),
         Notice::Pushed(pushed) => Wire::Pushed(pushed.into()),
         Notice::Freed(streams) => {
@@ -300,6 +309,7 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
             profile: ready.profile,
             kind: kind_of(ready.kind)?,
             look: PollSeq(ready.look),
+            priority: Priority::new(ready.priority).unwrap_or_default(),
         },
         Wire::Pushed(pushed) => Notice::Pushed(pushed.try_into()?),
         Wire::Freed(freed) => {

@@ -6,11 +6,11 @@ use longhaul_types::NodeId;
 use wire::awaited::{self as a, What};
 use wire::standing::{self as s, Place};
 
-use super::Malformed;
 use super::values::{
     execution, execution_to_wire, id, id_to_wire, optional_timestamp, required, shared, status,
     text_to_wire, timestamp, timestamp_to_wire,
 };
+use super::{Malformed, limiter};
 
 pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
     let record = inspection.record;
@@ -79,6 +79,8 @@ fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
         parked: standing.parked,
         overlong_bytes: standing.overlong_bytes.unwrap_or(0),
         abandon_reason: standing.abandon_reason.unwrap_or_default(),
+        hold: standing.hold.map(limiter::hold_to_wire),
+        ignored_priority: standing.ignored_priority,
         place: Some(place),
     }
 }
@@ -100,6 +102,8 @@ fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
         parked: standing.parked,
         overlong_bytes: Some(standing.overlong_bytes).filter(|bytes| *bytes > 0),
         abandon_reason: Some(standing.abandon_reason).filter(|it| !it.is_empty()),
+        hold: standing.hold.map(limiter::hold).transpose()?,
+        ignored_priority: standing.ignored_priority,
     })
 }
 

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
 use longhaul_engine::{FeatureLevel, Now, TableFault, Tables};
+use longhaul_limiter::Priority;
 use longhaul_types::Timestamp;
 
 use super::load_item::{overlong, take};
-use super::{Dispatcher, Queued, Waiting};
+use super::{Dispatcher, Queued, Waiting, instant};
 use crate::dispatch::fair_queue::Taken;
 use crate::dispatch::history_fetch::HistoryFetch;
 use crate::dispatch::lease::Lease;
@@ -51,9 +52,81 @@ impl Waiting {
             .pop(now, others)
             .or_else(|| self.queue.pop(now, &takes))
     }
+
+    /// Returns the first priority of the items that a stream may take.
+    fn first_priority(&self, takes: impl Fn(&Class) -> bool) -> Option<Priority> {
+        let first =
+            [&self.given_back, &self.queue].map(|it| it.classes().find(|(class, ..)| takes(class)));
+        first
+            .into_iter()
+            .flatten()
+            .map(|(class, ..)| class.priority)
+            .min()
+    }
 }
 
 impl Dispatcher {
+    /// Takes the next item that has a permit, unless one from the ordinary queue goes first.
+    fn take_permitted(
+        &mut self,
+        request: &ClaimRequest<'_>,
+        takes: impl Fn(&Class) -> bool,
+    ) -> Option<Taken<Queued>> {
+        let (hub, kind) = (request.stream.spec.hub, request.kind);
+        let gate = self.task_queues.gate_mut(hub)?;
+        let takes = |class: &Class| !class.is_refused_by(request.stream.id) && takes(class);
+        let accepts = |(of, class): &(WorkKind, Class)| *of == kind && takes(class);
+        let (now, slots) = (
+            instant(),
+            request.share.free.saturating_mul(request.share.takers),
+        );
+        gate.expire(now, |_| true);
+        let priority = gate.ask(accepts, slots)?;
+        let other = self
+            .queues
+            .get(&(hub, kind))
+            .and_then(|it| it.first_priority(takes));
+        if !self.task_queues.gate_goes_first(hub, kind, priority, other) {
+            return None;
+        }
+        let ((_, class), item, waited) =
+            self.task_queues.gate_mut(hub)?.take(accepts, slots, now)?;
+        Some(Taken {
+            class,
+            item,
+            waited,
+            is_ahead_of_turn: false,
+        })
+    }
+
+    /// Takes the next item from the ordinary queue. One that the stream has abandoned is left to other streams once.
+    fn take_queued(
+        &mut self,
+        request: &ClaimRequest<'_>,
+        takes: impl Fn(&Class) -> bool,
+        served: &mut Served,
+    ) -> Option<Taken<Queued>> {
+        let (stream, kind) = (request.stream, request.kind);
+        let waiting = self.queues.get_mut(&(stream.spec.hub, kind))?;
+        let taken = waiting.pop(stream.id, self.now, takes)?;
+        if !taken.class.is_given_back() {
+            let entry = self.tracker.get_mut(&taken.item.item);
+            let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
+            if abandoned_by == Some(stream.id) && request.share.takers > 1 {
+                let flow = taken.item.item.key().clone();
+                waiting
+                    .queue
+                    .push_front(&taken.class, &flow, taken.item, self.now - taken.waited);
+                self.woken.push((stream.spec.hub, kind, taken.class));
+                served.left_to_others = true;
+                return None;
+            }
+            waiting.ages.remove(taken.item.since);
+        }
+        self.ready.subtract(kind, taken.class.priority, 1);
+        Some(taken)
+    }
+
     /// Leases to a stream its share of the ready items.
     pub(crate) fn claim(
         &mut self,
@@ -70,54 +143,42 @@ impl Dispatcher {
             has_native,
         } = *request;
         self.time_is(now.at);
-        let waiting = self.queues.get(&(stream.spec.hub, kind));
-        let ready = waiting.map_or(0, |it| it.queue.len() + it.given_back.len());
+        let hub = stream.spec.hub;
+        if self.task_queues.is_paused(hub) {
+            return Ok(Served::default());
+        }
+        let queued = self
+            .queues
+            .get(&(hub, kind))
+            .map_or(0, |it| it.queue.len() + it.given_back.len());
+        let ready = queued
+            + self
+                .task_queues
+                .offered(hub, kind)
+                .map(|(_, items)| items)
+                .sum::<usize>();
         let limit = share.of(ready);
         let capabilities = stream.spec.capabilities;
+        let takes = |class: &Class| {
+            class.priority <= share.last_priority
+                && stream.admits(kind, class)
+                && stream.has_room_for(kind, class)
+                && (class.is_spoken_by(capabilities) || !has_native(class))
+        };
         let (mut left, mut served) = (limit, Served::default());
         while left > 0 && !stream.is_stalled() {
-            let Some(waiting) = self.queues.get_mut(&(stream.spec.hub, kind)) else {
-                break;
-            };
-            let takes = |class: &Class| {
-                stream.admits(kind, class)
-                    && stream.has_room_for(kind, class)
-                    && (class.is_spoken_by(capabilities) || !has_native(class))
-            };
+            let taken = self
+                .take_permitted(request, takes)
+                .or_else(|| self.take_queued(request, takes, &mut served));
             let Some(Taken {
                 class,
-                item: queued,
+                item: Queued { item, ticket, .. },
                 waited,
                 is_ahead_of_turn,
-            }) = waiting.pop(stream.id, self.now, takes)
+            }) = taken
             else {
-                break;
+                return Ok(served);
             };
-            let Queued {
-                item,
-                ticket,
-                since,
-            } = queued;
-            if !class.is_given_back() {
-                let entry = self.tracker.get_mut(&item);
-                let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
-                if abandoned_by == Some(stream.id) && share.takers > 1 {
-                    let flow = item.key().clone();
-                    let queued = Queued {
-                        item,
-                        ticket,
-                        since,
-                    };
-                    waiting
-                        .queue
-                        .push_front(&class, &flow, queued, self.now - waited);
-                    self.woken.push((stream.spec.hub, kind, class));
-                    served.left_to_others = true;
-                    return Ok(served);
-                }
-                waiting.ages.remove(since);
-            }
-            self.ready.subtract(kind, 1);
             match self.tracker.place(&item) {
                 Some(
                     ItemState::Queued { ticket: it, lost }
@@ -158,6 +219,7 @@ impl Dispatcher {
             if let Some(since) = self.tracker.since(&item) {
                 let work = self.stats.work(item.key().hub, kind);
                 work.dispatched.record(self.now.since(since));
+                self.count_dispatch(&item, &class, self.now.since(since));
             }
             let history = match &claimed {
                 Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {

@@ -48,6 +48,11 @@ impl Dispatcher {
         };
         let (name, version) = (instance.name.clone(), instance.version.clone());
         let class = Class::new(name, version, instance.history_dialect());
+        let item = Item::Turn(key.clone());
+        if self.is_limited(tables, &item, &class.name)? {
+            return Ok(false);
+        }
+        let class = self.prioritize(tables, &item, class)?;
         self.early
             .insert(key.clone(), EarlyMessage { entry, message });
         self.offer_turn(key.clone(), class);

@@ -142,7 +142,12 @@ impl Dispatcher {
         if told || lease.committing > 0 {
             return Ok(Continued::Wait(receiver));
         }
-        let item = lease.item.clone();
+        let (item, name) = (lease.item.clone(), lease.class.name.clone());
+        if self.is_limited(tables, &item, &name)? {
+            // Its next work needs a permit.
+            self.release_kept(id.number);
+            return Ok(Continued::Over);
+        }
         let next = match &item {
             Item::Turn(key) => take_turn(tables, key, None, now, worker)?.map(|turn| {
                 let body = Body::Turn(Arc::new(turn.context.clone()));
@@ -159,6 +164,7 @@ impl Dispatcher {
                 let lease = self.lease_mut(id).expect("just seen");
                 lease.body = body;
                 lease.since = now.at;
+                self.task_queues.note_lease(&self.leases[&id.number]);
                 let place = ItemState::Leased { lease: id.number };
                 self.tracker.put(&item, place, now.at);
                 Ok(continued)

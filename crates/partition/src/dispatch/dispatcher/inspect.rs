@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use longhaul_engine::{Instance, InstanceKey};
+use longhaul_limiter::{Hold, Need, QueueName};
 use longhaul_types::{HubId, InstanceId, NodeId, Timestamp};
 
 use super::super::lease::Lease;
@@ -38,6 +39,17 @@ pub struct Backlog {
     pub repeated_in: Option<InstanceId>,
     /// Since when the first item in the queue has waited, and its instance.
     pub oldest: Option<(Timestamp, InstanceId)>,
+    /// Items that a limit or a pause holds back. They are not included in `queued`.
+    pub held: Vec<HeldWork>,
+}
+
+/// Work items that are held back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HeldWork {
+    /// Their task queue and need; `None` if they wait only because their task hub is paused.
+    pub by: Option<(QueueName, Need)>,
+    /// Their number.
+    pub items: u64,
 }
 
 /// The state of a work item.
@@ -55,6 +67,10 @@ pub struct ItemStatus {
     pub overlong_bytes: Option<u64>,
     /// The latest explanation of a worker that abandoned it.
     pub abandon_reason: Option<String>,
+    /// Its task queue and tenant, if it waits for a permit or for the end of a pause.
+    pub hold: Option<Hold>,
+    /// The value of its tag for the priority, if that is invalid.
+    pub ignored_priority: Option<String>,
 }
 
 /// The location of a work item.
@@ -90,9 +106,37 @@ impl Dispatcher {
                 let Some(row) = rows.of(*of, *kind, class) else {
                     break;
                 };
+                if self.task_queues.is_paused(*of) {
+                    row.held.push(HeldWork {
+                        by: None,
+                        items: queued as u64,
+                    });
+                    continue;
+                }
                 row.queued += queued as u64;
                 let since = self.tracker.since(&first.item);
                 let first = since.map(|since| (since, first.item.key().id.clone()));
+                row.oldest = row.oldest.take().into_iter().chain(first).min();
+            }
+        }
+        for (of, gate) in self.task_queues.gates() {
+            // Items that some streams have given back count as delayed.
+            for lane in gate
+                .lanes()
+                .filter(|it| it.items > 0 && !it.key.class.1.is_given_back())
+            {
+                let Some(row) = rows.of(of, lane.key.class.0, &lane.key.class.1) else {
+                    break;
+                };
+                row.queued += lane.offered as u64;
+                let by = Some((lane.key.queue.clone(), lane.key.need));
+                row.held.push(HeldWork {
+                    by,
+                    items: (lane.items - lane.offered) as u64,
+                });
+                let example = lane.example.filter(|_| !lane.is_asked_for);
+                let first = example
+                    .and_then(|it| Some((self.tracker.since(&it.item)?, it.item.key().id.clone())));
                 row.oldest = row.oldest.take().into_iter().chain(first).min();
             }
         }
@@ -125,12 +169,21 @@ impl Dispatcher {
     pub(crate) fn load(&self, hub: HubId, now: Timestamp) -> Load {
         let mut load = Load::default();
         for kind in WorkKind::ALL {
-            if let Some(waiting) = self.queues.get(&(hub, kind)) {
+            if let Some(waiting) = self
+                .queues
+                .get(&(hub, kind))
+                .filter(|_| !self.task_queues.is_paused(hub))
+            {
                 let oldest = waiting.ages.oldest();
                 let age = oldest.map_or(0, |since| now.seconds.saturating_sub(since).max(0));
                 load.pending[kind as usize] = waiting.queue.len() as u64;
                 load.oldest_secs[kind as usize] = age.unsigned_abs();
             }
+            load.pending[kind as usize] += self
+                .task_queues
+                .offered(hub, kind)
+                .map(|(_, items)| items as u64)
+                .sum::<u64>();
         }
         let leases = self.leases.values();
         for lease in leases.filter(|it| it.item.key().hub == hub && it.stream.is_some()) {
@@ -157,6 +210,7 @@ impl Dispatcher {
     /// Records that an instance was created or has changed its status.
     pub(crate) fn status_changed(&mut self, key: &InstanceKey, instance: &Instance) {
         self.stats.status_changed(key, instance);
+        self.task_queues.note_instance(key);
         *self.changes.entry(key.hub).or_default() += 1;
     }
 
@@ -199,7 +253,16 @@ impl Dispatcher {
             }
         };
         let (setbacks, parked) = self.tracker.failures(item);
+        let hold = match (
+            self.tracker.place(item),
+            self.task_queues.gate(item.key().hub),
+        ) {
+            (Some(ItemState::Queued { ticket, .. }), Some(gate)) => gate.find(item.key(), ticket),
+            _ => None,
+        };
         Some(ItemStatus {
+            hold,
+            ignored_priority: None,
             place,
             since,
             setbacks,
@@ -265,6 +328,7 @@ impl Backlog {
             repeated: 0,
             repeated_in: None,
             oldest: None,
+            held: Vec::new(),
         }
     }
 }

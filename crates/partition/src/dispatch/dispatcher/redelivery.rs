@@ -8,9 +8,9 @@ use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::terminate;
 
-use super::{Class, Delay, Delayed, Dispatcher, End, Offer, Queued};
+use super::{Class, Delay, Delayed, Dispatcher, End, Entry, FailureCause, Offer};
 use crate::dispatch::lease::{Body, Lease};
-use crate::dispatch::redelivery_policy::{Next, RedeliveryReason};
+use crate::dispatch::redelivery_policy::{DELAY_MAX, Next, RedeliveryReason};
 use crate::dispatch::tracker::ItemState;
 use crate::dispatch::{Item, LeaseId};
 
@@ -38,7 +38,7 @@ impl Dispatcher {
         if let Some(ItemState::Delayed { ticket: it, lost }) = self.tracker.place(&item)
             && it == ticket
         {
-            self.purge(item.key(), item.kind(), |queued| queued.ticket == ticket);
+            self.purge(item.key(), item.kind(), |it| it == ticket);
             self.queue(item, class, lost, End::Back);
         }
     }
@@ -116,8 +116,9 @@ impl Dispatcher {
             RedeliveryReason::Lost => work.lost += 1,
             RedeliveryReason::Abandoned { .. } => work.abandoned += 1,
         }
+        let deliveries_max = self.task_queues.deliveries_max(&item, &class);
         let entry = self.tracker.get_mut(&item)?;
-        let rest = match class.is_given_back() {
+        let rest = match class.is_given_back() && deliveries_max.is_none() {
             true => entry.rest_of_round(self.now),
             false => Duration::ZERO,
         };
@@ -127,12 +128,19 @@ impl Dispatcher {
             true => {
                 let attempts = entry.count_setback();
                 let class = class.for_all_streams();
+                if deliveries_max.is_some_and(|max| attempts >= max) {
+                    self.task_queues
+                        .fail(&item, &class, FailureCause::Deliveries(attempts));
+                    // The commit of the failure ends the delay.
+                    return Some(self.put_off(item, class, lost, DELAY_MAX, None));
+                }
                 match self.redelivery.after(attempts, reason) {
                     Next::Now => {
                         self.queue(item, class, lost, End::Front);
                         return None;
                     }
                     Next::After(delay) => (delay, class),
+                    Next::Parked(_) if deliveries_max.is_some() => (DELAY_MAX, class),
                     Next::Parked(delay) => {
                         self.park(&item, &class, attempts, delay);
                         (delay, class)
@@ -222,18 +230,13 @@ impl Dispatcher {
 
     /// Queues an item for the streams that its class does not exclude.
     pub(super) fn queue_for_others(&mut self, item: &Item, class: Class, ticket: u64) {
-        let (hub, kind) = (item.key().hub, item.kind());
-        let queued = Queued {
+        self.enqueue(Entry {
             item: item.clone(),
+            class,
             ticket,
-            since: self.now.seconds,
-        };
-        let waiting = self.queues.entry((hub, kind)).or_default();
-        waiting
-            .given_back
-            .push_back(&class, item.key(), queued, self.now);
-        self.ready.add(kind);
-        self.woken.push((hub, kind, class));
+            since: self.now,
+            end: End::Back,
+        });
     }
 
     fn park(&mut self, item: &Item, class: &Class, attempts: u32, delay: Duration) {
@@ -260,6 +263,7 @@ impl Dispatcher {
 
     pub(super) fn lose(&mut self, number: u64) -> Option<Delayed> {
         self.withdraw_offer(number);
+        self.task_queues.end_lease(number);
         let lease = self.leases.get_mut(&number)?;
         if let Some(stream) = lease.stream.take() {
             let (kind, weight) = (lease.item.kind(), lease.class.suspicion.weight());

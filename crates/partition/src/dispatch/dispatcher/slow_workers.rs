@@ -81,10 +81,13 @@ impl Dispatcher {
         for Stalled { stream, .. } in &over {
             // Wakes the node of a stream that is open elsewhere.
             for kind in WorkKind::ALL {
-                let waiting = self.queues.get(&(stream.spec.hub, kind)).into_iter();
-                let classes = waiting.flat_map(|waiting| waiting.queue.classes());
-                self.woken
-                    .extend(classes.map(|(class, ..)| (stream.spec.hub, kind, class.clone())));
+                let classes = self
+                    .offered(stream.spec.hub, kind)
+                    .map(|(class, _)| class)
+                    .filter(|it| !it.is_given_back());
+                let woken =
+                    Vec::from_iter(classes.map(|class| (stream.spec.hub, kind, class.clone())));
+                self.woken.extend(woken);
             }
         }
     }
@@ -127,9 +130,7 @@ impl Dispatcher {
             && std::mem::take(&mut lease.is_offered)
         {
             let key = lease.item.key().clone();
-            self.purge(&key, WorkKind::Orchestration, |queued| {
-                queued.ticket == number
-            });
+            self.purge(&key, WorkKind::Orchestration, |it| it == number);
         }
     }
 }

@@ -81,13 +81,14 @@ impl Dispatcher {
             Some(ItemState::Leased { .. }) => return Ok(Takeover::Ended),
             Some(ItemState::Queued { ticket, lost } | ItemState::Delayed { ticket, lost }) => {
                 self.delays.remove(&ticket);
-                self.purge(item.key(), item.kind(), |queued| queued.ticket == ticket);
+                self.purge(item.key(), item.kind(), |it| it == ticket);
                 if let Some(lost) = lost {
                     self.leases.remove(&lost);
                 }
             }
             None => {}
         }
+        let class = self.prioritize(tables, &item, class)?;
         let reconnects_until = match lease.holder {
             LeaseHolder::Reconnecting { until } => Some(until),
             LeaseHolder::Stream(_) => None,

@@ -24,7 +24,7 @@ struct Told {
 }
 
 impl WorkListener for Told {
-    fn ready(&self, kind: WorkKind, look: PollSeq) {
+    fn ready(&self, kind: WorkKind, look: PollSeq, _: Priority) {
         self.ready.lock().push((kind, look));
     }
 }
@@ -297,7 +297,7 @@ impl RemotePoller for Noted {
         false
     }
 
-    fn look(&mut self, _waits_min: [Duration; 3]) {
+    fn look(&mut self, _: [Urgency; 3]) {
         self.polls.lock().push(self.stream.id());
         self.stream.reserve(TURN, self.reserves);
         self.reserves = 0;

@@ -15,7 +15,7 @@ use crate::claims::wire::Looked;
 
 const HUB: HubId = HubId(1);
 const THERE: NodeId = NodeId(2);
-const ANY: ByKind<Duration> = [Duration::ZERO; 3];
+const ANY: ByKind<Urgency> = [Urgency::MIN; 3];
 const KIND: WorkKind = WorkKind::Activity;
 
 #[derive(Default)]
@@ -24,7 +24,7 @@ struct Caught(Mutex<Vec<StreamHandle>>);
 struct Idle;
 
 impl RemotePoller for Idle {
-    fn look(&mut self, _waits_min: ByKind<Duration>) {}
+    fn look(&mut self, _: ByKind<Urgency>) {}
 
     fn take_pushed(&mut self) -> bool {
         false
@@ -92,11 +92,12 @@ impl Fixture {
             bytes: Bytes::new(),
         };
         let looked = Looked {
+            priority: Priority::DEFAULT,
             look: PollSeq(1),
             more: false,
             unsent: 0,
             refused: false,
-            waited: Duration::ZERO,
+            waited: std::time::Duration::ZERO,
         };
         let given = Given {
             items: vec![item; items],

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use longhaul_limiter::Priority;
 use longhaul_partition::{PollSeq, WorkKind, WorkListener};
 use longhaul_peer::{RpcCaller, RpcCallerId};
 use parking_lot::Mutex;
@@ -83,7 +84,7 @@ pub(super) struct Notifier {
 }
 
 impl WorkListener for Notifier {
-    fn ready(&self, kind: WorkKind, look: PollSeq) {
+    fn ready(&self, kind: WorkKind, look: PollSeq, priority: Priority) {
         if self.credits.has(kind) {
             let push = (self.profile.clone(), kind);
             self.notices.waiting.lock().pushes.push(push);
@@ -94,6 +95,7 @@ impl WorkListener for Notifier {
             profile: self.number,
             kind,
             look,
+            priority,
         }));
     }
 }

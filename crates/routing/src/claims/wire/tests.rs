@@ -122,6 +122,7 @@ fn items() -> impl Strategy<Value = Vec<EncodedItem>> {
 fn notice() -> impl Strategy<Value = Notice> {
     let ready = (any::<u64>(), kind(), any::<u64>());
     let ready = ready.prop_map(|(profile, kind, look)| Notice::Ready {
+        priority: Priority::FIRST,
         profile,
         kind,
         look: PollSeq(look),
@@ -146,6 +147,7 @@ fn notice() -> impl Strategy<Value = Notice> {
 fn looked(look: u64, more: bool, unsent: u32) -> Looked {
     let look = PollSeq(look);
     Looked {
+        priority: Priority::LAST,
         look,
         more,
         unsent,

@@ -63,6 +63,14 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
     )
         .prop_map(
             |(place, since, setbacks, parked, overlong_bytes)| ItemStatus {
+                hold: parked.then(|| longhaul_limiter::Hold {
+                    account: longhaul_limiter::Account {
+                        queue: "payments".into(),
+                        tenant: "acme".into(),
+                    },
+                    need: longhaul_limiter::Need::Run,
+                }),
+                ignored_priority: parked.then(|| "high".to_owned()),
                 place,
                 since,
                 setbacks,

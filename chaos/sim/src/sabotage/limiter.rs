@@ -1,0 +1,48 @@
+//! Bugs in the calls from the leaders of partitions to the limiter.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use longhaul_limiter::{Answer, Report, SessionId};
+use longhaul_partition::LimiterTransport;
+use longhaul_types::HubId;
+
+use super::Sabotage;
+
+/// Adds the bug of `sabotage` to the transport, if it is a bug of the transport.
+pub(crate) fn transport(
+    sabotage: Sabotage,
+    inner: Arc<dyn LimiterTransport>,
+) -> Arc<dyn LimiterTransport> {
+    Arc::new(SabotagedTransport { sabotage, inner })
+}
+
+struct SabotagedTransport {
+    sabotage: Sabotage,
+    inner: Arc<dyn LimiterTransport>,
+}
+
+impl LimiterTransport for SabotagedTransport {
+    fn report(&self, hub: HubId, mut report: Report) -> BoxFuture<'static, Option<Answer>> {
+        let sabotage = self.sabotage;
+        if sabotage == Sabotage::SessionOpensEmpty && report.sequence == 0 {
+            report.usage.clear();
+        }
+        let answered = self.inner.report(hub, report);
+        async move {
+            let mut answer = answered.await?;
+            if let (Sabotage::PermitsTwice, Answer::Permits { grants, .. }) =
+                (sabotage, &mut answer)
+            {
+                grants.extend_from_within(..);
+            }
+            Some(answer)
+        }
+        .boxed()
+    }
+
+    fn await_permits(&self, hub: HubId, session: SessionId) -> BoxFuture<'static, Option<()>> {
+        self.inner.await_permits(hub, session)
+    }
+}

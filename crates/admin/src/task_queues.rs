@@ -1,0 +1,402 @@
+//! The numbers of task queues: those of this node, merged from all nodes, and the findings about them.
+
+use std::time::Duration;
+
+use longhaul_cluster::catalog::{Catalog, Hub};
+use longhaul_limiter::{Pause, QUEUE_TAG, SILENCE_MAX, Status};
+use longhaul_partition::{LimiterFigures, TaskQueueFigures, limiter_hash};
+use longhaul_proto::admin::v1 as wire;
+use longhaul_types::PartitionMap;
+use wire::Severity;
+
+/// A pause is reported when it has lasted for longer than this.
+const PAUSE_MAX: Duration = Duration::from_secs(86_400);
+
+/// A limiter that is missing is reported when work has waited for longer than this. A change of leaders takes less time.
+const LIMITER_GAP_MAX: Duration = Duration::from_secs(5);
+
+/// Maximum number of instances that are named as holding places.
+const HOLDERS_MAX: usize = 3;
+
+/// Adds the numbers of a partition.
+pub(super) fn add_partition(work: &mut wire::Work, figures: TaskQueueFigures, map: &PartitionMap) {
+    let queues = figures
+        .queues
+        .into_iter()
+        .map(|((hub, name), it)| wire::QueueWork {
+            hub_id: hub.0,
+            name: name.to_string(),
+            waiting: it.waiting,
+            oldest_ms: it.oldest.map_or(0, super::work::milliseconds),
+            running: it.running,
+            instances: it.instances,
+            holders: it.holders.iter().map(ToString::to_string).collect(),
+            per_second: it.per_second,
+        });
+    let unknown = figures
+        .unknown
+        .into_iter()
+        .map(|(hub, name)| wire::UnknownQueue {
+            hub_id: hub.0,
+            name,
+        });
+    let limiters = figures.limiters.into_iter().map(|it| limiter(it, map));
+    merge(
+        work,
+        queues.collect(),
+        limiters.collect(),
+        unknown.collect(),
+    );
+}
+
+fn limiter(figures: LimiterFigures, map: &PartitionMap) -> wire::Limiter {
+    let is_unheard = |range| figures.unheard.iter().any(|it| it.covers(range));
+    let status = |Status { held_by, room }| wire::QueueStatus {
+        held_by: held_by
+            .map(|it| it.map_or("", |it| it.name()).to_owned())
+            .into(),
+        room: room.into(),
+    };
+    wire::Limiter {
+        hub_id: figures.hub.0,
+        is_ready: figures.is_ready,
+        unheard: map
+            .all()
+            .filter(|it| map.range(*it).is_some_and(is_unheard))
+            .map(|it| it.0.into())
+            .collect(),
+        queues: figures
+            .queues
+            .into_iter()
+            .map(|(name, it)| (name.to_string(), status(it)))
+            .collect(),
+    }
+}
+
+/// Adds the numbers of a partition or of a node.
+pub(super) fn merge(
+    all: &mut wire::Work,
+    queues: Vec<wire::QueueWork>,
+    limiters: Vec<wire::Limiter>,
+    unknown: Vec<wire::UnknownQueue>,
+) {
+    for queue in queues {
+        match all
+            .queues
+            .binary_search_by(|it| (it.hub_id, &it.name).cmp(&(queue.hub_id, &queue.name)))
+        {
+            Err(place) => all.queues.insert(place, queue),
+            Ok(place) => {
+                let known = &mut all.queues[place];
+                known.waiting += queue.waiting;
+                known.running += queue.running;
+                known.instances += queue.instances;
+                known.per_second += queue.per_second;
+                known.holders.extend(queue.holders);
+                known.holders.truncate(HOLDERS_MAX);
+                known.oldest_ms = [known.oldest_ms, queue.oldest_ms]
+                    .into_iter()
+                    .filter(|it| *it > 0)
+                    .min()
+                    .unwrap_or(0);
+            }
+        }
+    }
+    all.limiters.extend(limiters);
+    for queue in unknown {
+        if !all.unknown_queues.contains(&queue) {
+            all.unknown_queues.push(queue);
+        }
+    }
+}
+
+/// Counts as queued the held items that the limits would let through, so that autoscalers add workers for those and no others.
+pub(super) fn count_room_as_queued(work: &mut wire::Work) {
+    let mut limiters = work.limiters.clone();
+    for row in &mut work.waiting {
+        let Some(limiter) = limiters
+            .iter_mut()
+            .find(|it| it.hub_id == row.hub_id && it.is_ready)
+        else {
+            continue;
+        };
+        for held in &mut row.held {
+            if let Some(room) = limiter
+                .queues
+                .get_mut(&held.queue)
+                .and_then(|it| it.room.get_mut(held.need as usize))
+            {
+                let items = u32::try_from(held.items).unwrap_or(u32::MAX).min(*room);
+                *room -= items;
+                held.items -= u64::from(items);
+                row.queued += u64::from(items);
+            }
+        }
+    }
+}
+
+/// Returns the findings about the task queues of all task hubs.
+pub(super) fn findings(catalog: &Catalog, work: &wire::Work, now_ms: u64) -> Vec<wire::Finding> {
+    let of_hub = catalog.hubs.list().flat_map(|hub| {
+        let found = limiter_finding(hub, &catalog.map, work, now_ms).into_iter();
+        let found = found
+            .chain(long_pauses(hub, now_ms))
+            .chain(unknown_queue(hub, work));
+        found.map(|finding| wire::Finding {
+            hub: hub.name.to_string(),
+            ..finding
+        })
+    });
+    of_hub.collect()
+}
+
+fn limiter_finding(
+    hub: &Hub,
+    map: &PartitionMap,
+    work: &wire::Work,
+    now_ms: u64,
+) -> Option<wire::Finding> {
+    let (name, limiter) = (
+        &hub.name,
+        work.limiters.iter().find(|it| it.hub_id == hub.id.0),
+    );
+    let needs_it = |queue: &&wire::QueueWork| {
+        let definition = hub
+            .queues
+            .get(&queue.name)
+            .filter(|_| queue.hub_id == hub.id.0)
+            .map(|it| &it.definition);
+        let age = Duration::from_millis(now_ms.saturating_sub(queue.oldest_ms));
+        definition.is_some_and(|it| it.needs_limiter())
+            && queue.waiting > 0
+            && age > LIMITER_GAP_MAX
+    };
+    let unheard = limiter
+        .map(|it| Vec::from_iter(it.unheard.iter().map(u32::to_string)).join(", "))
+        .unwrap_or_default();
+    let what = match limiter {
+        Some(limiter) if limiter.is_ready && unheard.is_empty() => return None,
+        Some(limiter) if limiter.is_ready => {
+            let what = format!(
+                "the limits of task hub {name} do not count the work of partitions {unheard}, which have been silent for {SILENCE_MAX:?}"
+            );
+            return Some(finding(
+                Severity::Warning,
+                "limits-incomplete",
+                what,
+                "start the nodes that are down".to_owned(),
+            ));
+        }
+        Some(_) => format!("its limiter has not heard from partitions {unheard} yet"),
+        None => format!(
+            "its limiter does not run; it belongs to the leader of partition {}",
+            map.at(limiter_hash(hub.id))
+        ),
+    };
+    let queue = &work.queues.iter().find(needs_it)?.name;
+    let what = format!("work of task queue {queue} in task hub {name} waits, because {what}");
+    let advice =
+        "it continues by itself after a change of leaders; otherwise start the nodes that are down"
+            .to_owned();
+    Some(finding(
+        Severity::Warning,
+        "limiter-not-ready",
+        what,
+        advice,
+    ))
+}
+
+fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
+    let name = &hub.name;
+    let of_hub = hub.queues.pause().map(|pause| {
+        (
+            pause,
+            format!("task hub {name}"),
+            format!("hub resume {name}"),
+        )
+    });
+    let of_queues = hub.queues.all().filter_map(move |it| {
+        let queue = &it.name;
+        Some((
+            it.definition.pause.as_ref()?,
+            format!("task queue {queue} of task hub {name}"),
+            format!("queue resume {queue} --hub {name}"),
+        ))
+    });
+    of_hub
+        .into_iter()
+        .chain(of_queues)
+        .filter_map(move |(Pause { since, .. }, what, command)| {
+            let seconds = (now_ms / 1_000).saturating_sub(*since);
+            let what = format!("{what} has been paused for {} hours", seconds / 3_600);
+            let advice = format!("`longhaul {command}` lets its work continue");
+            (seconds > PAUSE_MAX.as_secs())
+                .then(|| finding(Severity::Warning, "paused-for-long", what, advice))
+        })
+}
+
+fn unknown_queue(hub: &Hub, work: &wire::Work) -> Option<wire::Finding> {
+    let unknown = work
+        .unknown_queues
+        .iter()
+        .find(|it| it.hub_id == hub.id.0 && hub.queues.get(&it.name).is_none())?;
+    let (name, queue) = (&hub.name, &unknown.name);
+    let what = format!(
+        "work in task hub {name} has the tag {QUEUE_TAG}={queue:?}, which names no task queue and is ignored"
+    );
+    let advice = match longhaul_limiter::queue_name(queue) {
+        Ok(queue) => format!(
+            "to limit that work, define the task queue, for example with `longhaul queue set {queue} --hub {name} --rate 100/s`"
+        ),
+        Err(reason) => format!("correct the tag: {reason}"),
+    };
+    Some(finding(Severity::Note, "unknown-task-queue", what, advice))
+}
+
+fn finding(severity: Severity, kind: &str, what: String, advice: String) -> wire::Finding {
+    longhaul_node::findings::finding(severity, kind, what, advice)
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_cluster::catalog::{ClusterSpec, Command};
+    use longhaul_limiter::{Change, Definition, Limits};
+    use longhaul_types::{HubName, PartitionCount};
+
+    use super::*;
+
+    const NOW_MS: u64 = 1_000_000_000;
+
+    fn catalog(paused_for_seconds: Option<u64>) -> Catalog {
+        let spec = ClusterSpec {
+            cluster_id: [0; 16],
+            partitions: PartitionCount::new(4).expect("valid"),
+            replicas: 1,
+            token_key: [0; 32],
+        };
+        let (mut catalog, hub) = (Catalog::new(spec), HubName::parse("orders").expect("valid"));
+        let definition = Definition {
+            limits: Limits {
+                concurrency: Some(5),
+                ..Limits::default()
+            },
+            pause: paused_for_seconds.map(|it| Pause {
+                since: NOW_MS / 1_000 - it,
+                reason: String::new(),
+            }),
+            ..Definition::default()
+        };
+        let change = Change {
+            queues: [("payments".into(), Some(definition))].into(),
+            pause: None,
+        };
+        catalog.apply(Command::CreateHub(hub.clone()));
+        catalog.apply(Command::ChangeQueues {
+            hub,
+            base: None,
+            change,
+        });
+        catalog
+    }
+
+    fn limiter(is_ready: bool, unheard: &[u32]) -> wire::Limiter {
+        let status = wire::QueueStatus {
+            held_by: Vec::new(),
+            room: vec![0, 0, 3],
+        };
+        wire::Limiter {
+            hub_id: 1,
+            is_ready,
+            unheard: unheard.to_vec(),
+            queues: [("payments".to_owned(), status)].into(),
+        }
+    }
+
+    #[test]
+    fn limiters_pauses_and_tags_are_reported_when_they_need_attention() {
+        for (limiter, waited_ms, paused, tag, expected) in [
+            (
+                Some(limiter(true, &[])),
+                60_000,
+                Some(3_600),
+                "Payments",
+                None,
+            ),
+            (None, 1_000, None, "payments", None),
+            (None, 6_000, None, "payments", Some("limiter-not-ready")),
+            (
+                Some(limiter(false, &[2])),
+                6_000,
+                None,
+                "payments",
+                Some("limiter-not-ready"),
+            ),
+            (
+                Some(limiter(true, &[2])),
+                0,
+                None,
+                "payments",
+                Some("limits-incomplete"),
+            ),
+            (
+                Some(limiter(true, &[])),
+                0,
+                Some(90_000),
+                "payments",
+                Some("paused-for-long"),
+            ),
+            (
+                Some(limiter(true, &[])),
+                0,
+                None,
+                "paymnets",
+                Some("unknown-task-queue"),
+            ),
+        ] {
+            let queue = wire::QueueWork {
+                hub_id: 1,
+                name: "payments".to_owned(),
+                waiting: 1,
+                oldest_ms: NOW_MS - waited_ms,
+                ..Default::default()
+            };
+            let work = wire::Work {
+                queues: vec![queue],
+                limiters: Vec::from_iter(limiter),
+                unknown_queues: vec![wire::UnknownQueue {
+                    hub_id: 1,
+                    name: tag.to_owned(),
+                }],
+                ..wire::Work::default()
+            };
+            let found = findings(&catalog(paused), &work, NOW_MS);
+            assert_eq!(
+                Vec::from_iter(found.iter().map(|it| &*it.kind)),
+                Vec::from_iter(expected),
+                "{found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_the_room_of_a_limit_counts_as_queued() {
+        let row = |queue: &str, items| wire::WaitingWork {
+            hub_id: 1,
+            held: vec![wire::HeldWork {
+                queue: queue.to_owned(),
+                need: 2,
+                items,
+            }],
+            ..wire::WaitingWork::default()
+        };
+        let waiting = vec![row("payments", 2), row("payments", 1_000), row("", 7)];
+        let mut work = wire::Work {
+            waiting,
+            limiters: vec![limiter(true, &[])],
+            ..wire::Work::default()
+        };
+        count_room_as_queued(&mut work);
+        let counts = Vec::from_iter(work.waiting.iter().map(|it| (it.queued, it.held[0].items)));
+        assert_eq!(counts, [(2, 0), (1, 999), (0, 7)]);
+    }
+}

@@ -1,0 +1,71 @@
+//! Reads the file of `longhaul queue apply`. Its settings are named like the options of `longhaul queue set`, with `_` for `-`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use longhaul_api::QueueSettings;
+use serde::Deserialize;
+
+use crate::exit_code::Failure;
+use crate::text_file;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    queues: Option<BTreeMap<String, QueueSettings>>,
+}
+
+/// Returns the settings of the task queues in a file, by name.
+pub(super) fn read(file: &Path) -> Result<BTreeMap<String, QueueSettings>, Failure> {
+    let parsed = parse(&text_file::decoded(file)?);
+    parsed.map_err(|reason| Failure::mistyped(format!("{}: {reason}", text_file::name(file))))
+}
+
+fn parse(text: &str) -> Result<BTreeMap<String, QueueSettings>, String> {
+    let file: File = toml::from_str(text).map_err(|error| {
+        error
+            .to_string()
+            .trim_end()
+            .replace("u32", "a whole number")
+    })?;
+    // With `--prune`, a file that is empty by mistake would delete all task queues.
+    file.queues.ok_or_else(|| {
+        "it has no table such as [queues.payments]; to define no task queue, write [queues]"
+            .to_owned()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_are_read_and_mistakes_are_located() {
+        let text = "[queues.payments]\nmax_deliveries = 5\ntenant_rate = \"1/s\"\n[queues.payments.tenants.acme]\nweight = 2\n";
+        let payments = parse(text)
+            .expect("valid")
+            .remove("payments")
+            .expect("it is there");
+        assert_eq!(
+            (payments.max_deliveries, payments.tenant_rate.as_deref()),
+            (Some(5), Some("1/s"))
+        );
+        assert_eq!(
+            payments.tenants.expect("it has one")["acme"].weight,
+            Some(2)
+        );
+        assert_eq!(parse("[queues]"), Ok(BTreeMap::new()));
+        for (text, expected) in [
+            ("", "has no table"),
+            ("[payments]", "unknown field `payments`"),
+            ("[queues.payments]\nconcurency = 1", "line 2"),
+            (
+                "[queues.payments]\nconcurrency = \"1\"",
+                "expected a whole number",
+            ),
+        ] {
+            let refused = parse(text).expect_err(text);
+            assert!(refused.contains(expected), "{refused}");
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Stores a change of task queues, and waits until all leaders follow it.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use longhaul_api::{ErrorCode, QueuesChanged};
+use longhaul_limiter::{Change, HubQueues};
+use longhaul_types::{HubId, HubName};
+
+use crate::refusal::Refusal;
+use crate::state::{Dashboard, Hub};
+
+/// How long the leaders have to confirm a change.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How often a change is computed again, because others have come first.
+const ATTEMPTS_MAX: usize = 50;
+
+/// Whether a change is stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Store,
+    DryRun,
+}
+
+/// Changes the task queues of a hub. `decide` computes the change from the present ones.
+pub(crate) async fn change(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    mode: Mode,
+    decide: impl Fn(&HubQueues) -> Result<Change, Refusal>,
+) -> Result<QueuesChanged, Refusal> {
+    let name =
+        HubName::parse(&hub.name).map_err(|invalid| Refusal::invalid(invalid.to_string()))?;
+    for _ in 0..ATTEMPTS_MAX {
+        let before = dashboard.hubs().newest_queues(name.clone()).await?;
+        let change = decide(&before)?;
+        before.check(&change)?;
+        let (mut outcome, revision) = (
+            differences(&before, &change),
+            before.changed(change.clone()).revision(),
+        );
+        if mode == Mode::DryRun {
+            return Ok(outcome);
+        }
+        if revision == before.revision()
+            || dashboard
+                .hubs()
+                .change_queues(name.clone(), before.revision(), change)
+                .await?
+        {
+            outcome.unconfirmed_partitions = unconfirmed(dashboard, hub.id, revision).await;
+            return Ok(outcome);
+        }
+    }
+    Err(Refusal::new(
+        ErrorCode::Unavailable,
+        "other changes of the task queues have kept coming first; nothing was changed",
+    )
+    .hint("try again"))
+}
+
+fn differences(before: &HubQueues, change: &Change) -> QueuesChanged {
+    let mut outcome = QueuesChanged::default();
+    for (name, after) in &change.queues {
+        match (before.get(name).map(|it| &it.definition), after.as_ref()) {
+            (before, after) if before == after => {}
+            (None, _) => outcome.created.push(name.to_string()),
+            (_, None) => outcome.deleted.push(name.to_string()),
+            _ => outcome.changed.push(name.to_string()),
+        }
+    }
+    outcome
+}
+
+/// Waits until this node and all leaders follow a revision. Returns the partitions whose leaders do not in time.
+async fn unconfirmed(dashboard: &Dashboard, hub: HubId, revision: u64) -> Vec<u32> {
+    let (router, timeout) = (dashboard.router(), CONFIRMATION_TIMEOUT);
+    let leaders = router.all().into_iter().map(|partition| async move {
+        let confirmed =
+            tokio::time::timeout(timeout, partition.confirm_queues(hub, revision)).await;
+        (!matches!(confirmed, Ok(Ok(())))).then(|| partition.id().0.into())
+    });
+    let here = tokio::time::timeout(
+        timeout,
+        router.partitions().task_queues().wait_for(hub, revision),
+    );
+    let (unconfirmed, _) = tokio::join!(join_all(leaders), here);
+    unconfirmed.into_iter().flatten().collect()
+}

@@ -1,0 +1,101 @@
+//! Task queues as the API shows and changes them.
+
+mod change;
+pub(crate) mod settings;
+
+use futures::future::try_join_all;
+use longhaul_api::{self as api, Time};
+use longhaul_limiter::{HubQueues, Need, Pause, Queue, Tenant};
+use longhaul_partition::TenantFigures;
+use longhaul_proto::admin::v1 as admin;
+use longhaul_types::HubId;
+
+pub(crate) use self::change::{Mode, change};
+use crate::refusal::Refusal;
+use crate::render;
+use crate::state::Dashboard;
+
+/// The task queues of a task hub, and their numbers.
+#[derive(Clone, Copy)]
+pub(crate) struct QueueFacts<'a> {
+    pub(crate) hub: HubId,
+    pub(crate) queues: &'a HubQueues,
+    pub(crate) work: &'a admin::Work,
+}
+
+impl<'a> QueueFacts<'a> {
+    pub(crate) fn figures(&self, queue: &str) -> Option<&'a admin::QueueWork> {
+        self.work
+            .queues
+            .iter()
+            .find(|it| it.hub_id == self.hub.0 && it.name == queue)
+    }
+
+    /// Returns the limiter, if it grants permits.
+    pub(crate) fn limiter(&self) -> Option<&'a admin::Limiter> {
+        self.work
+            .limiters
+            .iter()
+            .find(|it| it.hub_id == self.hub.0 && it.is_ready)
+    }
+
+    /// Returns the name of the limit that holds back work with this need.
+    pub(crate) fn limit_reached(&self, queue: &str, need: Need) -> Option<&'a str> {
+        let limit = self
+            .limiter()?
+            .queues
+            .get(queue)?
+            .held_by
+            .get(need as usize)?;
+        Some(limit.as_str()).filter(|it| !it.is_empty())
+    }
+
+    pub(crate) fn show(&self, queue: &Queue) -> api::Queue {
+        let figures = self.figures(&queue.name).cloned().unwrap_or_default();
+        let definition = &queue.definition;
+        let held_by = if definition.pause.is_some() {
+            "pause"
+        } else if self.queues.pause().is_some() {
+            "hub-pause"
+        } else if definition.needs_limiter() && self.limiter().is_none() {
+            "limiter"
+        } else {
+            let mut limits = [Need::Start, Need::Run, Need::Turn].into_iter();
+            limits
+                .find_map(|need| self.limit_reached(&queue.name, need))
+                .unwrap_or("workers")
+        };
+        api::Queue {
+            name: queue.name.to_string(),
+            settings: settings::of(definition),
+            pause: definition.pause.as_ref().map(pause),
+            waiting: figures.waiting,
+            oldest_since: render::from_milliseconds(figures.oldest_ms),
+            running: figures.running,
+            instances: figures.instances,
+            per_second: (figures.per_second * 100.0).round() / 100.0,
+            held_by: (figures.waiting > 0).then(|| held_by.to_owned()),
+        }
+    }
+}
+
+pub(crate) fn pause(pause: &Pause) -> api::Pause {
+    api::Pause {
+        since: Time::new(i64::try_from(pause.since).unwrap_or_default(), 0),
+        reason: Some(pause.reason.clone()).filter(|it| !it.is_empty()),
+    }
+}
+
+/// Returns the numbers of one tenant of a task queue, or of the largest ones, from all partitions.
+pub(crate) async fn tenants(
+    dashboard: &Dashboard,
+    hub: HubId,
+    queue: &str,
+    only: Option<&str>,
+) -> Result<Vec<(Tenant, TenantFigures)>, Refusal> {
+    let partitions = dashboard.router().all();
+    let parts = try_join_all(partitions.iter().map(|it| it.tenants(hub, queue, only))).await?;
+    Ok(TenantFigures::add_up(parts.into_iter().flatten())
+        .into_iter()
+        .collect())
+}

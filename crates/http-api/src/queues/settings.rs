@@ -1,0 +1,223 @@
+//! Converts between the definition of a task queue and its settings in the API.
+
+use std::time::Duration;
+
+use longhaul_api::{QueueSettings, TenantSettings};
+use longhaul_limiter::{self as limiter, Definition, Invalid, Limits, Pause, Priority, Rate};
+use serde_json::Value;
+
+use crate::refusal::Refusal;
+
+impl From<Invalid> for Refusal {
+    fn from(Invalid { field, reason }: Invalid) -> Self {
+        Self::invalid(reason).about(field)
+    }
+}
+
+/// Returns the settings of a task queue.
+pub(crate) fn of(definition: &Definition) -> QueueSettings {
+    let [orchestrations, activities, entities] = definition
+        .names
+        .clone()
+        .map(|it| Some(it).filter(|it| !it.is_empty()));
+    let tenants = definition
+        .tenants
+        .iter()
+        .map(|(name, it)| (name.clone(), of_tenant(it.weight, it.limits)));
+    QueueSettings {
+        activities,
+        orchestrations,
+        entities,
+        rate: definition.limits.rate.map(|it| it.to_string()),
+        burst: definition.burst,
+        concurrency: definition.limits.concurrency,
+        instances: definition.limits.instances,
+        tenant: definition.tenant.as_ref().map(ToString::to_string),
+        tenant_rate: definition.tenant_limits.rate.map(|it| it.to_string()),
+        tenant_concurrency: definition.tenant_limits.concurrency,
+        tenant_instances: definition.tenant_limits.instances,
+        tenants: (!definition.tenants.is_empty()).then(|| tenants.collect()),
+        priority: definition.priority.map(Priority::number),
+        timeout: definition
+            .timeout
+            .map(|it| humantime::format_duration(it).to_string()),
+        max_deliveries: definition.max_deliveries,
+    }
+}
+
+pub(crate) fn of_tenant(
+    weight: Option<u32>,
+    Limits {
+        rate,
+        concurrency,
+        instances,
+    }: Limits,
+) -> TenantSettings {
+    TenantSettings {
+        weight,
+        rate: rate.map(|it| it.to_string()),
+        concurrency,
+        instances,
+    }
+}
+
+/// Returns the definition with these settings. [`Definition::check`] checks what is left.
+pub(crate) fn parse(settings: QueueSettings, pause: Option<Pause>) -> Result<Definition, Invalid> {
+    let limits = |field, rate: Option<String>, concurrency, instances| {
+        let rate = rate
+            .map(|it| it.parse::<Rate>())
+            .transpose()
+            .map_err(|reason| Invalid::new(field, reason))?;
+        Ok(Limits {
+            rate,
+            concurrency,
+            instances,
+        })
+    };
+    let tenants = settings
+        .tenants
+        .into_iter()
+        .flatten()
+        .filter(|(_, it)| *it != TenantSettings::default());
+    let tenants = tenants.map(|(name, it)| {
+        let limits = limits("tenants", it.rate, it.concurrency, it.instances)?;
+        Ok((
+            name,
+            limiter::TenantSettings {
+                weight: it.weight,
+                limits,
+            },
+        ))
+    });
+    let priority = |number| {
+        Priority::new(number).ok_or_else(|| {
+            Invalid::new(
+                "priority",
+                format!("{number} is not a priority; use 1, which goes first, to 5"),
+            )
+        })
+    };
+    Ok(Definition {
+        names: [
+            settings.orchestrations,
+            settings.activities,
+            settings.entities,
+        ]
+        .map(Option::unwrap_or_default),
+        limits: limits(
+            "rate",
+            settings.rate,
+            settings.concurrency,
+            settings.instances,
+        )?,
+        burst: settings.burst,
+        tenant: settings
+            .tenant
+            .map(|it| it.parse())
+            .transpose()
+            .map_err(|reason| Invalid::new("tenant", reason))?,
+        tenant_limits: limits(
+            "tenantRate",
+            settings.tenant_rate,
+            settings.tenant_concurrency,
+            settings.tenant_instances,
+        )?,
+        tenants: tenants.collect::<Result<_, Invalid>>()?,
+        priority: settings.priority.map(priority).transpose()?,
+        timeout: settings.timeout.as_deref().map(timeout).transpose()?,
+        max_deliveries: settings.max_deliveries,
+        pause,
+    })
+}
+
+/// Reads a timeout. It is stored in whole milliseconds.
+fn timeout(text: &str) -> Result<Duration, Invalid> {
+    let wrong = |_| {
+        Invalid::new(
+            "timeout",
+            format!("{text:?} is not a duration; use a number and a unit, such as 30s, 2m or 1h"),
+        )
+    };
+    let timeout = humantime::parse_duration(text).map_err(wrong)?;
+    Ok(Duration::new(
+        timeout.as_secs(),
+        timeout.subsec_millis() * 1_000_000,
+    ))
+}
+
+/// Returns a definition with the fields of a JSON merge patch (RFC 7396).
+pub(crate) fn patched(definition: &Definition, patch: &Value) -> Result<Definition, Refusal> {
+    let mut settings = serde_json::to_value(of(definition)).expect("plain values");
+    merge(&mut settings, patch);
+    let settings = serde_path_to_error::deserialize(settings)
+        .map_err(|error| Refusal::invalid(error.to_string().replace("u32", "a whole number")))?;
+    Ok(parse(settings, definition.pause.clone())?)
+}
+
+fn merge(target: &mut Value, patch: &Value) {
+    let Value::Object(changes) = patch else {
+        return target.clone_from(patch);
+    };
+    let mut fields = target
+        .as_object_mut()
+        .map(std::mem::take)
+        .unwrap_or_default();
+    for (name, change) in changes {
+        match change {
+            Value::Null => drop(fields.remove(name)),
+            change => merge(fields.entry(name).or_insert(Value::Null), change),
+        }
+    }
+    *target = Value::Object(fields);
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn after(patches: &[Value]) -> Result<Value, String> {
+        let mut definition = Definition::default();
+        for patch in patches {
+            definition = patched(&definition, patch).map_err(|it| format!("{it:?}"))?;
+            definition.check().map_err(|it| format!("{it:?}"))?;
+        }
+        Ok(serde_json::to_value(of(&definition)).expect("plain values"))
+    }
+
+    #[test]
+    fn a_patch_changes_only_its_fields() {
+        let first = json!({"rate": "5/s", "concurrency": 2, "timeout": "90s", "tenant": "instance", "tenants": {"a": {"weight": 2}, "b": {"weight": 3}}});
+        let second = json!({"rate": null, "priority": 1, "tenants": {"a": {"weight": null}, "b": {"rate": "1/m"}}});
+        let expected = json!({"concurrency": 2, "timeout": "1m 30s", "tenant": "instance", "priority": 1, "tenants": {"b": {"weight": 3, "rate": "1/m"}}});
+        assert_eq!(after(&[first, second]), Ok(expected));
+    }
+
+    #[test]
+    fn a_wrong_value_is_refused_with_the_right_form() {
+        for (patch, expected) in [
+            (json!({"rate": "fast"}), "100/s"),
+            (json!({"concurrency": 0}), "pause the task queue"),
+            (
+                json!({"concurrency": -1}),
+                "concurrency: invalid value: integer `-1`, expected a whole number",
+            ),
+            (json!({"concurency": 1}), "unknown field `concurency`"),
+            (json!({"priority": 6}), "1, which goes first, to 5"),
+            (json!({"timeout": "30"}), "such as 30s"),
+            (json!({"timeout": "0s"}), "between 100ms and"),
+            (json!({"burst": 5}), "needs a rate"),
+            (json!({"tenantRate": "5/s"}), "tag:NAME"),
+            (
+                json!({"tenant": "instance", "tenants": {"a": {"weight": 0}}}),
+                "from 1 to 1000",
+            ),
+            (json!({"activities": ["*Card"]}), "only at the end"),
+            (json!({"maxDeliveries": 0}), "1 or more"),
+        ] {
+            let refused = after(std::slice::from_ref(&patch)).expect_err("it is wrong");
+            assert!(refused.contains(expected), "{patch}: {refused}");
+        }
+    }
+}

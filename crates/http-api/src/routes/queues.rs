@@ -1,0 +1,318 @@
+//! Routes for task queues, and for pausing a task hub.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use axum::extract::{Path, State};
+use longhaul_api::{
+    self as api, PauseRequest, QueueSettings, Queues, QueuesChanged, QueuesRequest, Tenants,
+};
+use longhaul_limiter::{Change, Definition, HubQueues, Pause, Queue, QueueName, queue_name};
+use serde_json::{Map, Value};
+
+use super::{Answer, answer};
+use crate::json::Body;
+use crate::queues::{self, Mode, QueueFacts, settings};
+use crate::refusal::Refusal;
+use crate::state::{Dashboard, Hub};
+
+/// Maximum number of tenants in a list.
+const TENANTS_MAX: usize = 100;
+
+/// Maximum length of the reason for a pause, in characters.
+const REASON_MAX: usize = 500;
+
+/// Lists the task queues of a task hub.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path)),
+    responses((status = 200, body = Queues)))]
+pub(super) async fn list(
+    State(dashboard): State<Dashboard>,
+    Path(hub): Path<String>,
+) -> Answer<Queues> {
+    let hub = dashboard.hub(&hub)?;
+    let (work, queues) = (
+        dashboard.work(Some(hub.id)).await?,
+        dashboard.queues(hub.id),
+    );
+    let facts = QueueFacts {
+        hub: hub.id,
+        queues: &queues,
+        work: &work,
+    };
+    let partitions = 0..u32::from(dashboard.partition_count());
+    answer(Queues {
+        as_of: dashboard.now(),
+        items: queues.all().map(|it| facts.show(it)).collect(),
+        hub_pause: queues.pause().map(queues::pause),
+        unreachable_partitions: partitions
+            .filter(|it| !work.partitions.contains(it))
+            .collect(),
+    })
+}
+
+/// Gives several task queues exactly these settings: all of them, or none if one is wrong.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path)),
+    request_body = QueuesRequest, responses((status = 200, body = QueuesChanged)))]
+pub(super) async fn apply(
+    State(dashboard): State<Dashboard>,
+    Path(hub): Path<String>,
+    Body(request): Body<QueuesRequest>,
+) -> Answer<QueuesChanged> {
+    let hub = dashboard.hub(&hub)?;
+    let (mode, action) = if request.dry_run {
+        (Mode::DryRun, "check")
+    } else {
+        (Mode::Store, "apply")
+    };
+    crate::audit::notes().object(
+        action,
+        format!(
+            "task queues: {}",
+            serde_json::to_string(&request).unwrap_or_default()
+        ),
+    );
+    let decide = |before: &HubQueues| {
+        let mut change = Change::default();
+        for (name, settings) in &request.queues {
+            let name = name_of(name)?;
+            let pause = before.get(&name).and_then(|it| it.definition.pause.clone());
+            let definition = settings::parse(settings.clone(), pause);
+            let definition = definition.map_err(|it| {
+                Refusal::invalid(format!("task queue {name}: {it}")).about(it.field)
+            })?;
+            if change
+                .queues
+                .insert(name.clone(), Some(definition))
+                .is_some()
+            {
+                return Err(Refusal::invalid(format!(
+                    "task queue {name} is there twice; names ignore case"
+                )));
+            }
+        }
+        for queue in before.all().filter(|_| request.prune) {
+            change.queues.entry(queue.name.clone()).or_insert(None);
+        }
+        Ok(change)
+    };
+    answer(queues::change(&dashboard, &hub, mode, decide).await?)
+}
+
+/// Returns a task queue.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues/{name}", tag = "queues",
+    params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = api::Queue)))]
+pub(super) async fn get(
+    State(dashboard): State<Dashboard>,
+    Path((hub, name)): Path<(String, String)>,
+) -> Answer<api::Queue> {
+    let hub = dashboard.hub(&hub)?;
+    let (work, queues) = (
+        dashboard.work(Some(hub.id)).await?,
+        dashboard.queues(hub.id),
+    );
+    answer(
+        QueueFacts {
+            hub: hub.id,
+            queues: &queues,
+            work: &work,
+        }
+        .show(find(&queues, &hub, &name)?),
+    )
+}
+
+/// Creates a task queue, or changes the settings that the request has.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues/{name}", tag = "queues",
+    params(("hub" = String, Path), ("name" = String, Path)), request_body = QueueSettings,
+    responses((status = 200, body = QueuesChanged)))]
+pub(super) async fn set(
+    State(dashboard): State<Dashboard>,
+    Path((hub, name)): Path<(String, String)>,
+    Body(patch): Body<Map<String, Value>>,
+) -> Answer<QueuesChanged> {
+    let (hub, name, patch) = (dashboard.hub(&hub)?, name_of(&name)?, Value::Object(patch));
+    crate::audit::notes().object("change", format!("task queue {name}: {patch}"));
+    let decide = |before: &HubQueues| {
+        let definition = before
+            .get(&name)
+            .map(|it| it.definition.clone())
+            .unwrap_or_default();
+        Ok(change_of(
+            &name,
+            Some(settings::patched(&definition, &patch)?),
+        ))
+    };
+    answer(queues::change(&dashboard, &hub, Mode::Store, decide).await?)
+}
+
+/// Deletes a task queue. Its work is handed out without its limits from then on.
+#[utoipa::path(delete, path = "/api/v1/hubs/{hub}/queues/{name}", tag = "queues",
+    params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = QueuesChanged)))]
+pub(super) async fn delete(
+    State(dashboard): State<Dashboard>,
+    Path(path): Path<(String, String)>,
+) -> Answer<QueuesChanged> {
+    change_existing(&dashboard, path, "delete", |_| None).await
+}
+
+/// Hands out no further work of a task queue. Work that is at workers continues.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues/{name}/pause", tag = "queues",
+    params(("hub" = String, Path), ("name" = String, Path)), request_body = PauseRequest,
+    responses((status = 200, body = QueuesChanged)))]
+pub(super) async fn pause(
+    State(dashboard): State<Dashboard>,
+    Path(path): Path<(String, String)>,
+    Body(request): Body<PauseRequest>,
+) -> Answer<QueuesChanged> {
+    let pause = new_pause(&dashboard, request)?;
+    let action = |it: Definition| {
+        Some(Definition {
+            pause: Some(continued(it.pause.as_ref(), &pause)),
+            ..it
+        })
+    };
+    change_existing(&dashboard, path, "pause", action).await
+}
+
+/// Ends the pause of a task queue.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues/{name}/resume", tag = "queues",
+    params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = QueuesChanged)))]
+pub(super) async fn resume(
+    State(dashboard): State<Dashboard>,
+    Path(path): Path<(String, String)>,
+) -> Answer<QueuesChanged> {
+    change_existing(&dashboard, path, "resume", |it| {
+        Some(Definition { pause: None, ..it })
+    })
+    .await
+}
+
+/// Lists the tenants of a task queue that have work.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues/{name}/tenants", tag = "queues",
+    params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = Tenants)))]
+pub(super) async fn tenants(
+    State(dashboard): State<Dashboard>,
+    Path((hub, name)): Path<(String, String)>,
+) -> Answer<Tenants> {
+    let hub = dashboard.hub(&hub)?;
+    let queue = find(&dashboard.queues(hub.id), &hub, &name)?.clone();
+    let _permit = dashboard.budget().take().await?;
+    let mut all = queues::tenants(&dashboard, hub.id, &queue.name, None).await?;
+    all.sort_by_key(|(_, it)| Reverse((it.waiting, it.running, it.instances)));
+    let items = all
+        .iter()
+        .take(TENANTS_MAX)
+        .map(|(name, figures)| api::Tenant {
+            name: name.to_string(),
+            settings: settings::of_tenant(
+                Some(queue.definition.weight_of(name)),
+                queue.definition.limits_of(name),
+            ),
+            waiting: figures.waiting,
+            running: figures.running,
+            instances: figures.instances,
+        });
+    answer(Tenants {
+        items: items.collect(),
+        has_more: all.len() > TENANTS_MAX,
+    })
+}
+
+/// Hands out no further work of a task hub. Calls are still accepted, and work that is at workers continues.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/pause", tag = "queues", params(("hub" = String, Path)),
+    request_body = PauseRequest, responses((status = 200, body = QueuesChanged)))]
+pub(super) async fn pause_hub(
+    State(dashboard): State<Dashboard>,
+    Path(hub): Path<String>,
+    Body(request): Body<PauseRequest>,
+) -> Answer<QueuesChanged> {
+    let (hub, pause) = (dashboard.hub(&hub)?, new_pause(&dashboard, request)?);
+    crate::audit::notes().object("pause", format!("task hub {}", hub.name));
+    let decide = |before: &HubQueues| {
+        Ok(Change {
+            pause: Some(Some(continued(before.pause(), &pause))),
+            ..Change::default()
+        })
+    };
+    answer(queues::change(&dashboard, &hub, Mode::Store, decide).await?)
+}
+
+/// Ends the pause of a task hub.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/resume", tag = "queues", params(("hub" = String, Path)),
+    responses((status = 200, body = QueuesChanged)))]
+pub(super) async fn resume_hub(
+    State(dashboard): State<Dashboard>,
+    Path(hub): Path<String>,
+) -> Answer<QueuesChanged> {
+    let hub = dashboard.hub(&hub)?;
+    crate::audit::notes().object("resume", format!("task hub {}", hub.name));
+    let decide = |_: &HubQueues| {
+        Ok(Change {
+            pause: Some(None),
+            ..Change::default()
+        })
+    };
+    answer(queues::change(&dashboard, &hub, Mode::Store, decide).await?)
+}
+
+async fn change_existing(
+    dashboard: &Dashboard,
+    (hub, name): (String, String),
+    action: &'static str,
+    change: impl Fn(Definition) -> Option<Definition>,
+) -> Answer<QueuesChanged> {
+    let hub = dashboard.hub(&hub)?;
+    crate::audit::notes().object(action, format!("task queue {name}"));
+    let decide = |before: &HubQueues| {
+        let queue = find(before, &hub, &name)?;
+        Ok(change_of(&queue.name, change(queue.definition.clone())))
+    };
+    answer(queues::change(dashboard, &hub, Mode::Store, decide).await?)
+}
+
+fn change_of(name: &QueueName, definition: Option<Definition>) -> Change {
+    Change {
+        queues: [(name.clone(), definition)].into(),
+        pause: None,
+    }
+}
+
+fn name_of(text: &str) -> Result<QueueName, Refusal> {
+    queue_name(text).map_err(|reason| Refusal::invalid(reason).about("name"))
+}
+
+fn find<'a>(queues: &'a HubQueues, hub: &Hub, name: &str) -> Result<&'a Arc<Queue>, Refusal> {
+    queues.get(name).ok_or_else(|| {
+        let missing = Refusal::not_found(format!(
+            "there is no task queue {name} in task hub {}",
+            hub.name
+        ));
+        missing.about("name").hint(
+            "`longhaul queue list` shows those that exist, and `longhaul queue set` creates one",
+        )
+    })
+}
+
+fn new_pause(dashboard: &Dashboard, request: PauseRequest) -> Result<Pause, Refusal> {
+    let reason = request.reason.unwrap_or_default();
+    if reason.chars().count() > REASON_MAX {
+        return Err(
+            Refusal::invalid(format!("the reason has at most {REASON_MAX} characters"))
+                .about("reason"),
+        );
+    }
+    Ok(Pause {
+        since: u64::try_from(dashboard.now().milliseconds() / 1_000).unwrap_or(0),
+        reason,
+    })
+}
+
+/// Returns the new pause. If there is one already, it keeps its beginning, and its reason unless a new one is given.
+fn continued(old: Option<&Pause>, new: &Pause) -> Pause {
+    match old {
+        Some(old) if new.reason.is_empty() => old.clone(),
+        _ => Pause {
+            since: old.unwrap_or(new).since,
+            reason: new.reason.clone(),
+        },
+    }
+}

@@ -1,0 +1,142 @@
+//! Explanations of work that a task queue holds back.
+
+use longhaul_limiter::{Change, Definition, Hold, Limits, Need, Pause, TenantKey, queue_name};
+use longhaul_proto::admin::v1::{Limiter, QueueStatus, QueueWork};
+
+use super::*;
+
+/// Explains an activity of the tenant `acme`, which has two at workers. `held_by` is `None` without a limiter.
+fn held(definition: Definition, held_by: Option<&str>) -> Reason {
+    let queue = queue_name("payments").unwrap();
+    let account = Account {
+        queue: queue.clone(),
+        tenant: "acme".into(),
+    };
+    let queues = HubQueues::default().changed(Change {
+        queues: BTreeMap::from([(queue, Some(definition))]),
+        pause: None,
+    });
+    let limiter = |limit: &str| {
+        let status = QueueStatus {
+            held_by: vec![String::new(), String::new(), limit.to_owned()],
+            room: vec![0; 3],
+        };
+        Limiter {
+            hub_id: 1,
+            is_ready: true,
+            unheard: Vec::new(),
+            queues: [("payments".to_owned(), status)].into(),
+        }
+    };
+    let work = Work {
+        queues: vec![QueueWork {
+            hub_id: 1,
+            name: "payments".to_owned(),
+            waiting: 1_204,
+            ..QueueWork::default()
+        }],
+        limiters: held_by.map(limiter).into_iter().collect(),
+        ..Work::default()
+    };
+    let status = ItemStatus {
+        hold: Some(Hold {
+            account: account.clone(),
+            need: Need::Run,
+        }),
+        ..queued()
+    };
+    let inspection = waiting_for(vec![activity(1, "Charge", status)]);
+    let (streams, two) = (
+        [worker(0, None)],
+        TenantFigures {
+            running: 2,
+            ..TenantFigures::default()
+        },
+    );
+    let facts = Facts {
+        queues: QueueFacts {
+            hub: HubId(1),
+            queues: &queues,
+            work: &work,
+        },
+        tenants: BTreeMap::from([(account, two)]),
+        ..facts(&inspection, &streams)
+    };
+    explain(&facts).reasons.remove(0)
+}
+
+fn at_a_time(concurrency: u32) -> Limits {
+    Limits {
+        concurrency: Some(concurrency),
+        ..Limits::default()
+    }
+}
+
+#[test]
+fn held_work_names_the_limit_and_the_command_that_raises_it() {
+    let twenty = Definition {
+        limits: at_a_time(20),
+        ..Definition::default()
+    };
+    let by_tenant = Definition {
+        tenant: Some(TenantKey::Tag("customer".to_owned())),
+        tenant_limits: at_a_time(2),
+        ..twenty.clone()
+    };
+    let paused = Definition {
+        pause: Some(Pause {
+            since: 0,
+            reason: "the bank is down".to_owned(),
+        }),
+        ..twenty.clone()
+    };
+    for (definition, held_by, kind, end, command) in [
+        (
+            &twenty,
+            Some("concurrency"),
+            Kind::Limited,
+            "which allows 20 at a time. 1,204 items wait.",
+            "queue set payments --concurrency 40",
+        ),
+        (
+            &by_tenant,
+            Some("tenant-concurrency"),
+            Kind::Limited,
+            "which allows tenant acme 2 at a time. 1,204 items wait.",
+            "queue tenant payments acme --concurrency 4",
+        ),
+        (
+            &twenty,
+            None,
+            Kind::Limited,
+            "whose limiter is not ready.",
+            "cluster health",
+        ),
+        (
+            &twenty,
+            Some(""),
+            Kind::Limited,
+            "for a permit of task queue payments; a worker has a free slot for it.",
+            "",
+        ),
+        (
+            &paused,
+            None,
+            Kind::Paused,
+            "is paused: the bank is down",
+            "queue resume payments",
+        ),
+    ] {
+        let reason = held(definition.clone(), held_by);
+        assert_eq!(reason.kind, kind, "{reason:?}");
+        assert!(reason.text.ends_with(end), "{reason:?}");
+        assert!(
+            reason
+                .advice
+                .as_deref()
+                .unwrap_or_default()
+                .contains(command),
+            "{reason:?}"
+        );
+    }
+}

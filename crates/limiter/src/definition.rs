@@ -1,0 +1,262 @@
+//! The settings of one task queue.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use longhaul_types::WorkKind;
+
+use crate::protocol::Need;
+use crate::values::{Priority, Rate, TenantKey};
+
+/// Maximum number of tenants with settings of their own, in one task queue.
+const TENANTS_MAX: usize = 1_000;
+/// Maximum number of names of one kind that a task queue lists.
+const NAMES_MAX: usize = 100;
+/// Maximum length of such a name and of the name of a tenant, in bytes.
+pub(crate) const NAME_BYTES_MAX: usize = 256;
+const WEIGHT_MAX: u32 = 1_000;
+const TIMEOUT_MIN: Duration = Duration::from_millis(100);
+const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 86_400);
+
+/// The settings of a task queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Definition {
+    /// The names that it takes, by [`WorkKind`]. A final `*` makes a prefix.
+    pub names: [Vec<String>; 3],
+    /// The limits for all its work together.
+    pub limits: Limits,
+    /// Number of items that may be handed out at once after a time without any.
+    pub burst: Option<u32>,
+    /// Divides its work into tenants.
+    pub tenant: Option<TenantKey>,
+    /// The limits for each tenant.
+    pub tenant_limits: Limits,
+    /// The tenants with settings of their own.
+    pub tenants: BTreeMap<String, TenantSettings>,
+    /// The priority of its work, unless a tag gives another one.
+    pub priority: Option<Priority>,
+    /// An activity fails if it is at a worker for longer.
+    pub timeout: Option<Duration>,
+    /// An activity fails if it is lost or abandoned this often in a row.
+    pub max_deliveries: Option<u32>,
+    /// Set while none of its work is handed out.
+    pub pause: Option<Pause>,
+}
+
+/// The limits of a task queue or of a tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// Work items of all kinds that are handed out.
+    pub rate: Option<Rate>,
+    /// Activities and batches of entities at workers.
+    pub concurrency: Option<u32>,
+    /// Instances that have begun and not ended.
+    pub instances: Option<u32>,
+}
+
+/// The settings of one tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TenantSettings {
+    /// Number of its turns for each turn of a tenant without a weight.
+    pub weight: Option<u32>,
+    /// Replace those in [`Definition::tenant_limits`].
+    pub limits: Limits,
+}
+
+/// A pause of a task queue or a task hub.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pause {
+    /// When it began, in seconds since 1970.
+    pub since: u64,
+    /// The operator's explanation; may be empty.
+    pub reason: String,
+}
+
+/// A setting with a wrong value.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct Invalid {
+    /// The setting, as the HTTP API names it.
+    pub field: &'static str,
+    /// The mistake, and the right form.
+    pub reason: String,
+}
+
+impl Invalid {
+    /// Creates the error for a setting.
+    pub fn new(field: &'static str, reason: impl Into<String>) -> Self {
+        Self {
+            field,
+            reason: reason.into(),
+        }
+    }
+}
+
+/// The settings with the lists of [`Definition::names`].
+pub(crate) const NAME_FIELDS: [&str; 3] = ["orchestrations", "activities", "entities"];
+
+impl Definition {
+    /// Returns the limits of one tenant.
+    #[must_use]
+    pub fn limits_of(&self, tenant: &str) -> Limits {
+        let own = self
+            .tenants
+            .get(tenant)
+            .map(|it| it.limits)
+            .unwrap_or_default();
+        Limits {
+            rate: own.rate.or(self.tenant_limits.rate),
+            concurrency: own.concurrency.or(self.tenant_limits.concurrency),
+            instances: own.instances.or(self.tenant_limits.instances),
+        }
+    }
+
+    /// Returns the weight of one tenant.
+    #[must_use]
+    pub fn weight_of(&self, tenant: &str) -> u32 {
+        self.tenants
+            .get(tenant)
+            .and_then(|it| it.weight)
+            .unwrap_or(1)
+    }
+
+    /// Returns whether its work needs permits.
+    #[must_use]
+    pub fn needs_limiter(&self) -> bool {
+        self.tenant.is_some() || self.limits != Limits::default()
+    }
+
+    /// Returns whether work with this need waits at the gate.
+    #[must_use]
+    pub fn holds(&self, need: Need) -> bool {
+        let Limits {
+            rate,
+            concurrency,
+            instances,
+        } = self.limits;
+        let is_limited = match need {
+            Need::Start => instances.is_some(),
+            Need::Turn => false,
+            Need::Run => concurrency.is_some(),
+        };
+        is_limited || rate.is_some() || self.tenant.is_some() || self.pause.is_some()
+    }
+
+    pub(crate) fn counts_instances(&self) -> bool {
+        let own = self.tenants.values().map(|it| &it.limits);
+        [&self.limits, &self.tenant_limits]
+            .into_iter()
+            .chain(own)
+            .any(|it| it.instances.is_some())
+    }
+
+    /// Checks the values.
+    ///
+    /// # Errors
+    /// The first wrong one.
+    pub fn check(&self) -> Result<(), Invalid> {
+        for kind in WorkKind::ALL {
+            check_names(NAME_FIELDS[kind as usize], &self.names[kind as usize])?;
+        }
+        self.limits.check(["concurrency", "instances"])?;
+        self.tenant_limits
+            .check(["tenantConcurrency", "tenantInstances"])?;
+        if self.burst.is_some() && self.limits.rate.is_none() {
+            return Err(Invalid::new(
+                "burst",
+                "a burst needs a rate; set one, or remove the burst",
+            ));
+        }
+        for (field, name, value) in [
+            ("burst", "the burst", self.burst),
+            (
+                "maxDeliveries",
+                "the number of deliveries",
+                self.max_deliveries,
+            ),
+        ] {
+            if value == Some(0) {
+                return Err(Invalid::new(field, format!("{name} must be 1 or more")));
+            }
+        }
+        if self
+            .timeout
+            .is_some_and(|it| !(TIMEOUT_MIN..=TIMEOUT_MAX).contains(&it))
+        {
+            return Err(Invalid::new(
+                "timeout",
+                "the timeout must be between 100ms and 365days, such as 2m",
+            ));
+        }
+        self.check_tenants()
+    }
+
+    fn check_tenants(&self) -> Result<(), Invalid> {
+        if self.tenant.is_none()
+            && (self.tenant_limits != Limits::default() || !self.tenants.is_empty())
+        {
+            let reason = "settings for tenants need the setting `tenant`: tag:NAME, id-prefix:SEPARATOR or instance";
+            return Err(Invalid::new("tenant", reason));
+        }
+        if self.tenants.len() > TENANTS_MAX {
+            return Err(Invalid::new(
+                "tenants",
+                format!("at most {TENANTS_MAX} tenants of a task queue have settings of their own"),
+            ));
+        }
+        for (name, settings) in &self.tenants {
+            if name.len() > NAME_BYTES_MAX {
+                return Err(Invalid::new(
+                    "tenants",
+                    format!("the name of a tenant has at most {NAME_BYTES_MAX} bytes"),
+                ));
+            }
+            if settings
+                .weight
+                .is_some_and(|it| !(1..=WEIGHT_MAX).contains(&it))
+            {
+                return Err(Invalid::new(
+                    "tenants",
+                    format!("the weight of tenant {name} must be from 1 to {WEIGHT_MAX}"),
+                ));
+            }
+            settings.limits.check(["tenants"; 2])?;
+        }
+        Ok(())
+    }
+}
+
+impl Limits {
+    fn check(&self, fields: [&'static str; 2]) -> Result<(), Invalid> {
+        let mut values = fields.into_iter().zip([self.concurrency, self.instances]);
+        match values.find(|(_, value)| *value == Some(0)) {
+            Some((field, _)) => Err(Invalid::new(
+                field,
+                "a limit must be 1 or more; to hand out nothing, pause the task queue",
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+fn check_names(field: &'static str, names: &[String]) -> Result<(), Invalid> {
+    if names.len() > NAMES_MAX {
+        return Err(Invalid::new(
+            field,
+            format!("a task queue lists at most {NAMES_MAX} {field}; a final * makes a prefix"),
+        ));
+    }
+    let is_wrong = |name: &&String| {
+        let has_inner_star = name.strip_suffix('*').unwrap_or(name).contains('*');
+        !(1..=NAME_BYTES_MAX).contains(&name.len()) || has_inner_star || name.trim() != *name
+    };
+    match names.iter().find(is_wrong) {
+        Some(name) => Err(Invalid::new(
+            field,
+            format!(
+                "{name:?} is neither a name nor a prefix such as Import*; use 1 to {NAME_BYTES_MAX} bytes without spaces at the ends, and * only at the end"
+            ),
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,447 @@
+//! The limiter of a task hub: keeps the sessions of all partitions, and grants permits.
+//!
+//! Permits travel only in the answer to a report. One that is granted between two reports is put aside, and its partition is
+//! told to send a report. So a call that waits for permits has no effect, and can be cancelled at any time.
+
+mod meter;
+mod queue;
+mod tenants;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use longhaul_types::HashRange;
+
+use self::queue::QueueState;
+use crate::hub_queues::HubQueues;
+use crate::protocol::{Account, Answer, Grant, Need, Report, SessionId, Usage};
+use crate::values::QueueName;
+
+/// A partition that sends no report for this long counts as holding nothing.
+pub const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// A session ends if it does not fetch its permits within this time.
+const FETCH_MAX: Duration = Duration::from_secs(1);
+
+/// How often these two times are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often tenants that use nothing are forgotten.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A limit that holds work back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Limit {
+    /// The instances of a tenant.
+    TenantInstances,
+    /// The concurrency of a tenant.
+    TenantConcurrency,
+    /// The rate of a tenant.
+    TenantRate,
+    /// The instances of the task queue.
+    Instances,
+    /// Its concurrency.
+    Concurrency,
+    /// Its rate.
+    Rate,
+}
+
+impl Limit {
+    /// Returns the name of its setting on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::TenantInstances => "tenant-instances",
+            Self::TenantConcurrency => "tenant-concurrency",
+            Self::TenantRate => "tenant-rate",
+            Self::Instances => "instances",
+            Self::Concurrency => "concurrency",
+            Self::Rate => "rate",
+        }
+    }
+
+    fn of_tenant(self) -> Self {
+        match self {
+            Self::Instances | Self::TenantInstances => Self::TenantInstances,
+            Self::Concurrency | Self::TenantConcurrency => Self::TenantConcurrency,
+            Self::Rate | Self::TenantRate => Self::TenantRate,
+        }
+    }
+}
+
+/// The effect of a task queue's limits on its waiting work, by [`Need`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// The limit that holds it back.
+    pub held_by: [Option<Limit>; 3],
+    /// Number of further items that the limits would let through.
+    pub room: [u32; 3],
+}
+
+/// The limiter of one task hub.
+#[derive(Debug)]
+pub struct Limiter {
+    id: u64,
+    queues: Arc<HubQueues>,
+    states: BTreeMap<QueueName, QueueState>,
+    /// The last session for each range. That of a partition that was split stays until both halves have one.
+    sessions: BTreeMap<HashRange, Session>,
+    /// Since when it has waited for the sessions of all partitions; `None` once it grants permits.
+    waits_since: Option<Instant>,
+    /// When it first granted permits. All buckets were empty then.
+    origin: Option<Instant>,
+    /// The task queues in which work waits for a limit.
+    contended: BTreeSet<QueueName>,
+    checked: Instant,
+    swept: Instant,
+}
+
+#[derive(Debug)]
+struct Session {
+    id: SessionId,
+    /// The sequence number of its next report; `None` after its end.
+    next: Option<u64>,
+    heard: Instant,
+    usage: BTreeMap<Account, Usage>,
+    /// The permits that it has not fetched, with their lanes.
+    unfetched: Vec<(u64, Account, Need)>,
+    unfetched_since: Instant,
+    /// Whether its last answer has said that limits are contended.
+    knows_contention: bool,
+}
+
+impl Limiter {
+    /// Creates a limiter. `id` must differ from 0 and from that of every earlier one.
+    #[must_use]
+    pub fn new(id: u64, queues: Arc<HubQueues>, now: Instant) -> Self {
+        Self {
+            id,
+            queues,
+            states: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+            waits_since: Some(now),
+            origin: None,
+            contended: BTreeSet::new(),
+            checked: now,
+            swept: now,
+        }
+    }
+
+    /// Returns its id.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Uses other definitions from now on. If they sort work differently, all partitions have to open a session again.
+    pub fn define(&mut self, queues: Arc<HubQueues>, now: Instant) {
+        if queues.sorted_at() != self.queues.sorted_at() {
+            for range in Vec::from_iter(self.sessions.keys().copied()) {
+                self.remove(range, now);
+            }
+            self.waits_since = Some(now);
+        }
+        self.states.retain(|name, state| {
+            queues
+                .get(name)
+                .map(|it| state.redefine(it.clone(), now))
+                .is_some()
+        });
+        self.queues = queues;
+        self.contended.clear();
+        self.grant(self.states.keys().cloned().collect(), now);
+    }
+
+    /// Handles a report. Before one that opens a session, the caller must confirm that no later limiter exists.
+    pub fn report(&mut self, report: Report, now: Instant) -> Answer {
+        let (range, reopen) = (report.session.range, Answer::Reopen { limiter: self.id });
+        if (report.limiter, report.sorted_at) != (self.id, self.queues.sorted_at()) {
+            return reopen;
+        }
+        let opens = report.sequence == 0;
+        if opens && !self.open(report.session, now) {
+            return reopen;
+        }
+        let is_next =
+            |it: &&mut Session| (it.id, it.next) == (report.session, Some(report.sequence));
+        let Some(session) = self.sessions.get_mut(&range).filter(is_next) else {
+            return reopen;
+        };
+        (session.next, session.heard) = (Some(report.sequence + 1), now);
+        let mut changed = self.count(report, now);
+        if opens {
+            self.remove_split(now);
+            if self.waits_since.is_some() && self.unheard().is_empty() {
+                self.begin(now);
+            }
+            changed = self.states.keys().cloned().collect();
+        }
+        self.grant(changed, now);
+        self.hand_out(range).unwrap_or(reopen)
+    }
+
+    /// Replaces the sessions for the same instances by an empty one, unless one of them is later.
+    fn open(&mut self, id: SessionId, now: Instant) -> bool {
+        let is_later =
+            |it: &Session| id.range.covers(it.id.range) && (it.id.range != id.range || it.id >= id);
+        if self.sessions.values().any(is_later) {
+            return false;
+        }
+        self.remove(id.range, now);
+        for whole in Vec::from_iter(
+            self.sessions
+                .keys()
+                .copied()
+                .filter(|it| it.covers(id.range)),
+        ) {
+            self.end(whole, now);
+        }
+        let session = Session {
+            id,
+            next: Some(0),
+            heard: now,
+            usage: BTreeMap::new(),
+            unfetched: Vec::new(),
+            unfetched_since: now,
+            knows_contention: false,
+        };
+        self.sessions.insert(id.range, session);
+        true
+    }
+
+    /// Records the numbers in a report. Returns their task queues.
+    fn count(&mut self, report: Report, now: Instant) -> BTreeSet<QueueName> {
+        let (range, mut changed) = (report.session.range, BTreeSet::new());
+        for (account, usage, returned) in report.usage {
+            let known = self.sessions.get_mut(&range).map(|it| &mut it.usage);
+            let old = known.and_then(|known| match usage.is_zero() {
+                true => known.remove(&account),
+                false => known.insert(account.clone(), usage),
+            });
+            if let Some(state) = self.state(&account.queue, now) {
+                state.replace(
+                    &account.tenant,
+                    [old.unwrap_or_default(), usage],
+                    returned,
+                    now,
+                );
+                changed.insert(account.queue);
+            }
+        }
+        for demand in report.demands {
+            let unfetched = self
+                .sessions
+                .get(&range)
+                .into_iter()
+                .flat_map(|it| &it.unfetched);
+            let of_lane = unfetched.filter(|(lane, ..)| *lane == demand.lane);
+            let granted = Vec::from_iter(of_lane.map(|(_, account, _)| account.tenant.clone()));
+            changed.insert(demand.queue.clone());
+            if let Some(state) = self.state(&demand.queue.clone(), now) {
+                state.demand(range, demand, &granted);
+            }
+        }
+        changed
+    }
+
+    fn state(&mut self, name: &QueueName, now: Instant) -> Option<&mut QueueState> {
+        if !self.states.contains_key(name) {
+            let state = QueueState::new(self.queues.get(name)?.clone(), self.origin.unwrap_or(now));
+            self.states.insert(name.clone(), state);
+        }
+        self.states.get_mut(name)
+    }
+
+    fn begin(&mut self, now: Instant) {
+        self.waits_since = None;
+        if self.origin.is_none() {
+            self.origin = Some(now);
+            self.states
+                .values_mut()
+                .for_each(|it| it.empty_buckets(now));
+        }
+    }
+
+    /// Grants all permits that the limits of these task queues allow, and puts them aside for their sessions.
+    fn grant(&mut self, queues: BTreeSet<QueueName>, now: Instant) {
+        if !self.is_ready() {
+            return;
+        }
+        for queue in queues {
+            let Some(state) = self.states.get_mut(&queue) else {
+                continue;
+            };
+            while let Some(((range, lane), tenant, need)) = state.grant(now) {
+                let session = self
+                    .sessions
+                    .get_mut(&range)
+                    .expect("lanes end with their session");
+                if session.unfetched.is_empty() {
+                    session.unfetched_since = now;
+                }
+                session.unfetched.push((
+                    lane,
+                    Account {
+                        queue: queue.clone(),
+                        tenant,
+                    },
+                    need,
+                ));
+            }
+            match state.is_contended() {
+                true => self.contended.insert(queue),
+                false => self.contended.remove(&queue),
+            };
+        }
+    }
+
+    fn hand_out(&mut self, range: HashRange) -> Option<Answer> {
+        let session = self.sessions.get_mut(&range)?;
+        session.knows_contention = !self.contended.is_empty();
+        let grants = session.unfetched.drain(..).map(|(lane, account, need)| {
+            let tenant = account.tenant.clone();
+            let usage = session.usage.entry(account).or_default();
+            *usage = usage.plus(Usage::of_permit(need));
+            Grant { lane, tenant }
+        });
+        Some(Answer::Permits {
+            grants: grants.collect(),
+            is_contended: session.knows_contention,
+        })
+    }
+
+    /// Ends a session. Its usage still counts.
+    fn end(&mut self, range: HashRange, now: Instant) {
+        let Some(session) = self.sessions.get_mut(&range) else {
+            return;
+        };
+        session.next = None;
+        for (_, account, need) in session.unfetched.drain(..) {
+            if let Some(state) = self.states.get_mut(&account.queue) {
+                state.replace(
+                    &account.tenant,
+                    [Usage::of_permit(need), Usage::default()],
+                    1,
+                    now,
+                );
+            }
+        }
+        self.states.values_mut().for_each(|it| it.forget(range));
+    }
+
+    /// Ends a session, and stops counting its usage.
+    fn remove(&mut self, range: HashRange, now: Instant) {
+        self.end(range, now);
+        for (account, usage) in self
+            .sessions
+            .remove(&range)
+            .into_iter()
+            .flat_map(|it| it.usage)
+        {
+            if let Some(state) = self.states.get_mut(&account.queue) {
+                state.replace(&account.tenant, [usage, Usage::default()], 0, now);
+            }
+        }
+    }
+
+    /// Removes the sessions of partitions whose halves have sessions.
+    fn remove_split(&mut self, now: Instant) {
+        let ended = self
+            .sessions
+            .values()
+            .filter(|it| it.next.is_none())
+            .map(|it| it.id.range);
+        let split = ended.filter(|range| {
+            range
+                .halves()
+                .iter()
+                .all(|half| self.gaps(*half).is_empty())
+        });
+        for range in Vec::from_iter(split) {
+            self.remove(range, now);
+        }
+    }
+
+    /// Returns the parts of a range for which there is no session within it.
+    fn gaps(&self, range: HashRange) -> Vec<HashRange> {
+        match self.sessions.range(range..).next() {
+            Some((first, _)) if *first == range => Vec::new(),
+            Some((first, _)) if range.covers(*first) => range
+                .halves()
+                .into_iter()
+                .flat_map(|half| self.gaps(half))
+                .collect(),
+            _ => vec![range],
+        }
+    }
+
+    /// Returns the instances for which there is no session. Their usage is unknown, and does not count.
+    #[must_use]
+    pub fn unheard(&self) -> Vec<HashRange> {
+        self.gaps(HashRange::around(0, 0))
+    }
+
+    /// Returns whether it grants permits.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.waits_since.is_none()
+    }
+
+    /// Returns whether a session should send a report now: to fetch permits, to return those that are free, or to learn of its end.
+    #[must_use]
+    pub fn has_news(&self, id: SessionId) -> bool {
+        let session = self
+            .sessions
+            .get(&id.range)
+            .filter(|it| it.id == id && it.next.is_some());
+        session.is_none_or(|it| {
+            let may_hoard = !it.knows_contention && !it.usage.is_empty();
+            !it.unfetched.is_empty() || (may_hoard && !self.contended.is_empty())
+        })
+    }
+
+    /// Returns when [`Limiter::tick`] has to be called.
+    #[must_use]
+    pub fn next_tick(&self) -> Instant {
+        let tokens = self
+            .contended
+            .iter()
+            .filter_map(|it| self.states.get(it)?.next_token());
+        tokens.fold(self.checked + CHECK_INTERVAL, Instant::min)
+    }
+
+    /// Grants the permits that rates allow by now, and gives up on partitions that are silent.
+    pub fn tick(&mut self, now: Instant) {
+        if now < self.checked + CHECK_INTERVAL {
+            return self.grant(self.contended.clone(), now);
+        }
+        self.checked = now;
+        for range in Vec::from_iter(self.sessions.keys().copied()) {
+            let session = &self.sessions[&range];
+            if now >= session.heard + SILENCE_MAX {
+                self.remove(range, now);
+            } else if !session.unfetched.is_empty() && now >= session.unfetched_since + FETCH_MAX {
+                self.end(range, now);
+            }
+        }
+        if self
+            .waits_since
+            .is_some_and(|since| now >= since + SILENCE_MAX)
+        {
+            self.begin(now);
+        }
+        if now >= self.swept + SWEEP_INTERVAL {
+            self.swept = now;
+            self.states.values_mut().for_each(|it| it.sweep(now));
+        }
+        self.grant(self.states.keys().cloned().collect(), now);
+    }
+
+    /// Returns the status of the task queues that have had work.
+    pub fn statuses(&mut self, now: Instant) -> impl Iterator<Item = (&QueueName, Status)> {
+        self.states
+            .iter_mut()
+            .map(move |(name, state)| (name, state.status(now)))
+    }
+}

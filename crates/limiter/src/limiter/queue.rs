@@ -1,0 +1,368 @@
+//! One task queue at the limiter: chooses the lane and the tenant of each permit.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Instant;
+
+use longhaul_types::HashRange;
+
+use super::meter::{Allowance, Meter};
+use super::tenants::{ROUNDS, Round, Tenants};
+use super::{Limit, Status};
+use crate::definition::Definition;
+use crate::hub_queues::Queue;
+use crate::protocol::{Demand, Need, Usage};
+use crate::values::{Priority, Tenant};
+
+/// Maximum number of waiting tenants whose room is added up for a status.
+const STATUS_TENANTS_MAX: usize = 1_000;
+
+/// The partition of a lane, and its number there.
+pub(super) type LaneId = (HashRange, u64);
+
+#[derive(Debug)]
+pub(super) struct QueueState {
+    queue: Arc<Queue>,
+    total: Meter,
+    tenants: Tenants,
+    /// The lanes in which items wait.
+    lanes: BTreeMap<LaneId, Lane>,
+    /// Number of permits so far.
+    granted: u64,
+    /// Number of the last permit of each round.
+    last_served: [u64; ROUNDS],
+    /// The limit of the whole task queue that has prevented the last permit.
+    reached: Option<Limit>,
+}
+
+#[derive(Debug)]
+struct Lane {
+    need: Need,
+    priority: Priority,
+    round: Round,
+    room: u32,
+    takes_leftovers: bool,
+    /// Number of the last permit that it has got.
+    last_served: u64,
+    wants: BTreeMap<Tenant, Wanted>,
+    /// The tenants that are not blocked. A turn here is too early if the tenant has been served in another lane since.
+    turns: BTreeSet<(u64, Tenant)>,
+}
+
+#[derive(Debug)]
+struct Wanted {
+    count: u32,
+    since: VecDeque<i64>,
+    /// `None` while the tenant is blocked.
+    turn: Option<u64>,
+}
+
+impl QueueState {
+    /// Creates the state of a task queue whose buckets were empty at `origin`.
+    pub(super) fn new(queue: Arc<Queue>, origin: Instant) -> Self {
+        Self {
+            queue,
+            total: Meter::new(origin),
+            tenants: Tenants::new(origin),
+            lanes: BTreeMap::new(),
+            granted: 0,
+            last_served: [0; ROUNDS],
+            reached: None,
+        }
+    }
+
+    fn allowance(&self) -> Allowance {
+        let Definition { limits, burst, .. } = self.queue.definition;
+        Allowance { limits, burst }
+    }
+
+    pub(super) fn redefine(&mut self, queue: Arc<Queue>, now: Instant) {
+        self.total.refill(self.allowance(), now);
+        self.queue = queue;
+        for tenant in Vec::from_iter(self.tenants.blocked().cloned()) {
+            self.unblock(&tenant);
+        }
+        let definition = &self.queue.definition;
+        for lane in self.lanes.values_mut() {
+            let round = Round::of(definition, lane.priority, lane.need);
+            if std::mem::replace(&mut lane.round, round) != round {
+                for tenant in Vec::from_iter(lane.wants.keys().cloned()) {
+                    let turn = self.tenants.first_turn(definition, &tenant, round);
+                    lane.set_turn(&tenant, Some(turn));
+                }
+            }
+        }
+    }
+
+    pub(super) fn empty_buckets(&mut self, now: Instant) {
+        self.total.empty(now);
+        self.tenants.empty_buckets(now);
+    }
+
+    /// Replaces a partition's part of a tenant's usage.
+    pub(super) fn replace(
+        &mut self,
+        tenant: &Tenant,
+        [old, new]: [Usage; 2],
+        returned: u32,
+        now: Instant,
+    ) {
+        self.total.refill(self.allowance(), now);
+        self.total.replace(old, new, returned);
+        self.tenants
+            .replace(&self.queue.definition, tenant, [old, new], returned, now);
+        self.unblock(tenant);
+    }
+
+    fn unblock(&mut self, tenant: &Tenant) {
+        for id in self.tenants.unblock(tenant) {
+            if let Some(lane) = self.lanes.get_mut(&id) {
+                let turn = self
+                    .tenants
+                    .first_turn(&self.queue.definition, tenant, lane.round);
+                lane.set_turn(tenant, Some(turn));
+            }
+        }
+    }
+
+    /// Follows a partition's demand. `granted` are the tenants of the lane's permits that the partition did not know yet.
+    pub(super) fn demand(&mut self, range: HashRange, demand: Demand, granted: &[Tenant]) {
+        let id = (range, demand.lane);
+        let lane = self.lanes.entry(id).or_insert_with(|| Lane {
+            need: demand.need,
+            priority: demand.priority,
+            round: Round::of(&self.queue.definition, demand.priority, demand.need),
+            room: 0,
+            takes_leftovers: false,
+            last_served: self.granted,
+            wants: BTreeMap::new(),
+            turns: BTreeSet::new(),
+        });
+        lane.room = demand.room.saturating_sub(granted.len() as u32);
+        lane.takes_leftovers = demand.takes_leftovers;
+        for want in demand.wants {
+            let served = granted.iter().filter(|it| **it == want.tenant).count();
+            let turn = lane.remove(&want.tenant).map(|it| it.turn);
+            let count = want.count.saturating_sub(served as u32);
+            if count > 0 {
+                let since = want.since.into_iter().skip(served).collect();
+                lane.wants.insert(
+                    want.tenant.clone(),
+                    Wanted {
+                        count,
+                        since,
+                        turn: None,
+                    },
+                );
+                let definition = &self.queue.definition;
+                let first_turn = || {
+                    Some(
+                        self.tenants
+                            .first_turn(definition, &want.tenant, lane.round),
+                    )
+                };
+                let turn = turn.unwrap_or_else(first_turn);
+                lane.set_turn(&want.tenant, turn);
+            }
+        }
+        if lane.wants.is_empty() {
+            self.lanes.remove(&id);
+        }
+    }
+
+    /// Forgets the demands of a partition.
+    pub(super) fn forget(&mut self, range: HashRange) {
+        self.lanes.retain(|(of, _), _| *of != range);
+    }
+
+    /// Grants the next permit, if the limits allow one and a lane has room for it.
+    pub(super) fn grant(&mut self, now: Instant) -> Option<(LaneId, Tenant, Need)> {
+        self.total.refill(self.allowance(), now);
+        while let Some(tenant) = self.tenants.take_due(now) {
+            self.unblock(&tenant);
+        }
+        let (chosen, turn, tenant) = self.choose(now)?;
+        self.granted += 1;
+        self.lanes.get_mut(&chosen)?.last_served = self.granted;
+        let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
+        let lane = self.lanes.get_mut(&id)?;
+        let (need, round) = (lane.need, lane.round);
+        self.last_served[round.0] = self.granted;
+        lane.serve(&tenant);
+        if lane.wants.is_empty() {
+            self.lanes.remove(&id);
+        }
+        self.total.grant(need);
+        self.tenants
+            .grant(&self.queue.definition, &tenant, (need, round, turn), now);
+        Some((id, tenant, need))
+    }
+
+    /// Chooses by priority, then the round that has waited longest for a permit, the tenant whose turn it is there, and the lane
+    /// that has waited longest.
+    fn choose(&mut self, now: Instant) -> Option<(LaneId, u64, Tenant)> {
+        let definition = &self.queue.definition;
+        self.reached = None;
+        let candidates = self
+            .lanes
+            .iter_mut()
+            .filter(|(_, lane)| lane.room > 0)
+            .filter_map(|(id, lane)| {
+                if let Some(limit) = self.total.reached(definition.limits, lane.need) {
+                    self.reached = self.reached.max(Some(limit));
+                    return None;
+                }
+                let (turn, tenant) = lane.next_tenant(*id, &mut self.tenants, definition, now)?;
+                let round = self.last_served[lane.round.0];
+                Some((
+                    (
+                        lane.takes_leftovers,
+                        lane.priority,
+                        round,
+                        turn,
+                        lane.last_served,
+                    ),
+                    (*id, turn, tenant),
+                ))
+            });
+        candidates
+            .min_by_key(|(order, _)| *order)
+            .map(|(_, chosen)| chosen)
+    }
+
+    /// Returns the lane with the tenant's oldest start, if `chosen` has starts.
+    fn with_oldest_start(&self, chosen: LaneId, tenant: &str) -> Option<LaneId> {
+        let chosen = self
+            .lanes
+            .get(&chosen)
+            .filter(|it| it.need == Need::Start)?;
+        let is_alike = |it: &Lane| {
+            (it.need, it.priority, it.takes_leftovers)
+                == (chosen.need, chosen.priority, chosen.takes_leftovers)
+        };
+        let lanes = self
+            .lanes
+            .iter()
+            .filter(|(_, lane)| lane.room > 0 && is_alike(lane));
+        let starts =
+            lanes.filter_map(|(id, lane)| Some((*lane.wants.get(tenant)?.since.front()?, *id)));
+        starts.min().map(|(_, id)| id)
+    }
+
+    /// Returns whether work waited for a limit when [`QueueState::grant`] last returned `None`.
+    pub(super) fn is_contended(&self) -> bool {
+        self.reached.is_some() || self.tenants.blocked().next().is_some()
+    }
+
+    /// Returns when that work may get a permit without any report.
+    pub(super) fn next_token(&self) -> Option<Instant> {
+        let of_queue = self
+            .reached
+            .filter(|it| *it == Limit::Rate)
+            .and_then(|_| self.total.next_token(self.allowance()));
+        of_queue.into_iter().chain(self.tenants.next_token()).min()
+    }
+
+    /// Forgets the tenants that use nothing. Lanes in which they wait learn their next turns first.
+    pub(super) fn sweep(&mut self, now: Instant) {
+        let definition = &self.queue.definition;
+        let idle = self.tenants.idle(definition, now);
+        for lane in self.lanes.values_mut() {
+            // Either may be very large.
+            let candidates = match idle.len() < lane.wants.len() {
+                true => Vec::from_iter(idle.iter().cloned()),
+                false => Vec::from_iter(lane.wants.keys().cloned()),
+            };
+            for tenant in candidates {
+                let next_turn = self.tenants.next_turn(definition, &tenant, lane.round);
+                let turn = lane.wants.get(&tenant).and_then(|it| it.turn);
+                if turn.is_some_and(|it| it < next_turn) {
+                    lane.set_turn(&tenant, Some(next_turn));
+                }
+            }
+        }
+        self.tenants.forget(&idle);
+    }
+
+    pub(super) fn status(&mut self, now: Instant) -> Status {
+        self.total.refill(self.allowance(), now);
+        let definition = &self.queue.definition;
+        let mut status = Status::default();
+        for need in Need::ALL {
+            let lanes = self.lanes.values().filter(|it| it.need == need);
+            let waiting: BTreeSet<&Tenant> = lanes
+                .flat_map(|it| it.wants.keys())
+                .take(STATUS_TENANTS_MAX)
+                .collect();
+            let rooms = waiting
+                .iter()
+                .map(|tenant| self.tenants.room(definition, tenant, need, now));
+            let room = rooms
+                .fold(0, u32::saturating_add)
+                .min(self.total.room(definition.limits, need));
+            let of_tenant = waiting
+                .iter()
+                .find_map(|tenant| self.tenants.reached(definition, tenant, need, now));
+            let of_queue = self
+                .total
+                .reached(definition.limits, need)
+                .filter(|_| !waiting.is_empty());
+            status.room[need as usize] = room;
+            status.held_by[need as usize] = of_queue.or(of_tenant.map(Limit::of_tenant));
+        }
+        status
+    }
+}
+
+impl Lane {
+    fn remove(&mut self, tenant: &Tenant) -> Option<Wanted> {
+        let wanted = self.wants.remove(tenant)?;
+        if let Some(turn) = wanted.turn {
+            self.turns.remove(&(turn, tenant.clone()));
+        }
+        Some(wanted)
+    }
+
+    fn set_turn(&mut self, tenant: &Tenant, turn: Option<u64>) {
+        let Some(wanted) = self.wants.get_mut(tenant) else {
+            return;
+        };
+        if let Some(before) = std::mem::replace(&mut wanted.turn, turn) {
+            self.turns.remove(&(before, tenant.clone()));
+        }
+        self.turns.extend(turn.map(|turn| (turn, tenant.clone())));
+    }
+
+    /// Returns the tenant with the earliest turn that has not reached a limit of its own.
+    fn next_tenant(
+        &mut self,
+        id: LaneId,
+        tenants: &mut Tenants,
+        definition: &Definition,
+        now: Instant,
+    ) -> Option<(u64, Tenant)> {
+        loop {
+            let (turn, tenant) = self.turns.first()?.clone();
+            let next_turn = tenants.next_turn(definition, &tenant, self.round);
+            if turn < next_turn {
+                self.set_turn(&tenant, Some(next_turn));
+            } else if tenants.block(definition, &tenant, (id, self.need), now) {
+                self.set_turn(&tenant, None);
+            } else {
+                return Some((turn, tenant));
+            }
+        }
+    }
+
+    fn serve(&mut self, tenant: &Tenant) {
+        self.room -= 1;
+        let Some(wanted) = self.wants.get_mut(tenant) else {
+            return;
+        };
+        wanted.count -= 1;
+        wanted.since.pop_front();
+        if wanted.count == 0 {
+            self.remove(tenant);
+        }
+    }
+}

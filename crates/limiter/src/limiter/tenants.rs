@@ -1,0 +1,215 @@
+//! The tenants of one task queue at the limiter: their limits, and their turns.
+//!
+//! Turns are counted in virtual time, as in self-clocked fair queuing. A tenant's next turn is one stride after its last one, or
+//! after the last turn of any tenant if it has just begun to wait. The stride shrinks with the weight. Each [`Round`] has its
+//! own time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use super::Limit;
+use super::meter::{Allowance, Meter};
+use super::queue::LaneId;
+use crate::definition::Definition;
+use crate::protocol::{Need, Usage};
+use crate::values::{Priority, Tenant};
+
+/// The stride of a tenant with weight 1.
+const STRIDE: u64 = 720_720;
+
+/// Number of rounds.
+pub(super) const ROUNDS: usize = Priority::ALL.len() * Need::ALL.len();
+
+/// The work that competes for the same permits: it has one priority, and one need if that has a limit of its own. A permit costs a
+/// turn only in its round. Otherwise a tenant with a steady flow of turns would never be next for a place of the concurrency.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Round(pub(super) usize);
+
+impl Round {
+    pub(super) fn of(definition: &Definition, priority: Priority, need: Need) -> Self {
+        let need = match need {
+            Need::Start if definition.limits.instances.is_some() => need,
+            Need::Run if definition.limits.concurrency.is_some() => need,
+            _ => Need::Turn,
+        };
+        Self(priority.index() * Need::ALL.len() + need as usize)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Tenants {
+    states: BTreeMap<Tenant, State>,
+    /// The last turn of any tenant, by round.
+    clocks: [u64; ROUNDS],
+    /// The tenants that have reached a limit, with the lanes in which they wait.
+    blocked: BTreeMap<Tenant, BTreeSet<LaneId>>,
+    /// When blocked tenants get a token.
+    next_tokens: BTreeSet<(Instant, Tenant)>,
+    /// When all buckets were empty.
+    origin: Instant,
+}
+
+#[derive(Debug)]
+struct State {
+    meter: Meter,
+    last_turns: [u64; ROUNDS],
+}
+
+fn allowance(definition: &Definition, tenant: &str) -> Allowance {
+    Allowance {
+        limits: definition.limits_of(tenant),
+        burst: None,
+    }
+}
+
+fn stride(definition: &Definition, tenant: &str) -> u64 {
+    STRIDE / u64::from(definition.weight_of(tenant).max(1))
+}
+
+impl Tenants {
+    pub(super) fn new(origin: Instant) -> Self {
+        Self {
+            states: BTreeMap::new(),
+            clocks: [0; ROUNDS],
+            blocked: BTreeMap::new(),
+            next_tokens: BTreeSet::new(),
+            origin,
+        }
+    }
+
+    pub(super) fn empty_buckets(&mut self, now: Instant) {
+        self.origin = now;
+        self.states.values_mut().for_each(|it| it.meter.empty(now));
+    }
+
+    fn state(&mut self, definition: &Definition, tenant: &Tenant, now: Instant) -> &mut State {
+        let new = || State {
+            meter: Meter::new(self.origin),
+            last_turns: [0; ROUNDS],
+        };
+        let state = self.states.entry(tenant.clone()).or_insert_with(new);
+        state.meter.refill(allowance(definition, tenant), now);
+        state
+    }
+
+    /// Returns the turn of a tenant that begins to wait.
+    pub(super) fn first_turn(&self, definition: &Definition, tenant: &str, round: Round) -> u64 {
+        self.clocks[round.0] + stride(definition, tenant)
+    }
+
+    /// Returns the earliest turn that a tenant may have.
+    pub(super) fn next_turn(&self, definition: &Definition, tenant: &str, round: Round) -> u64 {
+        self.states
+            .get(tenant)
+            .map_or(0, |it| it.last_turns[round.0] + stride(definition, tenant))
+    }
+
+    /// Returns whether a tenant has reached one of its limits. If so, remembers that it waits in this lane.
+    pub(super) fn block(
+        &mut self,
+        definition: &Definition,
+        tenant: &Tenant,
+        (lane, need): (LaneId, Need),
+        now: Instant,
+    ) -> bool {
+        let allowance = allowance(definition, tenant);
+        let meter = &self.state(definition, tenant, now).meter;
+        let Some(limit) = meter.reached(allowance.limits, need) else {
+            return false;
+        };
+        let next_token = meter.next_token(allowance).filter(|_| limit == Limit::Rate);
+        self.next_tokens
+            .extend(next_token.map(|at| (at, tenant.clone())));
+        self.blocked.entry(tenant.clone()).or_default().insert(lane);
+        true
+    }
+
+    /// Returns the lanes in which a blocked tenant waits, because its limits have to be checked again.
+    pub(super) fn unblock(&mut self, tenant: &str) -> BTreeSet<LaneId> {
+        self.blocked.remove(tenant).unwrap_or_default()
+    }
+
+    /// Returns the blocked tenants.
+    pub(super) fn blocked(&self) -> impl Iterator<Item = &Tenant> {
+        self.blocked.keys()
+    }
+
+    /// Takes a tenant that has got a token by now.
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<Tenant> {
+        self.next_token().filter(|at| *at <= now)?;
+        self.next_tokens.pop_first().map(|(_, tenant)| tenant)
+    }
+
+    pub(super) fn next_token(&self) -> Option<Instant> {
+        self.next_tokens.first().map(|(at, _)| *at)
+    }
+
+    pub(super) fn grant(
+        &mut self,
+        definition: &Definition,
+        tenant: &Tenant,
+        (need, round, turn): (Need, Round, u64),
+        now: Instant,
+    ) {
+        // A tenant whose lane has had no room cannot catch up on the turns that it has missed.
+        let clock = self.clocks[round.0].max(turn);
+        self.clocks[round.0] = clock;
+        let state = self.state(definition, tenant, now);
+        state.meter.grant(need);
+        state.last_turns[round.0] = clock;
+    }
+
+    pub(super) fn replace(
+        &mut self,
+        definition: &Definition,
+        tenant: &Tenant,
+        [old, new]: [Usage; 2],
+        returned: u32,
+        now: Instant,
+    ) {
+        self.state(definition, tenant, now)
+            .meter
+            .replace(old, new, returned);
+    }
+
+    /// See [`Meter::room`].
+    pub(super) fn room(
+        &mut self,
+        definition: &Definition,
+        tenant: &Tenant,
+        need: Need,
+        now: Instant,
+    ) -> u32 {
+        self.state(definition, tenant, now)
+            .meter
+            .room(definition.limits_of(tenant), need)
+    }
+
+    /// See [`Meter::reached`].
+    pub(super) fn reached(
+        &mut self,
+        definition: &Definition,
+        tenant: &Tenant,
+        need: Need,
+        now: Instant,
+    ) -> Option<Limit> {
+        self.state(definition, tenant, now)
+            .meter
+            .reached(definition.limits_of(tenant), need)
+    }
+
+    /// Returns the tenants that use nothing.
+    pub(super) fn idle(&mut self, definition: &Definition, now: Instant) -> BTreeSet<Tenant> {
+        let idle = self.states.iter_mut().filter_map(|(tenant, state)| {
+            let allowance = allowance(definition, tenant);
+            state.meter.refill(allowance, now);
+            state.meter.is_idle(allowance).then(|| tenant.clone())
+        });
+        idle.collect()
+    }
+
+    /// Forgets tenants, with their last turns.
+    pub(super) fn forget(&mut self, tenants: &BTreeSet<Tenant>) {
+        self.states.retain(|tenant, _| !tenants.contains(tenant));
+    }
+}

@@ -1,0 +1,168 @@
+//! The messages between the leader of a partition and the limiter.
+
+use longhaul_types::HashRange;
+
+use crate::values::{Priority, QueueName, Tenant};
+
+/// Which limits apply to a work item. The rate applies to all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Need {
+    /// The first turn of an instance that counts against a limit for instances.
+    Start = 0,
+    /// Any other turn.
+    Turn = 1,
+    /// An activity or a batch of an entity, which counts against the concurrency.
+    Run = 2,
+}
+
+impl Need {
+    /// All needs, in the order of their numbers.
+    pub const ALL: [Self; 3] = [Self::Start, Self::Turn, Self::Run];
+}
+
+/// One tenant of one task queue.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Account {
+    /// The task queue.
+    pub queue: QueueName,
+    /// The tenant.
+    pub tenant: Tenant,
+}
+
+/// The part of the limits that an account uses, including its unused permits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Activities and batches of entities.
+    pub running: u32,
+    /// Instances.
+    pub instances: u32,
+    /// Permits whose items no worker has claimed yet.
+    pub unused: u32,
+}
+
+impl Usage {
+    /// One activity or batch.
+    pub const RUNNING: Self = Self {
+        running: 1,
+        instances: 0,
+        unused: 0,
+    };
+    /// One instance.
+    pub const INSTANCE: Self = Self {
+        running: 0,
+        instances: 1,
+        unused: 0,
+    };
+
+    pub(crate) fn of_permit(need: Need) -> Self {
+        Self {
+            running: (need == Need::Run).into(),
+            instances: (need == Need::Start).into(),
+            unused: 1,
+        }
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Self {
+        self.with(other, u32::saturating_add)
+    }
+
+    pub(crate) fn minus(self, other: Self) -> Self {
+        self.with(other, u32::saturating_sub)
+    }
+
+    pub(crate) fn is_zero(self) -> bool {
+        self == Self::default()
+    }
+
+    fn with(self, other: Self, join: fn(u32, u32) -> u32) -> Self {
+        Self {
+            running: join(self.running, other.running),
+            instances: join(self.instances, other.instances),
+            unused: join(self.unused, other.unused),
+        }
+    }
+}
+
+/// Identifies a session. Of two with the same range, the later one is the greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SessionId {
+    /// The instances of the partition.
+    pub range: HashRange,
+    /// The term of its leader.
+    pub term: u64,
+    /// Counts the sessions of that leader.
+    pub number: u64,
+}
+
+/// The changes at a partition since its last report. A session has at most one report without an answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// The limiter that it is for; 0 if none is known.
+    pub limiter: u64,
+    /// See [`HubQueues::sorted_at`](crate::HubQueues::sorted_at).
+    pub sorted_at: u64,
+    /// The session.
+    pub session: SessionId,
+    /// Counts the reports of the session. Number 0 opens it, and has all usage.
+    pub sequence: u64,
+    /// The present usage of the accounts in which it has changed, and the number of permits that they return unused.
+    pub usage: Vec<(Account, Usage, u32)>,
+    /// The lanes that have changed.
+    pub demands: Vec<Demand>,
+}
+
+/// The items that wait in one lane: in one task queue, and for the same workers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Demand {
+    /// Number of the lane in its partition.
+    pub lane: u64,
+    /// The task queue.
+    pub queue: QueueName,
+    /// The need of all its items.
+    pub need: Need,
+    /// Their priority.
+    pub priority: Priority,
+    /// Number of further permits for which workers are expected to have slots.
+    pub room: u32,
+    /// Whether it takes only permits that no other lane wants, because its workers were busy at the last one.
+    pub takes_leftovers: bool,
+    /// The tenants whose items have changed.
+    pub wants: Vec<Want>,
+}
+
+/// The first items of one tenant in a lane.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Want {
+    /// The tenant.
+    pub tenant: Tenant,
+    /// Their number.
+    pub count: u32,
+    /// For [`Need::Start`]: since when each has waited, in microseconds since 1970, the oldest first.
+    pub since: Vec<i64>,
+}
+
+/// A permit for the next item of a tenant in a lane.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// Number of the lane.
+    pub lane: u64,
+    /// The tenant.
+    pub tenant: Tenant,
+}
+
+/// The limiter's answer to a report.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The report counts.
+    Permits {
+        /// The new permits, in the order in which they are to be used.
+        grants: Vec<Grant>,
+        /// Whether work waits for a limit anywhere, so that each permit that becomes free has to be reported at once.
+        is_contended: bool,
+    },
+    /// The session has ended, or was not opened.
+    Reopen {
+        /// The id of the limiter.
+        limiter: u64,
+    },
+}

@@ -1,0 +1,303 @@
+//! Decides which task queue and tenant a work item belongs to.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use longhaul_types::WorkKind;
+
+use crate::definition::NAME_BYTES_MAX;
+use crate::hub_queues::{HubQueues, Queue};
+use crate::protocol::Account;
+use crate::values::{Priority, Tenant, TenantKey};
+
+/// The tag that names a task queue, as on Azure.
+pub const QUEUE_TAG: &str = "DTS_TaskQueue";
+
+/// The tag with a priority.
+pub const PRIORITY_TAG: &str = "longhaul.priority";
+
+/// The task queue for all other work.
+const DEFAULT_QUEUE: &str = "default";
+
+/// The tags of an instance or an activity.
+pub type Tags = BTreeMap<String, String>;
+
+/// The properties of a work item that select its task queue.
+#[derive(Clone, Copy, Debug)]
+pub struct Work<'a> {
+    /// Its kind.
+    pub kind: WorkKind,
+    /// Name of the orchestration, activity or entity.
+    pub name: &'a str,
+    /// Id of its instance or entity.
+    pub id: &'a str,
+    /// The orchestration that has scheduled it, if it is an activity.
+    pub orchestration: Option<&'a str>,
+    /// The tags of the activity.
+    pub own_tags: Option<&'a Tags>,
+    /// The tags of its instance.
+    pub instance_tags: Option<&'a Tags>,
+}
+
+/// The task queue and the tenant of a work item.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Selection {
+    /// The task queue.
+    pub queue: Arc<Queue>,
+    /// The tenant.
+    pub tenant: Tenant,
+}
+
+impl Selection {
+    /// Returns the account in which the item counts.
+    #[must_use]
+    pub fn account(&self) -> Account {
+        Account {
+            queue: self.queue.name.clone(),
+            tenant: self.tenant.clone(),
+        }
+    }
+}
+
+impl<'a> Work<'a> {
+    /// Returns the value of a tag: the activity's, or else the instance's.
+    #[must_use]
+    pub fn tag(&self, name: &str) -> Option<&'a str> {
+        let mut all = self.own_tags.into_iter().chain(self.instance_tags);
+        all.find_map(|tags| Some(tags.get(name)?.as_str()))
+    }
+
+    /// Returns the priority that a tag gives it. The error is a value that is no priority.
+    #[must_use]
+    pub fn tagged_priority(&self) -> Option<Result<Priority, &'a str>> {
+        let text = self.tag(PRIORITY_TAG)?;
+        Some(text.trim().parse().ok().and_then(Priority::new).ok_or(text))
+    }
+
+    fn tenant(&self, key: &TenantKey) -> Tenant {
+        let name = match key {
+            TenantKey::Tag(name) => self.tag(name),
+            TenantKey::IdPrefix(separator) => {
+                self.id.split_once(separator).map(|(prefix, _)| prefix)
+            }
+            TenantKey::Instance => return self.id.into(),
+        };
+        let name = name.unwrap_or_default();
+        let end = (0..=name.len().min(NAME_BYTES_MAX)).rfind(|end| name.is_char_boundary(*end));
+        name[..end.unwrap_or(0)].into()
+    }
+}
+
+impl HubQueues {
+    /// Returns the task queue of an item. Its name goes before its tags, so that no tag gets around the protection of a service.
+    #[must_use]
+    pub fn select(&self, work: &Work<'_>) -> Option<Selection> {
+        let queue = self
+            .listing(work.kind, work.name)
+            .or_else(|| self.tagged(work.own_tags))
+            .or_else(|| self.listing(WorkKind::Orchestration, work.orchestration?))
+            .or_else(|| self.tagged(work.instance_tags))
+            .or_else(|| self.get(DEFAULT_QUEUE))?;
+        let tenant = queue.definition.tenant.as_ref().map(|key| work.tenant(key));
+        Some(Selection {
+            queue: queue.clone(),
+            tenant: tenant.unwrap_or_default(),
+        })
+    }
+
+    /// Returns whether an instance counts against the limits for instances of its task queue. `parent` is the orchestration that
+    /// has started it. A child does not count where its parent may, because the parent would wait for a child that cannot begin.
+    #[must_use]
+    pub fn counts(&self, queue: &Queue, instance: &Work<'_>, parent: Option<&str>) -> bool {
+        let is_it = |other: Option<&Arc<Queue>>| other.is_some_and(|it| it.name == queue.name);
+        let lists = |name| self.listing(WorkKind::Orchestration, name);
+        let is_apart_from = |parent| {
+            let of_parent = lists(parent)
+                .or_else(|| self.tagged(instance.instance_tags))
+                .or_else(|| self.get(DEFAULT_QUEUE));
+            is_it(lists(instance.name))
+                && !is_it(of_parent)
+                && !is_it(self.tagged(instance.instance_tags))
+        };
+        queue.counts_instances && parent.is_none_or(is_apart_from)
+    }
+
+    fn tagged(&self, tags: Option<&Tags>) -> Option<&Arc<Queue>> {
+        self.get(tags?.get(QUEUE_TAG)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Change, Definition, Limits};
+
+    fn listing(kind: WorkKind, names: &[&str]) -> Definition {
+        let limits = Limits {
+            instances: Some(1),
+            ..Limits::default()
+        };
+        let mut definition = Definition {
+            limits,
+            ..Definition::default()
+        };
+        definition.names[kind as usize] = names.iter().map(|it| (*it).to_owned()).collect();
+        definition
+    }
+
+    fn setting<const N: usize>(queues: [(&str, Definition); N]) -> Change {
+        Change {
+            queues: queues.map(|(name, it)| (name.into(), Some(it))).into(),
+            pause: None,
+        }
+    }
+
+    fn queues() -> HubQueues {
+        HubQueues::default().changed(setting([
+            (
+                "exact",
+                listing(WorkKind::Activity, &["ChargeCard", "Überweisen"]),
+            ),
+            ("long", listing(WorkKind::Activity, &["Charge*"])),
+            ("short", listing(WorkKind::Activity, &["C*"])),
+            ("imports", listing(WorkKind::Orchestration, &["Import*"])),
+            ("tagged", listing(WorkKind::Entity, &[])),
+            ("default", listing(WorkKind::Entity, &[])),
+        ]))
+    }
+
+    fn tags(pairs: &[(&str, &str)]) -> Tags {
+        pairs
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect()
+    }
+
+    fn instance<'a>(name: &'a str, tags: &'a Tags) -> Work<'a> {
+        Work {
+            kind: WorkKind::Orchestration,
+            name,
+            id: "acme:17",
+            orchestration: None,
+            own_tags: None,
+            instance_tags: Some(tags),
+        }
+    }
+
+    #[test]
+    fn the_first_match_is_the_task_queue() {
+        for (name, own_tag, orchestration, instance_tag, expected) in [
+            ("chargecard", "tagged", "Import", "", "exact"),
+            ("überWEISEN", "", "Order", "", "exact"),
+            ("ChargeFee", "tagged", "Order", "", "long"),
+            ("Cancel", "", "Order", "", "short"),
+            ("Ship", "Tagged", "Import", "", "tagged"),
+            ("Ship", "unknown", "ImportAll", "tagged", "imports"),
+            ("Ship", "", "Order", "tagged", "tagged"),
+            ("Ship", "", "Order", "unknown", "default"),
+        ] {
+            let (own, inherited) = (
+                tags(&[(QUEUE_TAG, own_tag)]),
+                tags(&[(QUEUE_TAG, instance_tag)]),
+            );
+            let work = Work {
+                kind: WorkKind::Activity,
+                orchestration: Some(orchestration),
+                own_tags: Some(&own),
+                ..instance(name, &inherited)
+            };
+            assert_eq!(
+                &*queues().select(&work).expect(name).queue.name,
+                expected,
+                "{work:?}"
+            );
+        }
+        assert_eq!(
+            HubQueues::default().select(&instance("Order", &tags(&[]))),
+            None
+        );
+    }
+
+    #[test]
+    fn tenant_and_priority_come_from_the_activity_first() {
+        let own = tags(&[("customer", "own"), (PRIORITY_TAG, "high")]);
+        let inherited = tags(&[
+            ("customer", "inherited"),
+            ("long", &"ä".repeat(200)),
+            (PRIORITY_TAG, "1"),
+        ]);
+        let turn = instance("Order", &inherited);
+        let activity = Work {
+            own_tags: Some(&own),
+            ..turn
+        };
+        for (work, key, expected) in [
+            (turn, "tag:customer", "inherited"),
+            (activity, "tag:customer", "own"),
+            (turn, "tag:missing", ""),
+            (turn, "tag:long", &"ä".repeat(128)),
+            (turn, "id-prefix::", "acme"),
+            (turn, "id-prefix:/", ""),
+            (turn, "instance", "acme:17"),
+        ] {
+            assert_eq!(&*work.tenant(&key.parse().expect(key)), expected);
+        }
+        assert_eq!(
+            [turn, activity].map(|it| it.tagged_priority()),
+            [Some(Ok(Priority::FIRST)), Some(Err("high"))]
+        );
+    }
+
+    #[test]
+    fn a_child_counts_only_where_its_parent_cannot() {
+        for (name, tag, parent, expected) in [
+            ("Import", "", None, true),
+            ("Order", "", None, true),
+            ("Import", "", Some("Order"), true),
+            ("ImportFile", "", Some("ImportAll"), false),
+            ("Import", "imports", Some("Order"), false),
+            ("Order", "tagged", Some("Other"), false),
+            ("Order", "", Some("Other"), false),
+        ] {
+            let (queues, tags) = (queues(), tags(&[(QUEUE_TAG, tag)]));
+            let work = instance(name, &tags);
+            let queue = queues.select(&work).expect(name).queue;
+            assert_eq!(
+                queues.counts(&queue, &work, parent),
+                expected,
+                "{name} {tag} {parent:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn two_task_queues_cannot_list_one_name() {
+        let second = ("second", listing(WorkKind::Activity, &["CHARGECARD"]));
+        let refused = queues()
+            .check(&setting([second.clone()]))
+            .expect_err("it is listed");
+        assert_eq!(refused.field, "activities");
+        assert!(
+            refused.reason.contains("task queue exact lists"),
+            "{refused}"
+        );
+        assert_eq!(
+            queues().check(&setting([second, ("exact", Definition::default())])),
+            Ok(())
+        );
+    }
+
+    #[test]
+    fn only_some_changes_sort_the_work_again() {
+        let (before, mut definition) = (queues(), listing(WorkKind::Entity, &[]));
+        let revisions = |definition: &Definition| {
+            let after = before.changed(setting([("tagged", definition.clone())]));
+            (after.revision(), after.sorted_at())
+        };
+        assert_eq!(revisions(&definition), (1, 1));
+        definition.limits.instances = Some(5);
+        assert_eq!(revisions(&definition), (2, 1));
+        definition.limits.concurrency = Some(5);
+        assert_eq!(revisions(&definition), (2, 2));
+    }
+}

@@ -1,0 +1,48 @@
+//! Connects the dispatcher and the limiters of a leader with the job for task queues.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use longhaul_engine::{TableFault, Tables};
+
+use super::{Leader, Notifications};
+use crate::task_queues::Definitions;
+
+impl Leader {
+    /// Uses these definitions from now on.
+    pub(crate) fn define(
+        &mut self,
+        definitions: Arc<Definitions>,
+        notifications: &mut Notifications,
+    ) {
+        if !Arc::ptr_eq(&definitions, &self.definitions) {
+            self.dispatcher.define(&definitions);
+            self.limiters.define(&definitions);
+            notifications.task_queues |= !(definitions.is_empty() && self.definitions.is_empty());
+            self.definitions = definitions;
+        }
+    }
+
+    /// Selects the task queues of everything that has changed. Must be called before the partition's lock is released.
+    pub(crate) fn sort(
+        &mut self,
+        tables: &mut dyn Tables,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        if self.dispatcher.has_unsorted() {
+            if let Some(due) = self.dispatcher.sort(tables)? {
+                self.tend_by(due, notifications);
+            }
+            notifications.work.extend(self.dispatcher.take_woken());
+        }
+        Ok(())
+    }
+
+    /// Wakes the job for task queues if it would sleep beyond this time.
+    pub(crate) fn tend_by(&mut self, due: Instant, notifications: &mut Notifications) {
+        if self.next_tending.is_none_or(|next| due < next) {
+            self.next_tending = Some(due);
+            notifications.task_queues = true;
+        }
+    }
+}

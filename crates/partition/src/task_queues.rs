@@ -1,0 +1,157 @@
+//! Task queues in a partition: see [`longhaul_limiter`] for the rules, and `dispatch/dispatcher/task_queues.rs` for the items.
+//!
+//! ```text
+//!   job.rs       follows the definitions, lets time pass, and fails activities
+//!   session.rs   a leader's session with the limiter of a task hub
+//!   limiters.rs  the limiters that a leader runs for the whole cluster
+//! ```
+
+pub(crate) mod job;
+pub(crate) mod limiters;
+mod session;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use futures::future::BoxFuture;
+use longhaul_limiter::{Answer, HubQueues, QueueName, Report, SessionId, Tenant};
+use longhaul_types::{HashRange, HubId, InstanceId};
+use tokio::sync::watch;
+
+pub use self::limiters::LimiterFigures;
+use crate::dispatch::{QueueFigures, TenantFigures};
+use crate::errors::ReadError;
+use crate::partition::Partition;
+
+/// The task queues of the hubs that have ever had any, or a pause.
+pub type Definitions = BTreeMap<HubId, Arc<HubQueues>>;
+
+/// Calls the limiter of a task hub. A call returns `None` if it has failed.
+pub trait LimiterTransport: Send + Sync + 'static {
+    /// As [`Partition::report_usage`].
+    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<Answer>>;
+
+    /// As [`Partition::await_permits`].
+    fn await_permits(&self, hub: HubId, session: SessionId) -> BoxFuture<'static, Option<()>>;
+}
+
+/// The task queues as a node knows them. Clones share them.
+#[derive(Clone, Default)]
+pub struct TaskQueues {
+    definitions: watch::Sender<Arc<Definitions>>,
+    transport: Arc<OnceLock<Arc<dyn LimiterTransport>>>,
+}
+
+/// The numbers of the task queues in a partition.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TaskQueueFigures {
+    /// The task queues that have work here.
+    pub queues: BTreeMap<(HubId, QueueName), QueueFigures>,
+    /// The limiters that run here.
+    pub limiters: Vec<LimiterFigures>,
+    /// Recent values of the tag for task queues that have named none.
+    pub unknown: Vec<(HubId, String)>,
+}
+
+/// Returns the hash whose partition runs the limiter of a task hub. All nodes must agree on it.
+#[must_use]
+pub fn limiter_hash(hub: HubId) -> HashRange {
+    HashRange::of(hub, &InstanceId::trusted("limiter"))
+}
+
+impl TaskQueues {
+    /// Replaces the definitions.
+    pub fn define(&self, definitions: Definitions) {
+        let revisions =
+            |all: &Definitions| Vec::from_iter(all.iter().map(|(hub, it)| (*hub, it.revision())));
+        self.definitions.send_if_modified(|known| {
+            let has_changed = revisions(known) != revisions(&definitions);
+            has_changed
+                .then(|| *known = Arc::new(definitions))
+                .is_some()
+        });
+    }
+
+    /// Sets the way to the limiters. Only the first call has an effect. Until then, limited work waits.
+    pub fn set_transport(&self, transport: Arc<dyn LimiterTransport>) {
+        self.transport.get_or_init(|| transport);
+    }
+
+    /// Returns the definitions of all hubs.
+    #[must_use]
+    pub fn all(&self) -> Arc<Definitions> {
+        self.definitions.borrow().clone()
+    }
+
+    /// Returns the definitions of a hub.
+    #[must_use]
+    pub fn of(&self, hub: HubId) -> Arc<HubQueues> {
+        self.all().get(&hub).cloned().unwrap_or_default()
+    }
+
+    /// Waits until the definitions of a hub have this revision or a later one.
+    pub async fn wait_for(&self, hub: HubId, revision: u64) {
+        let has_it =
+            |all: &Arc<Definitions>| all.get(&hub).map_or(0, |it| it.revision()) >= revision;
+        // It fails only without the sender, which is part of `self`.
+        drop(self.definitions.subscribe().wait_for(has_it).await);
+    }
+}
+
+impl Partition {
+    /// Waits until this leader follows a revision of a hub's task queues, or a later one.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn confirm_queues(&self, hub: HubId, revision: u64) -> Result<(), ReadError> {
+        let task_queues = &self.shared.task_queues;
+        task_queues.wait_for(hub, revision).await;
+        self.barrier().await?;
+        let defined = self.shared.with_leader(|leader, _, notifications| {
+            leader.define(task_queues.all(), notifications);
+            Ok(())
+        });
+        defined.ok_or_else(|| self.not_leading())
+    }
+
+    /// Returns the numbers of the task queues of one hub or of all; `None` if another replica leads.
+    #[must_use]
+    pub fn task_queue_figures(&self, hub: Option<HubId>) -> Option<TaskQueueFigures> {
+        let now = self.shared.now();
+        let mut figures = self.shared.with_leader(|leader, _, _| {
+            leader.dispatcher.time_is(now.at);
+            let unknown = leader.dispatcher.unknown_queues();
+            Ok(TaskQueueFigures {
+                unknown: unknown
+                    .filter(|(of, _)| hub.is_none_or(|it| it == *of))
+                    .collect(),
+                queues: leader.dispatcher.queue_figures(hub),
+                limiters: leader.limiters.figures(hub),
+            })
+        })?;
+        for oldest in figures
+            .queues
+            .values_mut()
+            .filter_map(|it| it.oldest.as_mut())
+        {
+            *oldest = *oldest - now.ahead;
+        }
+        Some(figures)
+    }
+
+    /// Returns the numbers of a task queue's tenants, or of one of them.
+    ///
+    /// # Errors
+    /// [`ReadError::NotLeader`].
+    pub fn tenants(
+        &self,
+        hub: HubId,
+        queue: &str,
+        only: Option<&str>,
+    ) -> Result<BTreeMap<Tenant, TenantFigures>, ReadError> {
+        let figures = self
+            .shared
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.tenant_figures(hub, queue, only)));
+        figures.ok_or_else(|| self.not_leading())
+    }
+}

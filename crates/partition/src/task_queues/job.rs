@@ -1,0 +1,142 @@
+//! The job of a replica for task queues. It sleeps while there are none.
+
+use std::future::pending;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use longhaul_engine::history::event::{self, Executed};
+use longhaul_engine::instance::Activity;
+use longhaul_engine::lists::map;
+use longhaul_engine::{Command, Reply};
+
+use super::session::SessionJob;
+use crate::dispatch::{Failure, FailureCause};
+use crate::errors::ProposeError;
+use crate::partition::Partition;
+
+/// Pause before the failure of an activity is proposed again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Follows the definitions, lets time pass for gates and limiters, and runs sessions and failures. Never returns.
+pub(crate) async fn run(partition: Partition) {
+    let shared = &partition.shared;
+    let mut definitions = shared.task_queues.definitions.subscribe();
+    let mut running = FuturesUnordered::new();
+    loop {
+        definitions.mark_unchanged();
+        let streams = shared.worker_streams.upgrade();
+        let has_workers = |hub, kind, class: &_| {
+            streams
+                .as_ref()
+                .is_some_and(|it| it.has_native(hub, kind, class))
+        };
+        let tended = shared.with_leader(|leader, tables, notifications| {
+            leader.define(shared.task_queues.all(), notifications);
+            leader
+                .dispatcher
+                .tend_task_queues(tables, shared.config.rebuild_page, has_workers)?;
+            let (sessions, failures) = (
+                leader.dispatcher.take_new_sessions(),
+                leader.dispatcher.take_failures(),
+            );
+            leader.next_tending = leader.limiters.tick();
+            leader.sort(tables, notifications)?;
+            notifications.task_queues = false;
+            Ok((sessions, failures, leader.next_tending))
+        });
+        drop(streams);
+        let (sessions, failures, next) = tended.unwrap_or_default();
+        for (hub, news) in sessions {
+            running.push(
+                SessionJob {
+                    partition: partition.clone(),
+                    hub,
+                    news,
+                }
+                .run()
+                .boxed(),
+            );
+        }
+        running.extend(failures.into_iter().map(|it| fail(&partition, it).boxed()));
+        let due = async {
+            match next {
+                Some(at) => tokio::time::sleep_until(at.into()).await,
+                None => pending().await,
+            }
+        };
+        let others = async {
+            while running.next().await.is_some() {}
+            pending().await
+        };
+        tokio::select! {
+            biased;
+            () = others => {}
+            _ = definitions.changed() => {}
+            () = shared.task_queues_changed.notified() => {}
+            () = due => {}
+        }
+    }
+}
+
+/// Fails an activity as a worker would, so that the retry policy of its orchestration applies.
+async fn fail(
+    partition: &Partition,
+    Failure {
+        key,
+        seq,
+        name,
+        queue,
+        cause,
+    }: Failure,
+) {
+    let shared = &partition.shared;
+    let Some(activity) = shared
+        .with_leader(|_, tables, _| map::get::<Activity>(tables, &key, seq))
+        .flatten()
+    else {
+        return;
+    };
+    let (details, took) = match cause {
+        FailureCause::Timeout(timeout) => {
+            let message = format!(
+                "activity {name} has not returned within {timeout:?}, the timeout of task queue {queue}"
+            );
+            (
+                event::retriable_failure("Longhaul.ActivityTimeout", &message),
+                Some(timeout),
+            )
+        }
+        FailureCause::Deliveries(times) => {
+            let message = format!(
+                "workers have lost or abandoned activity {name} in {times} of {times} deliveries, the maximum of task queue {queue}"
+            );
+            (
+                event::retriable_failure("Longhaul.TooManyDeliveries", &message),
+                None,
+            )
+        }
+    };
+    let at = shared.now().real();
+    let event = event::task_failed(Executed { at, took }, activity.task_id, &details);
+    let command = Command::CompleteActivity {
+        key: key.clone(),
+        execution: activity.execution,
+        seq,
+        event,
+    };
+    loop {
+        match partition.submit(command.clone()).await {
+            Ok(Reply::Done) => break,
+            // It has a result, or the next leader begins to count again.
+            Ok(_) | Err(ProposeError::NotLeader { .. } | ProposeError::Moved) => return,
+            Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
+        }
+    }
+    shared.with_leader(|leader, _, _| {
+        let stats = &mut leader.dispatcher.stats;
+        stats.activity_failed(name, at, &key, &details);
+        stats.queue(key.hub, &queue).count_failure(cause);
+        Ok(())
+    });
+}

@@ -1,0 +1,270 @@
+//! Encodes the messages between leaders and limiters.
+
+use longhaul_limiter::{
+    Account, Answer, Demand, Grant, Hold, Need, Priority, Report, SessionId, Usage, Want,
+};
+use longhaul_proto::routing::v1::{self as wire, permits, report};
+use longhaul_types::{HashRange, HubId};
+
+use super::Malformed;
+use super::values::required;
+use crate::calls::Response;
+
+pub(crate) fn session_to_wire(
+    hub: HubId,
+    SessionId {
+        range,
+        term,
+        number,
+    }: SessionId,
+) -> wire::Session {
+    wire::Session {
+        hub: hub.0,
+        first: range.first(),
+        bits: range.bits().into(),
+        term,
+        number,
+    }
+}
+
+pub(crate) fn session(
+    wire::Session {
+        hub,
+        first,
+        bits,
+        term,
+        number,
+    }: wire::Session,
+) -> Result<(HubId, SessionId), Malformed> {
+    let range = HashRange::around(
+        first,
+        u8::try_from(bits).map_err(|_| Malformed::Value("bits"))?,
+    );
+    Ok((
+        HubId(hub),
+        SessionId {
+            range,
+            term,
+            number,
+        },
+    ))
+}
+
+pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
+    let usage = report
+        .usage
+        .iter()
+        .map(|(account, usage, returned)| report::Usage {
+            queue: account.queue.to_string(),
+            tenant: account.tenant.to_string(),
+            running: usage.running,
+            instances: usage.instances,
+            unused: usage.unused,
+            returned: *returned,
+        });
+    let want = |it: &Want| report::Want {
+        tenant: it.tenant.to_string(),
+        count: it.count,
+        since: it.since.clone(),
+    };
+    let demands = report.demands.iter().map(|it| report::Demand {
+        lane: it.lane,
+        queue: it.queue.to_string(),
+        need: it.need as u32,
+        priority: it.priority.number(),
+        room: it.room,
+        takes_leftovers: it.takes_leftovers,
+        wants: it.wants.iter().map(want).collect(),
+    });
+    wire::Report {
+        session: Some(session_to_wire(hub, report.session)),
+        limiter: report.limiter,
+        sorted_at: report.sorted_at,
+        sequence: report.sequence,
+        usage: usage.collect(),
+        demands: demands.collect(),
+    }
+}
+
+pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed> {
+    let (hub, session) = session(required(message.session, "session")?)?;
+    let usage = message.usage.into_iter().map(
+        |report::Usage {
+             queue,
+             tenant,
+             running,
+             instances,
+             unused,
+             returned,
+         }| {
+            (
+                Account {
+                    queue: queue.into(),
+                    tenant: tenant.into(),
+                },
+                Usage {
+                    running,
+                    instances,
+                    unused,
+                },
+                returned,
+            )
+        },
+    );
+    let want = |report::Want {
+                    tenant,
+                    count,
+                    since,
+                }| Want {
+        tenant: tenant.into(),
+        count,
+        since,
+    };
+    let demands = message.demands.into_iter().map(|it| {
+        Ok(Demand {
+            lane: it.lane,
+            queue: it.queue.into(),
+            need: need(it.need)?,
+            priority: Priority::new(it.priority).ok_or(Malformed::Value("priority"))?,
+            room: it.room,
+            takes_leftovers: it.takes_leftovers,
+            wants: it.wants.into_iter().map(want).collect(),
+        })
+    });
+    let report = Report {
+        limiter: message.limiter,
+        sorted_at: message.sorted_at,
+        session,
+        sequence: message.sequence,
+        usage: usage.collect(),
+        demands: demands.collect::<Result<_, Malformed>>()?,
+    };
+    Ok((hub, report))
+}
+
+pub(crate) fn answer_to_wire(answer: Answer) -> Response {
+    match answer {
+        Answer::Permits {
+            grants,
+            is_contended,
+        } => {
+            let grants = grants.into_iter().map(|it| permits::Grant {
+                lane: it.lane,
+                tenant: it.tenant.to_string(),
+            });
+            Response::Permits(wire::Permits {
+                grants: grants.collect(),
+                is_contended,
+            })
+        }
+        Answer::Reopen { limiter } => Response::Reopen(limiter),
+    }
+}
+
+pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
+    match response {
+        Response::Permits(wire::Permits {
+            grants,
+            is_contended,
+        }) => {
+            let grants = grants.into_iter().map(|it| Grant {
+                lane: it.lane,
+                tenant: it.tenant.into(),
+            });
+            Ok(Answer::Permits {
+                grants: grants.collect(),
+                is_contended,
+            })
+        }
+        Response::Reopen(limiter) => Ok(Answer::Reopen { limiter }),
+        _ => Err(Malformed::Missing("Permits")),
+    }
+}
+
+pub(super) fn hold_to_wire(Hold { account, need }: Hold) -> wire::Hold {
+    wire::Hold {
+        queue: account.queue.to_string(),
+        tenant: account.tenant.to_string(),
+        need: need as u32,
+    }
+}
+
+pub(super) fn hold(message: wire::Hold) -> Result<Hold, Malformed> {
+    Ok(Hold {
+        account: Account {
+            queue: message.queue.into(),
+            tenant: message.tenant.into(),
+        },
+        need: need(message.need)?,
+    })
+}
+
+fn need(number: u32) -> Result<Need, Malformed> {
+    Need::ALL
+        .into_iter()
+        .find(|it| *it as u32 == number)
+        .ok_or(Malformed::Value("need"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_and_answers_survive_the_way_to_another_node() {
+        let account = Account {
+            queue: "payments".into(),
+            tenant: "acme".into(),
+        };
+        let wants = vec![Want {
+            tenant: "acme".into(),
+            count: 2,
+            since: vec![-1, 1 << 50],
+        }];
+        let sent = Report {
+            limiter: u64::MAX,
+            sorted_at: 1,
+            session: SessionId {
+                range: HashRange::around(3 << 62, 2),
+                term: 2,
+                number: 3,
+            },
+            sequence: 4,
+            usage: vec![(
+                account,
+                Usage {
+                    running: 5,
+                    instances: 6,
+                    unused: 7,
+                },
+                8,
+            )],
+            demands: vec![Demand {
+                lane: 9,
+                queue: "imports".into(),
+                need: Need::Run,
+                priority: Priority::LAST,
+                room: 10,
+                takes_leftovers: true,
+                wants,
+            }],
+        };
+        assert_eq!(
+            report(report_to_wire(HubId(7), &sent)),
+            Ok((HubId(7), sent))
+        );
+        let grants = vec![Grant {
+            lane: 9,
+            tenant: "acme".into(),
+        }];
+        for sent in [
+            Answer::Permits {
+                grants,
+                is_contended: true,
+            },
+            Answer::Reopen { limiter: 0 },
+        ] {
+            assert_eq!(answer(answer_to_wire(sent.clone())), Ok(sent));
+        }
+    }
+}
