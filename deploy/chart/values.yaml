@@ -21,6 +21,12 @@ imagePullSecrets: []
 # The chart sets the addresses, the peers and the certificates. Nodes restart one by one when settings change.
 config: {}
 
+# Task queues by task hub and name, with the settings of docs/operate/task-queues.md, such as
+# {orders: {payments: {activities: [ChargeCard], concurrency: 20}}}. The nodes create these task hubs. After each installation,
+# upgrade and rollback, a Job gives them exactly these task queues, and deletes their others. Task hubs that are not named here
+# keep theirs, so write `orders: {}` to delete the last one.
+queues: {}
+
 auth:
   # What callers may do without a credential: `none`, or the rights of a role in docs/reference/rights.md. With `admin`, everyone
   # who reaches the Service may do everything.

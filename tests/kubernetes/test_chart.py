@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,12 @@ REFUSED = {
     "extraContainers[0].name=agent": "missing property 'image'",
     "service.ipFamilies={IPv6}": "set ipv6=true",
     r"commonLabels.app\.kubernetes\.io/name=shop": "remove app.kubernetes.io/name",
+    "queues.payments.concurrency=5": "got number, want object",
+    "queues.orders.payments.concurency=5": "additional properties 'concurency' not allowed",
+    "queues.orders.payments.concurrency=0": "/queues/orders/payments/concurrency",
+    "queues.orders.payments.rate=100": "/queues/orders/payments/rate",
+    "queues.orders.payments.tenant_instances=2": "'tenant' required",
+    "queues.orders.card_payments.concurrency=5": "card_payments",
 }
 
 # Values with which the chart has each of its objects and containers.
@@ -43,6 +50,7 @@ EVERYTHING = {
     "backup": {"enabled": True}, "restore": {"claimName": "backups"}, "networkPolicy": {"enabled": True},
     "certManager": {"enabled": True, "issuerRef": {"name": "nodes"}}, "ingress": {"enabled": True}, "gateway": {"enabled": True},
     "monitoring": {part: {"enabled": True} for part in ("serviceMonitor", "rules", "dashboard")},
+    "queues": {"default": {"payments": {"concurrency": 5}}},
 }
 
 
@@ -99,7 +107,7 @@ def pods_of(objects: list[dict[str, Any]]) -> list[dict[str, Any]]:
     owners = [it["spec"].get("jobTemplate", it) for it in objects if it["kind"] in ("Pod", "Job", "CronJob", "StatefulSet")]
     pods = [it["spec"].get("template", it) for it in owners]
     components = sorted(pod["metadata"]["labels"]["app.kubernetes.io/component"] for pod in pods)
-    assert components == ["backup", "backup-claim", "credentials", "node", "test"]
+    assert components == ["backup", "backup-claim", "credentials", "node", "queues", "test"]
     return pods
 
 
@@ -178,3 +186,37 @@ def test_the_number_of_pods_is_recorded_under_the_labels_of_their_targets(namesp
     assert recorded["labels"] == {"namespace": namespace, "service": service["name"]}
     assert recorded["expr"].endswith("or vector(5)")
     assert [rule["alert"] for rule in alerts["rules"] if recorded["record"] in rule["expr"]] == ["LonghaulPodMissing"]
+
+
+def named(name: str, kind: str, objects: list[dict[str, Any]]) -> dict[str, Any]:
+    return only(kind, [it for it in objects if it["metadata"]["name"] == name])
+
+
+def test_each_task_hub_gets_its_task_queues_with_the_credentials_of_the_other_jobs():
+    imports = {"orchestrations": ["Import*"], "instances": 1000000, "tenant": "id-prefix::",
+               "tenants": {'a "b".c': {"weight": 3}}}
+    queues = {"Shop_1.eu": {"imports": imports, "plain": {}}, "emptied": {}}
+    objects = render(queues=queues, tls={"mode": "required"})
+    files = named("longhaul-queues", "ConfigMap", objects)["data"]
+    parsed = {name: tomllib.loads(text) for name, text in files.items()}
+    assert parsed == {f"{hub}.toml": {"queues": queues[hub]} for hub in queues}
+    job = named("longhaul-queues", "Job", objects)
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "post-install,post-upgrade,post-rollback"
+    containers = job["spec"]["template"]["spec"]["containers"]
+    assert [it["args"] for it in containers] == [["queue", "apply", "--prune", f"--hub={hub}", f"--file=/queues/{hub}.toml"]
+                                                 for hub in queues]
+    backup, = (it for it in containers_of(objects) if it["name"] == "backup")
+    assert all(it["env"] == backup["env"] for it in containers)
+
+
+@pytest.mark.parametrize(("listed", "created"), [(None, ["default", "orders"]), (["shop"], ["shop", "orders"]),
+                                                 (["Orders"], ["Orders"])])
+def test_nodes_create_the_task_hubs_of_task_queues(listed: list[str] | None, created: list[str]):
+    nodes = only("StatefulSet", render(queues={"orders": {}}, config={"hubs": {"create": listed}} if listed else {}))
+    assert nodes == only("StatefulSet", render(queues={}, config={"hubs": {"create": created}}))
+
+
+def test_task_queues_of_the_default_task_hub_restart_no_node():
+    without = render(queues={})
+    assert only("StatefulSet", render()) == only("StatefulSet", without)
+    assert "longhaul-queues" not in [it["metadata"]["name"] for it in without]

@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 from durabletask.azuremanaged.client import DurableTaskSchedulerClient
 
-from commands import CHANGE_WITHIN_S, COMMAND_WITHIN_S, REPOSITORY, apply, read, run
+from commands import CHANGE_WITHIN_S, CHART, COMMAND_WITHIN_S, REPOSITORY, apply, read, run
 from keda import Keda
 from load import Load, ended, order, result_of, scheduler
 from manual import follow
@@ -79,6 +79,14 @@ def test_clients_trust_the_authority_of_the_nodes(release: Release):
     for port in 8080, 8082:
         with urllib.request.urlopen(f"https://{release.host}:{port}/readyz", context=trust, timeout=COMMAND_WITHIN_S) as response:
             assert response.status == 200
+
+
+def test_task_queues_follow_the_values(release: Release):
+    release.longhaul("queue", "set", "by-hand", "--priority=1")
+    run("helm", "upgrade", release.name, str(CHART), "--reuse-values", "--set=queues.default.payments.concurrency=5",
+        within=CHANGE_WITHIN_S)
+    queues = json.loads(release.longhaul("queue", "list", "--output=json"))["items"]
+    assert {it["name"]: it["settings"] for it in queues} == {"payments": {"concurrency": 5}}
 
 
 def test_disks_are_enlarged_without_a_restart(release: Release):

@@ -53,7 +53,15 @@
     "cluster" (dict "peers" (include "longhaul.peers" . | fromJsonArray) "tls" $nodes)
     "listen" $listen
     "auth" $auth -}}
-{{- range $section, $keys := mergeOverwrite $config (deepCopy .Values.config) }}
+{{- $config = mergeOverwrite $config (deepCopy .Values.config) -}}
+{{- /* Task queues need their task hubs. Names ignore case. The setting stays as it is if none is missing, so that no node restarts. */ -}}
+{{- range $hub := keys (default dict .Values.queues) | sortAlpha -}}
+  {{- $created := dig "hubs" "create" (list "default") $config -}}
+  {{- if not (has (lower $hub) (join "," $created | lower | splitList ",")) -}}
+    {{- $_ := set $config "hubs" (set (default dict $config.hubs) "create" (append $created $hub)) -}}
+  {{- end -}}
+{{- end -}}
+{{- range $section, $keys := $config }}
 [{{ $section }}]
 {{- range $key, $value := $keys }}
 {{ $key }} = {{ include "longhaul.toml" $value }}
