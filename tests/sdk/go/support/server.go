@@ -135,6 +135,19 @@ func (s *Server) Dashboard(t testing.TB) string {
 	return ""
 }
 
+// Run runs a command of `longhaul` against this server, and returns its output. A failure fails the scenario.
+func (s *Server) Run(t testing.TB, arguments ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), Deadline)
+	defer cancel()
+	command := exec.CommandContext(ctx, binary(t), append(arguments, "--endpoint", "http://"+s.Address)...)
+	output, err := command.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", command, err, output)
+	}
+	return string(output)
+}
+
 func (s *Server) logPath() string { return filepath.Join(s.directory, "server.log") }
 
 func (s *Server) logTail() string {

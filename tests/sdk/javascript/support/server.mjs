@@ -1,6 +1,6 @@
 // One `longhaul dev` process on loopback, with a data directory of its own; both gone after `stop`.
 
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { existsSync } from "node:fs";
 import { mkdtemp, open, readFile, rm } from "node:fs/promises";
@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
 import { Empty, grpc, services } from "./sdk.mjs";
 
@@ -23,6 +24,11 @@ function binary() {
   const found = candidates.find(existsSync);
   if (!found) throw new Error(`no server binary at ${candidates.join(" or ")}; build it or set LONGHAUL_BIN`);
   return found;
+}
+
+/** Runs a command of `longhaul` against the server at this address; rejects if the command fails. */
+export function runCommand(address, ...command) {
+  return promisify(execFile)(binary(), [...command, "--endpoint", `http://${address}`], { timeout: READY_WITHIN_MS });
 }
 
 /**

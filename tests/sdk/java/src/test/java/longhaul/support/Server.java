@@ -4,9 +4,11 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
@@ -67,6 +69,23 @@ public final class Server implements AutoCloseable {
             throw new UncheckedIOException(error);
         }
         waitUntilReady();
+    }
+
+    /** Runs a command of {@code longhaul} against this server, and returns its output. A failure fails the scenario. */
+    public String run(String... arguments) {
+        var command = new ArrayList<>(List.of(binary().toString()));
+        command.addAll(List.of(arguments));
+        command.addAll(List.of("--endpoint", "http://127.0.0.1:" + port));
+        try {
+            var run = new ProcessBuilder(command).redirectErrorStream(true).start();
+            var output = new String(run.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+            if (Waiting.uninterrupted(run::waitFor) != 0) {
+                throw new AssertionError(String.join(" ", command) + " failed:\n" + output);
+            }
+            return output;
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
     }
 
     /** SIGKILL: nothing is flushed, nobody is told. */
