@@ -23,6 +23,8 @@ import { InstancePage } from "./pages/InstancePage";
 import { KeysPage } from "./pages/KeysPage";
 import { ListPage } from "./pages/ListPage";
 import { OverviewPage } from "./pages/OverviewPage";
+import { QueuePage } from "./pages/QueuePage";
+import { QueuesPage } from "./pages/QueuesPage";
 import { SchedulesPage } from "./pages/SchedulesPage";
 import { WorkersPage } from "./pages/WorkersPage";
 import { Crashed, NotFound, Shell } from "./shell/Shell";
@@ -67,6 +69,8 @@ const routes = [
     component: SchedulesPage,
     validateSearch: schedulesSearch,
   }),
+  createRoute({ getParentRoute: at, path: "/hubs/$hub/queues", component: QueuesPage }),
+  createRoute({ getParentRoute: at, path: "/hubs/$hub/queues/$name", component: QueuePage }),
   createRoute({ getParentRoute: at, path: "/hubs/$hub/workers", component: WorkersPage }),
   createRoute({ getParentRoute: at, path: "/hubs/$hub/batches", component: BatchesPage }),
   createRoute({ getParentRoute: at, path: "/hubs/$hub/batches/$id", component: BatchPage }),

@@ -266,6 +266,21 @@ export const schedules = (hub: string, cursor?: string) =>
     refetchInterval: every(SOON),
   });
 
+export const queues = (hub: string) =>
+  queryOptions({
+    queryKey: [hub, "queues"],
+    queryFn: ({ signal }) => get<api.Queues>(path("hubs", hub, "queues"), {}, signal),
+    refetchInterval: every(SOON),
+  });
+
+/** The key has no task hub at its beginning, because the request would fail after the deletion of the task queue. */
+export const tenants = (hub: string, queue: string) =>
+  queryOptions({
+    queryKey: ["tenants", hub, queue],
+    queryFn: ({ signal }) => get<api.Tenants>(path("hubs", hub, "queues", queue, "tenants"), {}, signal),
+    refetchInterval: every(SOON),
+  });
+
 export const workers = (hub: string) =>
   queryOptions({
     queryKey: [hub, "workers"],

@@ -75,18 +75,34 @@ function Because({ hub, reason, said }: { hub: string; reason: Reason; said: boo
   return (
     <li>
       {!said && <Said hub={hub} text={reason.text} reason={reason} />}
-      {reason.advice && (
-        <strong>
-          <Prose text={reason.advice} />
-        </strong>
-      )}
+      {reason.advice && <Advice text={reason.advice} />}
     </li>
   );
 }
 
-/** A sentence in which the ids of instances and workers are links. */
+/** Advice as a sentence. A command at its end is shown as code, without a full stop that would be copied with it. */
+function Advice({ text }: { text: string }) {
+  const [, lead, line] = /^([^:`]+:) (longhaul .+)$/s.exec(text) ?? [];
+  return (
+    <strong>
+      <Prose text={lead ?? text} /> {line && <code>{line}</code>}
+    </strong>
+  );
+}
+
+/** A sentence in which the ids of instances and workers, and the names of task queues, are links. */
 function Said({ hub, text, reason }: { hub: string; text: string; reason: Reason | undefined }) {
-  const { instanceId, worker } = reason ?? {};
+  const { kind, instanceId, worker } = reason ?? {};
+  // A reason has no field for its task queue.
+  const queue = (kind === "limited" || kind === "paused") && /task queue ([a-z\d-]+)(?=, wh| is paused)/.exec(text);
+  if (queue) {
+    const link = (
+      <Link to="/hubs/$hub/queues/$name" params={{ hub, name: queue[1]! }}>
+        {queue[0]}
+      </Link>
+    );
+    return <Split text={text} at={queue[0]} link={link} />;
+  }
   if (instanceId && text.includes(instanceId)) {
     return <Split text={text} at={instanceId} link={<InstanceLink hub={hub} id={instanceId} />} />;
   }

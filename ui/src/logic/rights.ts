@@ -1,8 +1,8 @@
 /** What the caller may do. The server checks each request too; these functions only explain it before. */
 import type { ClusterRight, HubRight, Key, Role, Session } from "../api/types";
 
-/** The right that an action needs: in a task hub, or on the cluster. */
-export type Need = { right: HubRight; hub: string } | { right: ClusterRight };
+/** The right that an action needs: in a task hub, or on the cluster. `or` is a right that is enough, too. */
+export type Need = { right: HubRight; hub: string; or?: ClusterRight } | { right: ClusterRight };
 
 const HUB_RIGHTS: HubRight[] = ["read", "start", "manage", "work"];
 const CLUSTER_RIGHTS: ClusterRight[] = ["observe", "operate", "own"];
@@ -30,6 +30,7 @@ export function fits(pattern: string, hub: string): boolean {
 
 export function has(session: Session, need: Need): boolean {
   if (!("hub" in need)) return session.clusterRights.includes(need.right);
+  if (need.or && session.clusterRights.includes(need.or)) return true;
   return session.hubRights.some(({ hubs, rights }) => fits(hubs, need.hub) && rights.includes(need.right));
 }
 
@@ -45,7 +46,7 @@ export function homeHub(session: Session, last: string, existing: string[]): str
 /** Returns the reason why the caller may not do something; undefined if it may. */
 export function missing(session: Session, need: Need): string | undefined {
   if (has(session, need)) return undefined;
-  const where = "hub" in need ? ` in task hub ${need.hub}` : "";
+  const where = "hub" in need ? ` in task hub ${need.hub}${need.or ? `, or “${need.or}”` : ""}` : "";
   return `${session.subject === undefined ? "Sign in first. " : ""}This needs the right “${need.right}”${where}.`;
 }
 

@@ -5,6 +5,7 @@ const PAGES: Record<string, string> = {
   orchestrations: "Orchestrations",
   entities: "Entities",
   schedules: "Schedules",
+  queues: "Task queues",
   workers: "Workers",
   batches: "Bulk actions",
   compare: "Compare",

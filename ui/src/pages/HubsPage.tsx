@@ -1,4 +1,4 @@
-/** The page for task hubs: their figures and retention, with buttons to create and delete them. */
+/** The page for task hubs: their figures and retention, with buttons to create, pause and delete them. */
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { useMemo, useState } from "react";
@@ -13,11 +13,18 @@ import { FormDialog } from "../parts/Dialog";
 import { Loaded } from "../parts/ErrorNote";
 import { TextField } from "../parts/Field";
 import { Figure } from "../parts/Figure";
+import { PauseDialog, PauseState, type PauseVerb, toPause } from "../queues/Pause";
+
+interface Pausing {
+  hub: string;
+  verb: PauseVerb;
+}
 
 export function HubsPage() {
   const query = useQuery(hubs);
   const [asked, setAsked] = useState<"new" | Hub>();
-  const columns = useMemo(() => hubColumns(setAsked), []);
+  const [pausing, setPausing] = useState<Pausing>();
+  const columns = useMemo(() => hubColumns(setAsked, setPausing), []);
   const close = () => setAsked(undefined);
   const fixed =
     query.data?.items[0]?.manageable === false
@@ -42,11 +49,12 @@ export function HubsPage() {
       </Loaded>
       {asked === "new" && <NewHub onClose={close} />}
       {typeof asked === "object" && <DeleteHub hub={asked} onClose={close} />}
+      {pausing && <PauseDialog {...pausing} onClose={() => setPausing(undefined)} />}
     </>
   );
 }
 
-function hubColumns(onDelete: (hub: Hub) => void): Column<Hub>[] {
+function hubColumns(onDelete: (hub: Hub) => void, onPause: (pausing: Pausing) => void): Column<Hub>[] {
   const figure = (id: string, title: string, value: (hub: Hub) => number): Column<Hub> => ({
     id,
     title,
@@ -65,6 +73,12 @@ function hubColumns(onDelete: (hub: Hub) => void): Column<Hub>[] {
         </Link>
       ),
     },
+    {
+      id: "state",
+      title: "State",
+      value: (hub) => (hub.pause ? 1 : 0),
+      cell: (hub) => <PauseState pause={hub.pause} />,
+    },
     figure("total", "Instances", (hub) => hub.counts?.total ?? 0),
     figure("running", "Running", (hub) => hub.counts?.byStatus.Running ?? 0),
     figure("failed", "Failed", (hub) => hub.counts?.byStatus.Failed ?? 0),
@@ -81,19 +95,30 @@ function hubColumns(onDelete: (hub: Hub) => void): Column<Hub>[] {
       ),
     },
     {
-      id: "delete",
+      id: "actions",
       title: <span className="unseen">Actions</span>,
       cell: (hub) => (
-        <ChangeButton
-          needs={{ right: "own" }}
-          tone="plain"
-          tiny
-          reason={hub.manageable ? undefined : "Task hubs are defined in the configuration of this server."}
-          onClick={() => onDelete(hub)}
-          aria-label={`Delete ${hub.name}`}
-        >
-          Delete
-        </ChangeButton>
+        <>
+          <ChangeButton
+            needs={toPause(hub.name)}
+            tone="plain"
+            tiny
+            onClick={() => onPause({ hub: hub.name, verb: hub.pause ? "resume" : "pause" })}
+            aria-label={`${hub.pause ? "Resume" : "Pause"} ${hub.name}`}
+          >
+            {hub.pause ? "Resume" : "Pause"}
+          </ChangeButton>
+          <ChangeButton
+            needs={{ right: "own" }}
+            tone="plain"
+            tiny
+            reason={hub.manageable ? undefined : "Task hubs are defined in the configuration of this server."}
+            onClick={() => onDelete(hub)}
+            aria-label={`Delete ${hub.name}`}
+          >
+            Delete
+          </ChangeButton>
+        </>
       ),
     },
   ];

@@ -1,6 +1,7 @@
 /** The page for the backlog of work items and the connected workers. */
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
+import { useMemo } from "react";
 import { backlog, workers } from "../api/queries";
 import type { BacklogRow, NameFilter, WorkKind, Worker } from "../api/types";
 import { compact, plural } from "../logic/numbers";
@@ -14,6 +15,7 @@ const route = getRouteApi("/hubs/$hub/workers");
 
 export function WorkersPage() {
   const { hub } = route.useParams();
+  const columns = useMemo(() => backlogColumns(hub), [hub]);
   return (
     <>
       <header>
@@ -22,7 +24,9 @@ export function WorkersPage() {
       <section>
         <div className="section-head">
           <h2>Backlog</h2>
-          <span className="soft">Work items that are queued, in progress, or delayed after a failed delivery</span>
+          <span className="soft">
+            Work items that are queued, held by a limit or a pause, in progress, or delayed after a failed delivery
+          </span>
         </div>
         <Loaded query={useQuery(backlog(hub))}>
           {({ items, unreachablePartitions }) => (
@@ -37,7 +41,8 @@ export function WorkersPage() {
               ) : (
                 <DataTable
                   label="Backlog"
-                  columns={BACKLOG}
+                  columns={columns}
+                  hidden={items.some(({ held }) => held) ? [] : ["held"]}
                   rows={items}
                   rowKey={(row) => `${row.kind} ${row.name} ${row.version}`}
                   rowClass={(row) => (isStuck(row) ? "attention" : undefined)}
@@ -87,7 +92,7 @@ function isStuck(row: BacklogRow): boolean {
   return row.workers === 0 && row.queued + row.parked > 0;
 }
 
-const BACKLOG: Column<BacklogRow>[] = [
+const backlogColumns = (hub: string): Column<BacklogRow>[] => [
   { id: "kind", title: "Kind", value: (row) => row.kind, cell: (row) => <span className="soft">{row.kind}</span> },
   {
     id: "name",
@@ -105,6 +110,20 @@ const BACKLOG: Column<BacklogRow>[] = [
     number: true,
     value: (row) => row.queued,
     cell: (row) => <Figure value={row.queued} />,
+  },
+  {
+    id: "held",
+    title: "Held",
+    number: true,
+    value: (row) => row.held ?? 0,
+    cell: ({ held }) =>
+      held ? (
+        <Link to="/hubs/$hub/queues" params={{ hub }} title="Held back by a limit or a pause">
+          {compact(held)}
+        </Link>
+      ) : (
+        <Figure value={0} />
+      ),
   },
   { id: "oldest", title: "Oldest", value: (row) => row.oldestSince, cell: (row) => <Time at={row.oldestSince} /> },
   { id: "out", title: "In progress", number: true, value: (row) => row.out, cell: (row) => <Figure value={row.out} /> },

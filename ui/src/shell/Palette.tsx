@@ -14,6 +14,7 @@ const PAGES = [
   ["Orchestrations", "/hubs/$hub/orchestrations"],
   ["Entities", "/hubs/$hub/entities"],
   ["Schedules", "/hubs/$hub/schedules"],
+  ["Task queues", "/hubs/$hub/queues"],
   ["Workers and backlog", "/hubs/$hub/workers"],
   ["Bulk actions", "/hubs/$hub/batches"],
   ["Task hubs", "/hubs"],

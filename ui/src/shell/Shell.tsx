@@ -17,6 +17,7 @@ import { useRight } from "../parts/useObstacle";
 import { plural } from "../logic/numbers";
 import { prefer, usePreference } from "../logic/preferences";
 import { titleOf } from "../logic/title";
+import { HubPauseNote } from "../queues/Pause";
 import { Account } from "./Account";
 import { Mark } from "./Mark";
 import { Palette } from "./Palette";
@@ -49,6 +50,7 @@ export function Shell() {
         <Foot openShortcuts={() => setOpen("shortcuts")} />
       </aside>
       <main className="page" id="page" tabIndex={-1}>
+        {path.startsWith("/hubs/") && <HubPauseNote key={hub} hub={hub} />}
         <Outlet />
       </main>
       <Shortcuts open={open === "shortcuts"} onOpen={setOpen} />
@@ -91,6 +93,9 @@ function Navigation({ hub }: { hub: string }) {
         <Link to="/hubs/$hub/schedules" params={params}>
           Schedules
         </Link>
+        <Link to="/hubs/$hub/queues" params={params}>
+          Task queues
+        </Link>
         <Link to="/hubs/$hub/workers" params={params}>
           Workers and backlog
         </Link>
@@ -118,7 +123,7 @@ function HubPick({ hub }: { hub: string }) {
   const names = known.includes(hub) ? known : [hub, ...known];
   const pick = (name: string) => {
     if (path === "/connect") return void navigate({ to: "/connect", search: (old) => ({ ...old, hub: name }) });
-    const section = /^\/hubs\/[^/]+\/(entities|schedules|workers|batches)/.exec(path)?.[1] ?? "orchestrations";
+    const section = /^\/hubs\/[^/]+\/(entities|schedules|queues|workers|batches)/.exec(path)?.[1] ?? "orchestrations";
     void navigate({ to: `/hubs/$hub/${section}` as "/hubs/$hub/orchestrations", params: { hub: name } });
   };
   return (

@@ -19,6 +19,9 @@ function needOf(method: string, path: string): Need | "any" | undefined {
   if (path === "hubs" && method === "POST") return { right: "operate" };
   if (path === `hubs/${hub}` && method === "DELETE") return { right: "own" };
   if (hub === "") return "any";
+  if (/^hubs\/[^/]+\/(queues\/[^/]+\/)?(pause|resume)$/.test(path)) return { right: "manage", hub, or: "operate" };
+  if (/^hubs\/[^/]+\/queues(\/[^/]+)?$/.test(path))
+    return method === "GET" ? { right: "read", hub, or: "observe" } : { right: "operate" };
   if (method === "GET") return { right: "read", hub };
   return { right: START.test(path) ? "start" : "manage", hub };
 }

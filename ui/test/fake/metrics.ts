@@ -209,6 +209,7 @@ export function backlog(shop: Shop): Backlog {
         oldestSince: iso(Date.now() - 900),
         workers: 2,
       },
+      { kind: "activity", name: "Refund", queued: 0, held: 1_204, out: 20, delayed: 0, parked: 0, workers: 2 },
       { kind: "activity", name: "ReserveStock", queued: 0, out: 3, delayed: 2, parked: 0, workers: 2 },
       { kind: "orchestration", name: "OrderFlow", queued: 0, out: 6, delayed: 0, parked: 0, workers: 2 },
       { kind: "entity", name: "customer", queued: 0, out: 1, delayed: 0, parked: 0, workers: 2 },

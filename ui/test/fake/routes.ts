@@ -34,6 +34,7 @@ class Answer {
 
 const LIST = "hubs/([^/]+)/orchestrations";
 const ONE = `${LIST}/([^/]+)`;
+const QUEUE = "hubs/([^/]+)/queues/([^/]+)";
 
 const ROUTES: [method: string, pattern: string, route: Route][] = [
   [
@@ -75,7 +76,7 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
   ["GET", "health", () => fakeHealth()],
   ["GET", "connect", ({ query }) => connect(query.get("hub") ?? "default", query.get("host") ?? "localhost")],
   ["GET", "overview", ownOverview],
-  ["GET", "hubs", (call) => ({ dynamic: true, items: ownHubs(call).map(asHub) })],
+  ["GET", "hubs", (call) => ({ dynamic: true, items: ownHubs(call).map((hub) => asHub(call.shop, hub)) })],
   ["POST", "hubs", ({ shop, body }) => (shop.hubs.push(body.name), new Answer(201, { name: body.name }))],
   ["DELETE", "hubs/([^/]+)", ({ shop, body }, hub) => deleteHub(shop, hub, body)],
   [
@@ -148,6 +149,16 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
   ["POST", "hubs/[^/]+/entities/clean", () => ({ removed: 3, released: 1 })],
   ["GET", "hubs/[^/]+/schedules", ({ shop }) => ({ items: [...shop.schedules.values()] })],
   ["POST", "hubs/[^/]+/schedules/([^/]+)/(pause|resume|delete)", schedule],
+  ["GET", "hubs/([^/]+)/queues", ({ shop }, hub) => shop.queues.list(hub)],
+  ["POST", QUEUE, ({ shop, body }, hub, name) => shop.queues.set(hub, name, body)],
+  ["DELETE", QUEUE, ({ shop }, hub, name) => shop.queues.delete(hub, name)],
+  [
+    "POST",
+    `${QUEUE}/(pause|resume)`,
+    ({ shop, body }, hub, name, verb) => shop.queues.pause(hub, name, verb, body.reason),
+  ],
+  ["GET", `${QUEUE}/tenants`, ({ shop }) => shop.queues.tenants()],
+  ["POST", "hubs/([^/]+)/(pause|resume)", ({ shop, body }, hub, verb) => shop.queues.pauseHub(hub, verb, body.reason)],
   ["GET", "hubs/[^/]+/workers", ({ shop }) => workers(shop)],
   ["GET", "hubs/[^/]+/backlog", ({ shop }) => backlog(shop)],
   ["GET", "cluster", () => cluster()],
@@ -328,10 +339,11 @@ function ownOverview(call: Call) {
   return { ...all, ...hidden, hubs: ownHubs(call) };
 }
 
-function asHub(summary: ReturnType<typeof hubSummaries>[number]) {
+function asHub(shop: Shop, summary: ReturnType<typeof hubSummaries>[number]) {
   return {
     ...summary,
     manageable: true,
+    pause: shop.queues.hubPauses.get(summary.name),
     retention: {
       description: "Ended instances are deleted after 30 days, failed ones after 90.",
       byStatus: {

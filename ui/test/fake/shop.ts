@@ -21,6 +21,7 @@ import { readFilter } from "./filter";
 import { payload } from "./history";
 import { HOSTILE } from "./hostile";
 import { failed, type Instance, seedInstances } from "./instances";
+import { TaskQueues } from "./queues";
 
 const ENDED: Status[] = ["Completed", "Failed", "Terminated"];
 
@@ -39,6 +40,7 @@ export class Shop {
   instances: Map<string, Instance>;
   entities: Map<string, Entity>;
   schedules: Map<string, Schedule>;
+  queues: TaskQueues;
   /** `instances` are the ids of those that were changed or started. */
   batches: (Batch & { failures: BatchFailure[]; instances: string[] })[] = [];
   hubs = ["default", "billing"];
@@ -55,6 +57,7 @@ export class Shop {
 
   constructor(readonly born = Date.now()) {
     this.access = new Access(born);
+    this.queues = new TaskQueues(born);
     this.instances = new Map(seedInstances(born).map((instance) => [instance.row.instanceId, instance]));
     this.entities = new Map(seedEntities(born).map((entity) => [entity.id, entity]));
     this.schedules = new Map(seedSchedules(born).map((schedule) => [schedule.id, schedule]));

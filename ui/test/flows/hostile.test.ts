@@ -53,6 +53,7 @@ test("lists, entities, schedules and the palette", async () => {
     "/hubs/default/orchestrations?q=hostile&group=cause",
     "/hubs/default/entities?name=hostile",
     "/hubs/default/schedules",
+    "/hubs/default/queues/imports",
   ]) {
     await follow(page, path);
     await page.locator("main tbody").getByText("onerror=pwned()").first().waitFor();

@@ -17,7 +17,9 @@ const CHANGES: [path: string, buttons: string[]][] = [
   [`${HUB}/entities`, ["Clean up…"]],
   [`${HUB}/entities/%40customer%40nordlicht-bikes`, ["Signal…"]],
   [`${HUB}/schedules`, ["Pause", "Resume", "Delete"]],
-  ["/hubs", ["New hub…", "Delete billing"]],
+  [`${HUB}/queues`, ["Pause task hub…", "New task queue…", "Pause payments", "Resume mail", "Edit payments"]],
+  [`${HUB}/queues/payments`, ["Pause", "Edit", "Delete"]],
+  ["/hubs", ["New hub…", "Pause billing", "Delete billing"]],
   ["/cluster", ["Drain node-1", "Remove node-1"]],
 ];
 

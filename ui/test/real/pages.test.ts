@@ -31,6 +31,7 @@ const PAGES: [name: string, path: string, shows: string][] = [
   ["entities", `${HUB}/entities`, "visits"],
   ["entity", `${HUB}/entities/%40counter%40visits`, "Locked by"],
   ["schedules", `${HUB}/schedules`, "nightly"],
+  ["queues", `${HUB}/queues`, "no task queues yet"],
   ["workers", `${HUB}/workers`, "python"],
   ["batches", `${HUB}/batches`, "1 skipped"],
   ["hubs", "/hubs", "Retention"],

@@ -1,0 +1,87 @@
+/** The dialog that creates a task queue or changes its settings. */
+import { useState } from "react";
+import { ApiError, change, path } from "../api/client";
+import type { Queue, QueuesChanged } from "../api/types";
+import { command } from "../logic/cli";
+import { optionsOf, patchOf, type Setting, textsOf } from "../logic/queues";
+import { TextField } from "../parts/Field";
+import { ChangeDialog } from "./ChangeDialog";
+
+export const FIELDS: [setting: Setting, label: string, hint: string][] = [
+  ["activities", "Activities", "Names with commas; a final * makes a prefix."],
+  ["orchestrations", "Orchestrations", "Their activities belong to it, too."],
+  ["entities", "Entities", "Names of entities."],
+  ["priority", "Priority", "From 1, which goes first, to 5. Default: 3."],
+  ["concurrency", "Concurrency", "Activities and entity batches at workers."],
+  ["instances", "Instances", "Those that have begun and not ended."],
+  ["rate", "Rate", "Work items, such as 100/s, 30/m or 500/h."],
+  ["burst", "Burst", "Work items handed out at once."],
+  ["timeout", "Timeout", "An activity fails after this time, such as 2m."],
+  ["maxDeliveries", "Deliveries", "An activity fails if it is lost this often in a row."],
+  ["tenant", "Tenants by", "tag:NAME, id-prefix:SEPARATOR or instance."],
+  ["tenantConcurrency", "Tenant concurrency", "The concurrency for each tenant."],
+  ["tenantInstances", "Tenant instances", "The instances for each tenant."],
+  ["tenantRate", "Tenant rate", "The rate for each tenant."],
+];
+
+interface Props {
+  hub: string;
+  /** Absent for a new task queue. */
+  queue?: Queue;
+  /** Names that a new task queue cannot have, because the request would change the existing one. */
+  taken?: string[];
+  onClose: () => void;
+}
+
+export function QueueForm({ hub, queue, taken = [], onClose }: Props) {
+  const [before] = useState(() => textsOf(queue?.settings ?? {}));
+  const [texts, setTexts] = useState(before);
+  const [typed, setTyped] = useState("");
+  const name = queue?.name ?? typed.trim();
+  const patch = patchOf(before, texts);
+  const exists = taken.includes(name.toLowerCase()) ? "There is a task queue with this name already." : undefined;
+  const unchanged = queue && Object.keys(patch).length === 0 ? "Change a setting first." : undefined;
+  return (
+    <ChangeDialog
+      hub={hub}
+      title={<span className="wrap">{queue ? `Edit task queue ${name}` : "New task queue"}</span>}
+      verb={queue ? "Save" : "Create"}
+      reason={name === "" ? "Enter a name." : (exists ?? unchanged)}
+      command={command("queue set", [name || "NAME"], { ...optionsOf(patch), hub })}
+      send={() => change<QueuesChanged>("POST", path("hubs", hub, "queues", name), patch)}
+      onClose={onClose}
+    >
+      {(error) => {
+        const refused = (field: string) =>
+          error instanceof ApiError && error.field === field ? "The server has refused this; see below." : undefined;
+        return (
+          <>
+            {!queue && (
+              <TextField
+                label="Name"
+                value={typed}
+                onChange={setTyped}
+                hint="3 to 64 letters, digits and hyphens. It also takes work that has this name in the tag DTS_TaskQueue."
+                wrong={exists ?? refused("name")}
+                autoFocus
+              />
+            )}
+            <p className="soft">Limits hold for all workers together. An empty field means no setting.</p>
+            <div className="pair queue-fields">
+              {FIELDS.map(([setting, label, hint]) => (
+                <TextField
+                  key={setting}
+                  label={label}
+                  value={texts[setting]}
+                  onChange={(text) => setTexts({ ...texts, [setting]: text })}
+                  hint={hint}
+                  wrong={refused(setting)}
+                />
+              ))}
+            </div>
+          </>
+        );
+      }}
+    </ChangeDialog>
+  );
+}
