@@ -266,7 +266,7 @@ runs_on_the_oldest_processor() {
             sleep 0.2
         done
         endpoint="${endpoint%;}"
-        "$LONGHAUL_BIN" cluster wait --endpoint "$endpoint" --ca "$scratch/qemu/tls/ca.pem"
+        "$LONGHAUL_BIN" cluster wait --timeout "${STEPS_WITHIN_S}s" --endpoint "$endpoint" --ca "$scratch/qemu/tls/ca.pem"
         timeout "$PROGRAM_WITHIN_S" "$python" "$here/program.py" "${endpoint/https/http}" | grep --line-regexp 42
         kill "$server"
         wait "$server"

@@ -15,6 +15,7 @@ mod report;
 mod rust_tests;
 mod schedule;
 mod shared_target;
+mod time_limit;
 mod verdict;
 
 use std::{
@@ -134,7 +135,8 @@ impl Run {
     }
 
     fn one(&self, phase: &Phase) -> Result<Verdict> {
-        let mut log = Log::create(self.logs().join(format!("{}.log", phase.name)))?;
+        let path = self.logs().join(format!("{}.log", phase.name));
+        let mut log = Log::create(path, phase.time_limit())?;
         let counts = phase.run(self, &mut log);
         let expected = self.expected_skips.as_ref();
         Ok(Verdict::of(phase, counts, &log.read()?, expected))

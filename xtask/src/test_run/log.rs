@@ -5,24 +5,31 @@ use std::{
     io::{self, Write},
     path::PathBuf,
     process::{Command, ExitStatus, Stdio},
+    time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
 
-use super::counts::Counts;
+use super::{counts::Counts, time_limit};
 
 /// A file to which a phase and its programs write.
 pub(super) struct Log {
     path: PathBuf,
     file: File,
+    /// How long each program may run.
+    time_limit: Duration,
 }
 
 impl Log {
     /// Creates an empty log.
-    pub(super) fn create(path: PathBuf) -> Result<Self> {
+    pub(super) fn create(path: PathBuf, time_limit: Duration) -> Result<Self> {
         let file =
             File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
-        Ok(Self { path, file })
+        Ok(Self {
+            path,
+            file,
+            time_limit,
+        })
     }
 
     /// Returns everything that was written.
@@ -79,8 +86,12 @@ impl Log {
 
     fn run(&self, mut command: Command) -> Result<ExitStatus> {
         command.stdin(Stdio::null()).stderr(self.file.try_clone()?);
-        let status = command.status();
-        status.with_context(|| format!("cannot run {}", command.get_program().display()))
+        let child = command.spawn();
+        let mut child =
+            child.with_context(|| format!("cannot run {}", command.get_program().display()))?;
+        let minutes = self.time_limit.as_secs() / 60;
+        time_limit::wait(&mut child, self.time_limit)?
+            .with_context(|| format!("was killed after {minutes} minutes"))
     }
 }
 
@@ -101,7 +112,7 @@ mod tests {
     /// Returns the numbers of passed and failed checks; `None` for an error.
     fn counted(run: fn(&Log, Command) -> Result<Counts>, script: &str) -> Option<(u64, u64)> {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let log = Log::create(dir.path().join("log")).expect("created");
+        let log = Log::create(dir.path().join("log"), Duration::MAX).expect("created");
         let mut shell = Command::new("sh");
         shell.args(["-c", script]);
         let counts = run(&log, shell).ok()?;

@@ -2,7 +2,7 @@
 //!
 //! Phases start in the order of the table, as far as their prerequisites and the machine allow. So long phases come first.
 
-use std::{env, process::Command};
+use std::{env, process::Command, time::Duration};
 
 use anyhow::Result;
 
@@ -68,6 +68,9 @@ const QUICK_SEEDS: &str = "2";
 
 /// Seeds of each simulation in the other tier. Unoptimised, each takes a second or two; the soak runs thousands.
 const FURTHER_SEEDS: &str = "40";
+
+/// The longest suite takes a quarter of this on two cores.
+const SUITE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 
 const NODE: &[&str] = dashboard::NEEDS;
 const PYTHON: &[&str] = &["python3"];
@@ -155,6 +158,14 @@ impl Phase {
 
     const fn needs(self, needs: &'static [&'static str]) -> Self {
         Self { needs, ..self }
+    }
+
+    /// Returns after what time one of its programs counts as hanging. Compilers and soak tests may take any time.
+    pub(super) fn time_limit(&self) -> Duration {
+        match self.work {
+            Suite(_) if self.tier != Soak => SUITE_TIME_MAX,
+            _ => Duration::MAX,
+        }
     }
 
     /// Runs the phase, and returns the counts of its checks.

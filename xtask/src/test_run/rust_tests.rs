@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Mutex,
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
@@ -61,7 +61,7 @@ pub(super) fn run(
     let queue = Mutex::new(programs.iter());
     let next = || queue.lock().expect("no thread panics").next();
     let run_one = |program: &Program| -> Result<(Counts, String)> {
-        let output = Log::create(program.path.with_extension("log"))?;
+        let output = Log::create(program.path.with_extension("log"), Duration::MAX)?;
         let mut command = run.build.command(&program.path);
         command
             .current_dir(&program.package_dir)

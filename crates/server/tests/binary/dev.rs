@@ -7,6 +7,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
 use tonic::Status;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -38,6 +39,8 @@ pub(crate) fn longhaul(args: &[&str]) -> Command {
 pub(crate) struct Dev {
     pub(crate) child: Child,
     banner: Vec<String>,
+    /// Its directory for temporary files, because a process that is killed cannot delete its ephemeral data.
+    _temporary: TempDir,
 }
 
 impl Dev {
@@ -53,11 +56,16 @@ impl Dev {
 
     /// Does the same, and calls `begun` with the process before the banner is read.
     pub(crate) fn ready_after(command: &mut Command, begun: impl FnOnce(&Child)) -> Self {
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        if command.get_envs().all(|(name, _)| name != "TMPDIR") {
+            command.env("TMPDIR", temporary.path());
+        }
         let child = command.stdout(Stdio::piped()).spawn().expect("runs");
         begun(&child);
         let mut dev = Self {
             child,
             banner: Vec::new(),
+            _temporary: temporary,
         };
         let stdout = dev.child.stdout.take().expect("piped");
         for line in BufReader::new(stdout).lines() {
