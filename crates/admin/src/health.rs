@@ -319,18 +319,24 @@ impl Observed<'_> {
     }
 
     fn releases(&self) -> Option<wire::Finding> {
-        let mut releases: Vec<&str> = self
-            .reports
-            .values()
-            .map(|it| &*it.message.version)
-            .collect();
-        releases.sort_unstable();
-        releases.dedup();
-        (releases.len() > 1).then(|| {
+        let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (node, report) in self.reports {
+            nodes
+                .entry(&report.message.version)
+                .or_default()
+                .push(self.name(*node));
+        }
+        (nodes.len() > 1).then(|| {
+            let releases = nodes
+                .iter()
+                .map(|(release, nodes)| format!("{release} on {}", nodes.join(", ")));
             finding(
                 Severity::Note,
                 "several-releases",
-                format!("nodes run releases {}", releases.join(", ")),
+                format!(
+                    "nodes run several releases: {}",
+                    Vec::from_iter(releases).join("; ")
+                ),
                 "finish the upgrade",
             )
         })

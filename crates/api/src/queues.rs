@@ -150,6 +150,20 @@ pub struct QueuesChanged {
     pub deleted: Vec<String>,
     /// Partitions whose leaders have not confirmed within 5 s that they follow the change. It is stored nevertheless.
     pub unconfirmed_partitions: Vec<u32>,
+    /// Effects of the change that may not be intended.
+    pub notes: Vec<String>,
+}
+
+impl QueueSettings {
+    /// Rewrites the error of a parser for these settings, so that it names the right form of a value.
+    #[must_use]
+    pub fn explain(error: &str) -> String {
+        let text = r#"expected text in quotes, such as "100/s" for a rate or "2m" for a timeout"#;
+        error
+            .trim_end()
+            .replace("u32", "a whole number")
+            .replace("expected a string", text)
+    }
 }
 
 /// The tenants of a task queue that have work.

@@ -84,6 +84,8 @@ pub struct Reason {
     pub instance_id: Option<String>,
     /// Number of connected workers that the reason refers to.
     pub workers: Option<u64>,
+    /// Task queue that holds the work item back.
+    pub queue: Option<String>,
 }
 
 /// Kind of a reason for waiting.

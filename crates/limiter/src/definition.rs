@@ -158,6 +158,13 @@ impl Definition {
         for kind in WorkKind::ALL {
             check_names(NAME_FIELDS[kind as usize], &self.names[kind as usize])?;
         }
+        let entities = &self.names[WorkKind::Entity as usize];
+        if let Some(id) = entities.iter().find(|it| it.starts_with('@')) {
+            let reason = format!(
+                "{id:?} is the id of an entity; give only its name, such as counter for @counter@1"
+            );
+            return Err(Invalid::new("entities", reason));
+        }
         self.limits.check(["concurrency", "instances"])?;
         self.tenant_limits
             .check(["tenantConcurrency", "tenantInstances"])?;
@@ -195,7 +202,8 @@ impl Definition {
         if self.tenant.is_none()
             && (self.tenant_limits != Limits::default() || !self.tenants.is_empty())
         {
-            let reason = "settings for tenants need the setting `tenant`: tag:NAME, id-prefix:SEPARATOR or instance";
+            let reason = "settings for tenants need the setting `tenant`: tag:NAME, id-prefix:SEPARATOR or instance; to remove \
+                          it, also remove the limits for each tenant and the settings of single tenants";
             return Err(Invalid::new("tenant", reason));
         }
         if self.tenants.len() > TENANTS_MAX {

@@ -17,7 +17,7 @@ pub const QUEUE_TAG: &str = "DTS_TaskQueue";
 pub const PRIORITY_TAG: &str = "longhaul.priority";
 
 /// The task queue for all other work.
-const DEFAULT_QUEUE: &str = "default";
+pub const DEFAULT_QUEUE: &str = "default";
 
 /// The tags of an instance or an activity.
 pub type Tags = BTreeMap<String, String>;

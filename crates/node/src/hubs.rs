@@ -81,7 +81,8 @@ pub enum HubError {
     },
     /// Some nodes run a release that does not know settings of hubs. Nothing has changed.
     #[error(
-        "task hubs can have settings, task queues and pauses once all nodes run this release, without node.compatible_with"
+        "task hubs can have settings, task queues and pauses once all nodes run this release, without node.compatible_with; \
+         `longhaul cluster health` names the release of each"
     )]
     Upgrading,
     /// The cluster has as many task queues as it can have. Nothing has changed.

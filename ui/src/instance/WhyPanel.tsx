@@ -92,16 +92,15 @@ function Advice({ text }: { text: string }) {
 
 /** A sentence in which the ids of instances and workers, and the names of task queues, are links. */
 function Said({ hub, text, reason }: { hub: string; text: string; reason: Reason | undefined }) {
-  const { kind, instanceId, worker } = reason ?? {};
-  // A reason has no field for its task queue.
-  const queue = (kind === "limited" || kind === "paused") && /task queue ([a-z\d-]+)(?=, wh| is paused)/.exec(text);
-  if (queue) {
+  const { queue, instanceId, worker } = reason ?? {};
+  const queueWords = `task queue ${queue}`;
+  if (queue && text.includes(queueWords)) {
     const link = (
-      <Link to="/hubs/$hub/queues/$name" params={{ hub, name: queue[1]! }}>
-        {queue[0]}
+      <Link to="/hubs/$hub/queues/$name" params={{ hub, name: queue }}>
+        {queueWords}
       </Link>
     );
-    return <Split text={text} at={queue[0]} link={link} />;
+    return <Split text={text} at={queueWords} link={link} />;
   }
   if (instanceId && text.includes(instanceId)) {
     return <Split text={text} at={instanceId} link={<InstanceLink hub={hub} id={instanceId} />} />;

@@ -106,6 +106,8 @@ function queueColumns(hub: string, ask: (asked: Asked) => void): Column<Queue>[]
       value: (queue) => queue.perSecond,
       cell: (queue) => {
         const { limit, unit, seconds } = readRate(queue.settings.rate);
+        // An average over five seconds says nothing about less than one item per second.
+        if (limit !== undefined && limit < seconds) return `at most ${queue.settings.rate}`;
         return <Use used={queue.perSecond * seconds} limit={limit} per={`/${unit[0]}`} />;
       },
     },

@@ -104,7 +104,7 @@ export class TaskQueues {
   }
 
   private outcome(names: Partial<QueuesChanged>): QueuesChanged {
-    return { created: [], changed: [], deleted: [], unconfirmedPartitions: this.unconfirmedPartitions, ...names };
+    return { created: [], changed: [], deleted: [], notes: [], unconfirmedPartitions: this.unconfirmedPartitions, ...names };
   }
 }
 

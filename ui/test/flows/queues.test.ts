@@ -122,7 +122,7 @@ test("the reason of a limited instance has a link to its task queue, and the exa
     summary: text,
     waiting: true,
     severity: "ok",
-    reasons: [{ kind: "limited", severity: "ok", text, advice: `to raise the limit: ${line}` }],
+    reasons: [{ kind: "limited", severity: "ok", text, queue: "payments", advice: `to raise the limit: ${line}` }],
   };
   const page = await open(`${HUB}/orchestrations/order-48213`);
   const why = page.getByRole("region", { name: "Why it is waiting" });

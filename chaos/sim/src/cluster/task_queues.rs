@@ -13,6 +13,7 @@ use crate::Outcome;
 use crate::plan::{ClientOp, ClientScript, Plan};
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
+use crate::world::HUB;
 
 /// The faults after which no activity runs without a lease, so that workers must never count more than a limit.
 const GENTLE_TROUBLES: [Trouble; 5] = [
@@ -111,7 +112,7 @@ fn script(number: u64, rng: &mut Rng) -> ClientScript {
 impl Simulation {
     /// Creates the task hub and its task queue `default`, and waits until all nodes have them.
     pub(super) fn set_task_queue(&mut self, definition: Definition) {
-        let hub = HubName::parse("simulated").expect("a name");
+        let hub = HubName::parse("default").expect("a name");
         let name = queue_name("default").expect("a name");
         let commands = [
             Command::CreateHub(hub.clone()),
@@ -139,7 +140,7 @@ impl Simulation {
                 catalog
                     .hubs
                     .get(&hub)
-                    .is_some_and(|it| !it.queues.is_empty())
+                    .is_some_and(|it| it.id == HUB && !it.queues.is_empty())
             })
         });
         if !all_have_it {

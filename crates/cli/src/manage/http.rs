@@ -198,11 +198,11 @@ impl Api {
     /// Converts an error response to a failure with an exit code and a message for the user.
     fn refused(&self, path: &str, status: StatusCode, answer: &[u8]) -> Failure {
         let url = &self.url;
+        let unsupported =
+            format!("the server at {url} does not support {path}: it is of another release");
         let Ok(ErrorBody { error }) = serde_json::from_slice(answer) else {
             let message = match status {
-                StatusCode::NOT_FOUND => format!(
-                    "the server at {url} does not support {path}: it is of another release, or not a Longhaul server"
-                ),
+                StatusCode::NOT_FOUND => format!("{unsupported}, or not a Longhaul server"),
                 _ => match plain_text(answer) {
                     Some(reason) => format!("{url}{path} returned status {status}: {reason}"),
                     None => format!("{url}{path} returned status {status}"),
@@ -226,6 +226,7 @@ impl Api {
             | ErrorCode::Unimplemented => FailureKind::Failed,
         };
         let message = match error.hint {
+            _ if error.message == "unknown route" => format!("{unsupported}; upgrade it"),
             Some(hint) => format!("{}; {hint}", error.message),
             None => error.message,
         };

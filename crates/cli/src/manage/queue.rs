@@ -317,6 +317,9 @@ pub(super) fn report(
         return Err(Failure::new(FailureKind::Unreachable, message));
     }
     session.say(output, shown(changed, text))?;
+    for note in &changed.notes {
+        session.tell(format_args!("note: {note}"));
+    }
     Ok(Outcome::Done)
 }
 

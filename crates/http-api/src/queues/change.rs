@@ -7,6 +7,7 @@ use longhaul_api::{ErrorCode, QueuesChanged};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_types::{HubId, HubName};
 
+use super::notes;
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, Hub};
 
@@ -40,6 +41,7 @@ pub(crate) async fn change(
             differences(&before, &change),
             before.changed(change.clone()).revision(),
         );
+        outcome.notes = notes::of(&hub.name, &before, &change);
         if mode == Mode::DryRun {
             return Ok(outcome);
         }

@@ -1,6 +1,7 @@
 //! Task queues as the API shows and changes them.
 
 mod change;
+mod notes;
 pub(crate) mod settings;
 
 use futures::future::try_join_all;

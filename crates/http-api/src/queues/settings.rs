@@ -149,8 +149,10 @@ fn timeout(text: &str) -> Result<Duration, Invalid> {
 pub(crate) fn patched(definition: &Definition, patch: &Value) -> Result<Definition, Refusal> {
     let mut settings = serde_json::to_value(of(definition)).expect("plain values");
     merge(&mut settings, patch);
-    let settings = serde_path_to_error::deserialize(settings)
-        .map_err(|error| Refusal::invalid(error.to_string().replace("u32", "a whole number")))?;
+    let settings = serde_path_to_error::deserialize(settings).map_err(|error| {
+        Refusal::invalid(QueueSettings::explain(&error.to_string()))
+            .about(&error.path().to_string())
+    })?;
     Ok(parse(settings, definition.pause.clone())?)
 }
 
@@ -207,6 +209,9 @@ mod tests {
             (json!({"priority": 6}), "1, which goes first, to 5"),
             (json!({"timeout": "30"}), "such as 30s"),
             (json!({"timeout": "0s"}), "between 100ms and"),
+            (json!({"rate": 100}), "for a rate"),
+            (json!({"timeout": 30}), r#"field: Some("timeout")"#),
+            (json!({"entities": ["@counter@1"]}), "give only its name"),
             (json!({"burst": 5}), "needs a rate"),
             (json!({"tenantRate": "5/s"}), "tag:NAME"),
             (

@@ -151,7 +151,7 @@ pub(super) async fn delete(
     State(dashboard): State<Dashboard>,
     Path(path): Path<(String, String)>,
 ) -> Answer<QueuesChanged> {
-    change_existing(&dashboard, path, "delete", |_| None).await
+    change_existing(&dashboard, path, ("delete", ""), |_| None).await
 }
 
 /// Hands out no further work of a task queue. Work that is at workers continues.
@@ -170,7 +170,7 @@ pub(super) async fn pause(
             ..it
         })
     };
-    change_existing(&dashboard, path, "pause", action).await
+    change_existing(&dashboard, path, ("pause", &because(&pause)), action).await
 }
 
 /// Ends the pause of a task queue.
@@ -180,7 +180,7 @@ pub(super) async fn resume(
     State(dashboard): State<Dashboard>,
     Path(path): Path<(String, String)>,
 ) -> Answer<QueuesChanged> {
-    change_existing(&dashboard, path, "resume", |it| {
+    change_existing(&dashboard, path, ("resume", ""), |it| {
         Some(Definition { pause: None, ..it })
     })
     .await
@@ -226,7 +226,7 @@ pub(super) async fn pause_hub(
     Body(request): Body<PauseRequest>,
 ) -> Answer<QueuesChanged> {
     let (hub, pause) = (dashboard.hub(&hub)?, new_pause(&dashboard, request)?);
-    crate::audit::notes().object("pause", format!("task hub {}", hub.name));
+    crate::audit::notes().object("pause", format!("task hub {}{}", hub.name, because(&pause)));
     let decide = |before: &HubQueues| {
         Ok(Change {
             pause: Some(Some(continued(before.pause(), &pause))),
@@ -257,11 +257,11 @@ pub(super) async fn resume_hub(
 async fn change_existing(
     dashboard: &Dashboard,
     (hub, name): (String, String),
-    action: &'static str,
+    (action, reason): (&'static str, &str),
     change: impl Fn(Definition) -> Option<Definition>,
 ) -> Answer<QueuesChanged> {
     let hub = dashboard.hub(&hub)?;
-    crate::audit::notes().object(action, format!("task queue {name}"));
+    crate::audit::notes().object(action, format!("task queue {name}{reason}"));
     let decide = |before: &HubQueues| {
         let queue = find(before, &hub, &name)?;
         Ok(change_of(&queue.name, change(queue.definition.clone())))
@@ -304,6 +304,14 @@ fn new_pause(dashboard: &Dashboard, request: PauseRequest) -> Result<Pause, Refu
         since: u64::try_from(dashboard.now().milliseconds() / 1_000).unwrap_or(0),
         reason,
     })
+}
+
+/// Returns the reason of a pause as the end of a line in the audit log.
+fn because(pause: &Pause) -> String {
+    match pause.reason.is_empty() {
+        true => String::new(),
+        false => format!(": {}", pause.reason),
+    }
 }
 
 /// Returns the new pause. If there is one already, it keeps its beginning, and its reason unless a new one is given.

@@ -315,6 +315,7 @@ fn reason(kind: ReasonKind, text: String) -> Reason {
         worker: None,
         instance_id: None,
         workers: None,
+        queue: None,
     }
 }
 

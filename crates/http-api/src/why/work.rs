@@ -114,6 +114,7 @@ impl<'a> WorkerPool<'a> {
         });
         Reason {
             text: reason.text + &ignored.unwrap_or_default(),
+            queue: group.hold.as_ref().map(|it| it.account.queue.to_string()),
             work: Some(group.kind),
             name: Some(group.class.0.to_owned()),
             version: group.class.1.map(str::to_owned),

@@ -51,8 +51,9 @@ impl HubRegistry {
     /// Returns the task queues of the hub called `name`, with all changes that were committed before the call.
     ///
     /// # Errors
-    /// [`HubError`].
+    /// [`HubError`], also while some nodes do not know task queues.
     pub async fn newest_queues(&self, name: &HubName) -> Result<Arc<HubQueues>, HubError> {
+        self.upgraded().await?;
         let newest = self
             .decisions
             .newest()

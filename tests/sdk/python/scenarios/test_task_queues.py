@@ -163,7 +163,7 @@ def test_a_pause_survives_a_crash(own_server: Server, shop: Hub, what: str):
     says(own_server, instance_id, "is paused: maintenance")
     own_server.kill()
     own_server.start()
-    eventually(lambda: json.loads(run(own_server, "worker list -o json")), what="the worker", every=0.1)
+    eventually(lambda: json.loads(run(own_server, "worker list -o json"))["items"], what="the worker", every=0.1)
     says(own_server, instance_id, "is paused: maintenance")
     assert not bank.calls
     run(own_server, what.format("resume"))
@@ -217,20 +217,20 @@ def test_a_wrong_value_changes_nothing_and_a_backup_has_the_task_queues(own_serv
     for line, hint in [("payments --concurrency 9 --rate 10", "100/s"), ("other --activities charge", "payments")]:
         refused = own_server.cli(f"longhaul queue set {line}")
         assert refused.returncode == 2 and hint in refused.stderr, refused.stderr
-    listed = json.loads(run(own_server, "queue list -o json"))
+    listed = json.loads(run(own_server, "queue list -o json"))["items"]
     assert [(it["name"], it["settings"]["concurrency"]) for it in listed] == [("payments", 3)]
 
     run(own_server, f"backup create {tmp_path / 'backup'}")
     subprocess.run([binary(), "restore", tmp_path / "backup", "--data", tmp_path / "restored" / "data"], check=True)
     restored = Server(tmp_path / "restored").start()
     try:
-        assert json.loads(run(restored, "queue list -o json")) == listed
+        assert json.loads(run(restored, "queue list -o json"))["items"] == listed
     finally:
         restored.stop()
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("build", released_builds()[-1:])
+@pytest.mark.parametrize("build", released_builds()[:1])
 def test_a_cluster_takes_task_queues_after_its_upgrade_and_keeps_them_through_transfers_and_splits(build: Path, tmp_path: Path):
     released = released_program(build, tmp_path)
     nodes = [Node(tmp_path, f"node-{number + 1}", released if number == 2 else binary()) for number in range(3)]
@@ -243,7 +243,8 @@ def test_a_cluster_takes_task_queues_after_its_upgrade_and_keeps_them_through_tr
         for node in nodes:
             node.wait_ready()
         refused = nodes[0].cli(setting)
-        assert refused.returncode != 0 and "node-3" in refused.stderr, refused.stderr
+        assert refused.returncode != 0 and "once all nodes run this release" in refused.stderr, refused.stderr
+        assert "node-3" in nodes[0].cli("longhaul cluster health").stdout
         nodes[2].stop()
         nodes[2].run_as(binary())
         nodes[2].start()

@@ -22,12 +22,8 @@ pub(super) fn read(file: &Path) -> Result<BTreeMap<String, QueueSettings>, Failu
 }
 
 fn parse(text: &str) -> Result<BTreeMap<String, QueueSettings>, String> {
-    let file: File = toml::from_str(text).map_err(|error| {
-        error
-            .to_string()
-            .trim_end()
-            .replace("u32", "a whole number")
-    })?;
+    let file: File =
+        toml::from_str(text).map_err(|error| QueueSettings::explain(&error.to_string()))?;
     // With `--prune`, a file that is empty by mistake would delete all task queues.
     file.queues.ok_or_else(|| {
         "it has no table such as [queues.payments]; to define no task queue, write [queues]"
@@ -57,6 +53,7 @@ mod tests {
         assert_eq!(parse("[queues]"), Ok(BTreeMap::new()));
         for (text, expected) in [
             ("", "has no table"),
+            ("[queues.payments]\nrate = 100", r#"such as "100/s""#),
             ("[payments]", "unknown field `payments`"),
             ("[queues.payments]\nconcurency = 1", "line 2"),
             (

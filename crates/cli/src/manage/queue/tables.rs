@@ -21,11 +21,15 @@ fn instances(queue: &Queue) -> String {
 /// Returns the present rate in the unit of its limit.
 fn rate(queue: &Queue) -> String {
     let limit = queue.settings.rate.as_deref();
-    let seconds = match limit.and_then(|it| it.split_once('/')) {
-        Some((_, "m")) => 60.0,
-        Some((_, "h")) => 3_600.0,
-        _ => 1.0,
+    let (count, seconds) = match limit.and_then(|it| it.split_once('/')) {
+        Some((count, "m")) => (count, 60.0),
+        Some((count, "h")) => (count, 3_600.0),
+        _ => ("", 1.0),
     };
+    // An average over five seconds says nothing about less than one item per second.
+    if let Some(limit) = limit.filter(|_| count.parse().is_ok_and(|it: f64| it < seconds)) {
+        return format!("at most {limit}");
+    }
     let used = queue.per_second * seconds;
     let used = if used < 10.0 {
         (used * 10.0).round() / 10.0
@@ -84,7 +88,7 @@ pub(super) fn list(queues: &Queues, hub: &str, clock: &Clock) -> Document {
     }
     if let partitions @ [_, ..] = &queues.unreachable_partitions[..] {
         text.push(format!(
-            "Partitions {partitions:?} did not report their work.\n"
+            "Partitions {partitions:?} did not answer, so the numbers lack their work; `longhaul cluster health` says why.\n"
         ));
     }
     text

@@ -95,14 +95,14 @@ fn held_work_names_the_limit_and_the_command_that_raises_it() {
             &twenty,
             Some("concurrency"),
             Kind::Limited,
-            "which allows 20 at a time. 1,204 items wait.",
+            "which allows 20 at a time. 1204 items wait.",
             "queue set payments --concurrency 40",
         ),
         (
             &by_tenant,
             Some("tenant-concurrency"),
             Kind::Limited,
-            "which allows tenant acme 2 at a time. 1,204 items wait.",
+            "which allows tenant acme 2 at a time. 1204 items wait.",
             "queue tenant payments acme --concurrency 4",
         ),
         (
@@ -128,7 +128,10 @@ fn held_work_names_the_limit_and_the_command_that_raises_it() {
         ),
     ] {
         let reason = held(definition.clone(), held_by);
-        assert_eq!(reason.kind, kind, "{reason:?}");
+        assert_eq!(
+            (reason.kind, reason.queue.as_deref()),
+            (kind, Some("payments"))
+        );
         assert!(reason.text.ends_with(end), "{reason:?}");
         assert!(
             reason
