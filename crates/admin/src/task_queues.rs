@@ -212,7 +212,7 @@ fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
         (
             pause,
             format!("task hub {name}"),
-            format!("hub resume {name}"),
+            format!("`longhaul hub resume {name}`"),
         )
     });
     let of_queues = hub.queues.all().filter_map(move |it| {
@@ -220,7 +220,7 @@ fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
         Some((
             it.definition.pause.as_ref()?,
             format!("task queue {queue} of task hub {name}"),
-            format!("queue resume {queue} --hub {name}"),
+            format!("`longhaul queue resume {queue} --hub {name}`"),
         ))
     });
     of_hub
@@ -229,7 +229,7 @@ fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
         .filter_map(move |(Pause { since, .. }, what, command)| {
             let seconds = (now_ms / 1_000).saturating_sub(*since);
             let what = format!("{what} has been paused for {} hours", seconds / 3_600);
-            let advice = format!("`longhaul {command}` lets its work continue");
+            let advice = format!("{command} lets its work continue");
             (seconds > PAUSE_MAX.as_secs())
                 .then(|| finding(Severity::Warning, "paused-for-long", what, advice))
         })

@@ -85,7 +85,8 @@ class Cluster:
         self.run("queue pause bank")
         for _ in range(instances):
             self.hubs[0].start("fan", input=str(activities))
-        eventually(lambda: self.ask("queue get bank")["waiting"] == instances * activities, what="the backlog", every=0.5, within=120)
+        backlog = instances * activities
+        eventually(lambda: self.ask("queue get bank")["waiting"] == backlog, what="the backlog", every=0.5, within=120)
         self.run("queue resume bank")
 
     def ask(self, line: str) -> Any:
@@ -124,8 +125,8 @@ def leaders() -> None:
             for node in it.nodes:
                 node.stop()
                 node.start()
-            print(f"concurrency {limit}, {partitions} partitions, {len(it.begun)} activities: at most {through_transfers} at once "
-                  f"through transfers, {it.most} through restarts", flush=True)
+            print(f"concurrency {limit}, {partitions} partitions, {len(it.begun)} activities: at most {through_transfers} "
+                  f"at once through transfers, {it.most} through restarts", flush=True)
 
 
 def use() -> None:
@@ -173,7 +174,7 @@ def failover() -> None:
 
 
 def order() -> None:
-    """Counts the activities that go first, with four slots: for a small tenant behind a large one, and with few instances at a time."""
+    """Counts the activities that go first, with four slots: before a small tenant, and with few instances at a time."""
     with cluster(8) as it:
         it.run("queue set bank --orchestrations chain --tenant id-prefix:-")
         it.employ(0.02, slots=4, workers=1)
@@ -190,7 +191,8 @@ def order() -> None:
         for instance_id in started:
             it.hubs[0].completed(instance_id, within=120)
         ends = {instance_id: number for number, (_, instance_id) in enumerate(it.begun, 1)}
-        print(f"with 4 instances at a time, the median ends after {statistics.median(ends.values())} of 1000 activities", flush=True)
+        median = statistics.median(ends.values())
+        print(f"with 4 instances at a time, the median ends after {median} of 1000 activities", flush=True)
 
 
 if __name__ == "__main__":

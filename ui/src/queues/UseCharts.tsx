@@ -1,5 +1,5 @@
 /** The use of a task queue against its limits over time. The server keeps no such series, so the page collects them. */
-import { useEffect, useState } from "react";
+import { useState } from "react";
 import type { Queue } from "../api/types";
 import { compact } from "../logic/numbers";
 import { readRate, type Sample, STEP_SECONDS, valuesOf, withSample } from "../logic/queues";
@@ -9,7 +9,11 @@ type Value = (queue: Queue) => number | undefined;
 
 export function UseCharts({ queue, asOf }: { queue: Queue; asOf: string }) {
   const [samples, setSamples] = useState<Sample[]>(() => withSample([], asOf, queue));
-  useEffect(() => setSamples((old) => withSample(old, asOf, queue)), [asOf, queue]);
+  const [sampledAt, setSampledAt] = useState(asOf);
+  if (sampledAt !== asOf) {
+    setSampledAt(asOf);
+    setSamples(withSample(samples, asOf, queue));
+  }
   const from = new Date(samples[0]!.step * STEP_SECONDS * 1_000).toISOString();
   const chart = (title: string, label: string, used: Value, limit?: Value) => {
     const lines: Line[] = [{ label, values: valuesOf(samples, used), colour: "--running", filled: true }];
