@@ -8,8 +8,8 @@ use longhaul_sim::{Sabotage, cluster};
 /// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
 const SEEDS: u64 = 200;
 
-/// The same for the runs with a task queue.
-const LIMITED_SEEDS: u64 = 32;
+/// One seed in this many also runs with a task queue.
+const LIMITED_SHARE: u64 = 4;
 
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
 const REMEMBERED: [u64; 6] = [
@@ -100,10 +100,12 @@ fn every_promise_is_kept_in_a_task_queue() {
         "killed",
         "isolated",
     ];
+    let mut seeds = seeds(SEEDS);
+    seeds.retain(|seed| seed % LIMITED_SHARE == 0 || chosen_seed().is_some());
     expect_kept(
         cluster::run_limited,
-        &seeds(LIMITED_SEEDS),
-        LIMITED_SEEDS,
+        &seeds,
+        SEEDS / LIMITED_SHARE,
         &must_happen,
     );
 }

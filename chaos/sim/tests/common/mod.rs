@@ -4,6 +4,7 @@
 #![allow(dead_code)]
 
 use std::collections::BTreeMap;
+use std::io::Write;
 
 use longhaul_sim::{Outcome, Sabotage};
 
@@ -81,7 +82,11 @@ pub(crate) fn expect_caught(
 ) {
     let caught = seeds.find_map(|seed| Some((seed, run(seed, sabotage, false).violation?)));
     let (seed, violation) = caught.unwrap_or_else(|| panic!("{sabotage:?} goes unnoticed"));
-    println!("{sabotage:?} is caught with seed {seed}: {violation:?}");
+    // Not with `println`, which is shown only after a failure.
+    drop(writeln!(
+        std::io::stderr(),
+        "{sabotage:?} is caught with seed {seed}"
+    ));
     assert!(
         promises.contains(&violation.invariant),
         "{sabotage:?} with seed {seed} breaks another promise: {violation:?}"
