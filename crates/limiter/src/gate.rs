@@ -265,7 +265,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     ) -> Option<(C, T, Duration)> {
         let (_, number) = self.next(accepts)?;
         let lane = self.lanes.get_mut(&number)?;
-        let ((tenant, _, ticket), item, expires) = lane.permitted.pop_front()?;
+        let ((tenant, _, ticket), item, expires) = lane.take_permitted()?;
         self.ledger
             .subtract(&lane.account(&tenant), Usage::of_permit(lane.key.need));
         self.index.remove(&(item.flow().clone(), ticket));

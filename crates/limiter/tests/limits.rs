@@ -632,3 +632,31 @@ fn nothing_is_kept_of_tenants_that_have_gone() {
     (0..2).for_each(|_| gate.sweep());
     assert_eq!(gate.lanes().count(), 0);
 }
+
+#[test]
+fn a_tenant_without_a_backlog_passes_the_permits_of_one_with() {
+    let mut cluster = Cluster::new(Limits::default(), Limits::default());
+    cluster.slots = None;
+    cluster.add(1_000, RUN.of("large"));
+    cluster.settle();
+    let report = |cluster: &mut Cluster| {
+        cluster.leaders[0].gate.ask(|_| true, 8);
+        cluster.settle();
+    };
+    let take = |cluster: &mut Cluster| {
+        let (_, item, _) = cluster.leaders[0]
+            .gate
+            .take(|_| true, 8, cluster.now)
+            .expect("it has a permit");
+        cluster.work[item.ticket as usize].tenant
+    };
+    report(&mut cluster);
+    cluster.add(1, RUN.of("small"));
+    cluster.add(1, RUN.of("tiny"));
+    assert_eq!([(); 3].map(|()| take(&mut cluster)), ["large"; 3]);
+    report(&mut cluster);
+    let mut next = [(); 3].map(|()| take(&mut cluster));
+    assert_eq!(next[1], "large");
+    next.sort_unstable();
+    assert_eq!(next, ["large", "small", "tiny"]);
+}

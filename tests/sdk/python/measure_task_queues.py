@@ -87,6 +87,9 @@ class Cluster:
             self.hubs[0].start("fan", input=str(activities))
         backlog = instances * activities
         eventually(lambda: self.ask("queue get bank")["waiting"] == backlog, what="the backlog", every=0.5, within=120)
+        # Replaying the histories would take most of the workers' time.
+        self.run("queue set turns --orchestrations fan")
+        self.run("queue pause turns")
         self.run("queue resume bank")
 
     def ask(self, line: str) -> Any:
@@ -117,8 +120,9 @@ def leaders() -> None:
             it.fill(200, 60)
             transfers, chance = 0, random.Random(limit)
             while transfers < 200:
-                partition = chance.choice(it.ask("partition list"))
-                target = chance.choice([node.name for node in it.nodes if node.name != partition.get("leaderName")])
+                status = it.ask("cluster status")
+                partition = chance.choice(status["partitions"])
+                target = chance.choice([node["name"] for node in status["nodes"] if node["id"] != partition["leader"]])
                 moved = it.nodes[0].cli(f"longhaul partition transfer-leader {partition['id']} --to {target}")
                 transfers += moved.returncode == 0
             through_transfers = it.most
@@ -135,10 +139,10 @@ def use() -> None:
         with cluster(8) as it:
             it.run(f"queue set bank --activities work --concurrency {limit}")
             it.employ(0.1)
-            it.fill(instances, 2560 // instances)
+            it.fill(instances, max(limit * 96, 640) // instances)
             time.sleep(1)
             before, began = it.busy_seconds, time.monotonic()
-            time.sleep(10)
+            time.sleep(5)
             share = (it.busy_seconds - before) / (time.monotonic() - began) / limit
             print(f"concurrency {limit}, {instances} instances: {share:.1%} used", flush=True)
 

@@ -8,6 +8,9 @@ use super::{LaneKey, WINDOW_MAX, Waiter};
 use crate::protocol::{Account, Demand, Need, Want};
 use crate::values::Tenant;
 
+/// Number of permits among which one may pass the first.
+const PASSED_MAX: usize = 16;
+
 /// Maximum number of a tenant's items that one report counts. With fewer than a lane has room for, later priorities would get
 /// permits while its items wait.
 const WANTED_MAX: usize = WINDOW_MAX as usize;
@@ -23,7 +26,9 @@ pub(super) struct Lane<C, T> {
     ages: BTreeMap<i64, usize>,
     /// The items with a permit, and when that expires.
     pub(super) permitted: VecDeque<(Position, T, Instant)>,
-    /// Maximum number of those.
+    /// Whether the last item that was taken has passed others.
+    has_passed: bool,
+    /// Maximum number of those with a permit.
     pub(super) window: u32,
     /// Whether a stream has asked for its items since it was created, or since a permit last expired.
     pub(super) is_asked_for: bool,
@@ -43,6 +48,7 @@ impl<C, T: Waiter> Lane<C, T> {
             waiting: BTreeMap::new(),
             ages: BTreeMap::new(),
             permitted: VecDeque::new(),
+            has_passed: false,
             window: 0,
             is_asked_for: false,
             is_paused,
@@ -61,6 +67,21 @@ impl<C, T: Waiter> Lane<C, T> {
 
     pub(super) fn waiting(&self) -> &BTreeMap<Position, T> {
         &self.waiting
+    }
+
+    /// Takes the next item with a permit. That of a tenant without a backlog passes those of a tenant with one, which has filled
+    /// the window. Only every second item may, so that such tenants cannot starve the others.
+    pub(super) fn take_permitted(&mut self) -> Option<(Position, T, Instant)> {
+        let has_backlog = |((tenant, ..), ..): &(Position, T, Instant)| {
+            let next = self.waiting.range((tenant.clone(), i64::MIN, 0)..).next();
+            next.is_some_and(|((of, ..), _)| of == tenant)
+        };
+        let ((first, ..), ..) = self.permitted.front()?;
+        let mut candidates = self.permitted.iter().take(PASSED_MAX);
+        let passing = candidates.position(|it| it.0.0 != *first && !has_backlog(it));
+        let passing = passing.filter(|_| !self.has_passed && has_backlog(&self.permitted[0]));
+        self.has_passed = passing.is_some();
+        self.permitted.remove(passing.unwrap_or(0))
     }
 
     pub(super) fn oldest(&self) -> Option<i64> {

@@ -228,14 +228,34 @@ impl DispatchStats {
 
     /// Adds the statistics of another partition.
     pub fn merge(&mut self, other: Self) {
-        for (hub, more) in other.hubs {
+        let Self {
+            hubs,
+            failing,
+            activities,
+            queues,
+        } = other;
+        for (hub, more) in hubs {
             self.hubs.entry(hub).or_default().merge(&more);
         }
-        for (name, failing) in other.failing {
+        for (name, failing) in failing {
             self.fail(name, failing);
         }
-        for (name, count) in other.activities {
+        for (name, count) in activities {
             *self.activities.entry(name).or_default() += count;
+        }
+        for (
+            queue,
+            QueueStats {
+                dispatched,
+                timed_out,
+                undelivered,
+            },
+        ) in queues
+        {
+            let sum = self.queues.entry(queue).or_default();
+            sum.dispatched.merge(&dispatched);
+            sum.timed_out += timed_out;
+            sum.undelivered += undelivered;
         }
     }
 

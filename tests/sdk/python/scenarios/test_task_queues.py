@@ -136,6 +136,7 @@ def test_autoscalers_see_only_the_work_that_the_limits_let_through(own_server: S
     assert (gauge("work_items_pending"), gauge("work_items_inflight")) == (0, 5)
     bank.opened.set()
     shop.completed(instance_id)
+    eventually(lambda: gauge("queue_dispatched_total") == gauge("queue_wait_seconds_count") == 50, what="the counters", every=0.1)
 
 
 def test_a_better_priority_goes_first(own_server: Server, shop: Hub):
