@@ -645,7 +645,7 @@ fn each_counter_notices_a_limit_that_is_too_high() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes, and is part of the soak"]
 fn many_seeds() {
     std::thread::scope(|scope| {
         for bug in BROKEN_RULES {

@@ -112,6 +112,7 @@ pub(super) const PHASES: &[Phase] = &[
 
     phase(Soak, "soak-simulation", Alone, "10,000 seeds of a node and of a cluster", Call(soak_simulation)).after(&["pages"]).checks(2),
     phase(Soak, "soak-properties", Alone, "20,000 cases of each property of the engine and the store", Call(soak_properties)).after(&["build"]),
+    phase(Soak, "soak-limiter", Alone, "2,000 seeds of the limiter's model", Cargo(&["test", "--profile=soak", "--package=longhaul-limiter", "--test=model", "--", "--ignored"])),
     phase(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(soak_chaos)).after(&["build", "release"]).checks(22),
     phase(Soak, "soak-crash", Alone, "one node that is killed 500 times", Suite(&["tests/crash/run.sh", "--rounds", "500"])).after(&["release"]).needs(PYTHON),
     phase(Soak, "soak-fuzz", Alone, "five minutes of search with each fuzz target", Call(soak_fuzz)).needs(&["cargo-fuzz"]),
