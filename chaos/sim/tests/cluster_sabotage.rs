@@ -28,14 +28,26 @@ const LOSS: [&str; 15] = [
 /// Number of seeds within which a bug must be caught.
 const SEEDS: u64 = 400;
 
+/// Returns those seeds. For bugs that few of them catch, begins with the one that has last done so, which saves minutes.
+fn seeds_for(sabotage: Sabotage) -> impl Iterator<Item = u64> {
+    let first = match sabotage {
+        Sabotage::ReusedNodeId => 7,
+        Sabotage::NeverSent => 8,
+        Sabotage::AnyToken => 15,
+        Sabotage::SnapshotWithoutTimers => 66,
+        _ => 0,
+    };
+    (first..SEEDS).chain(0..first)
+}
+
 /// Expects that the bug is caught, by one of these promises.
 fn check(sabotage: Sabotage, promises: &[&str]) {
-    expect_caught(cluster::run, 0..SEEDS, sabotage, promises);
+    expect_caught(cluster::run, seeds_for(sabotage), sabotage, promises);
 }
 
 /// Does the same for bugs in snapshots.
 fn check_moves(sabotage: Sabotage, promises: &[&str]) {
-    let seeds = (0..SEEDS)
+    let seeds = seeds_for(sabotage)
         .filter(|seed| cluster::has_trouble(*seed, &[Trouble::Move, Trouble::Loss, Trouble::Wipe]));
     expect_caught(cluster::run, seeds, sabotage, promises);
 }
