@@ -89,7 +89,6 @@ pub(super) const PHASES: &[Phase] = &[
     phase(Quick, "failover", Waits, "three real nodes, of which one is killed", Call(failover)).after(&["build"]),
 
     suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(306),
-    suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).needs(PYTHON).checks(54),
     suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).needs(PYTHON).checks(525),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(218),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17),
@@ -102,6 +101,8 @@ pub(super) const PHASES: &[Phase] = &[
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27),
     suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(15),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(3),
+    // Not at the beginning of `python`, whose orchestrations miss their time limits while a Kubernetes starts.
+    suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).needs(PYTHON).checks(54),
     suite("crash", Computes, "one node that is killed 50 times under load", &["tests/crash/run.sh", "--rounds", "50"]).needs(PYTHON).checks(21),
     phase(Rest, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(short_chaos)).after(&["build", "release"]).checks(4),
     phase(Rest, "simulation", Computes, "more seeds, and planted bugs that must be caught", Call(simulation)).after(&["build"]).checks(42),

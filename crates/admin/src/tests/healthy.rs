@@ -189,7 +189,7 @@ fn disks_clocks_and_releases_are_compared() {
         (Warning, "disk-nearly-full", "the disk of n3 has 14 %"),
         (Warning, "clocks-apart", "n2 is 1s 500ms behind that of n1"),
         (Warning, "clocks-apart", "n3 is 1m 1s ahead of that of n1"),
-        (Note, "several-releases", "; 2.0.0 on "),
+        (Note, "several-releases", "1.0.0 on n2, n3; 2.0.0 on n1"),
     ];
     check(&cluster, &reports, &expected);
     let mut unknown = report(0, 0);

@@ -81,8 +81,7 @@ def _finish_some(hub: Hub, gate: str) -> None:
     ]
     hub.start("marked", instance_id="marked", input='{"starts": "started-by-an-entity"}')
     for instance_id in started:
-        # One of them has 200 steps, each of which takes a fifth of a second while other suites start their servers.
-        hub.ended(instance_id, within=120)
+        hub.ended(instance_id)
     eventually(lambda: hub.state("started-by-an-entity") is not None, what="the instance that an entity starts")
     hub.completed("started-by-an-entity")
     schedules = ScheduledTaskClient(hub.client)
