@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use longhaul_cluster::catalog::{Catalog, Hub};
 use longhaul_limiter::{Pause, QUEUE_TAG, SILENCE_MAX, Status};
+use longhaul_node::findings::finding;
 use longhaul_partition::{LimiterFigures, TaskQueueFigures, limiter_hash};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::PartitionMap;
@@ -184,7 +185,7 @@ fn limiter_finding(
                 Severity::Warning,
                 "limits-incomplete",
                 what,
-                "start the nodes that are down".to_owned(),
+                "start the nodes that are down",
             ));
         }
         Some(_) => format!("its limiter has not heard from partitions {unheard} yet"),
@@ -196,8 +197,7 @@ fn limiter_finding(
     let queue = &work.queues.iter().find(needs_it)?.name;
     let what = format!("work of task queue {queue} in task hub {name} waits, because {what}");
     let advice =
-        "it continues by itself after a change of leaders; otherwise start the nodes that are down"
-            .to_owned();
+        "it continues by itself after a change of leaders; otherwise start the nodes that are down";
     Some(finding(
         Severity::Warning,
         "limiter-not-ready",
@@ -251,10 +251,6 @@ fn unknown_queue(hub: &Hub, work: &wire::Work) -> Option<wire::Finding> {
         Err(reason) => format!("correct the tag: {reason}"),
     };
     Some(finding(Severity::Note, "unknown-task-queue", what, advice))
-}
-
-fn finding(severity: Severity, kind: &str, what: String, advice: String) -> wire::Finding {
-    longhaul_node::findings::finding(severity, kind, what, advice)
 }
 
 #[cfg(test)]

@@ -76,10 +76,12 @@ impl<C, T: Waiter> Lane<C, T> {
             let next = self.waiting.range((tenant.clone(), i64::MIN, 0)..).next();
             next.is_some_and(|((of, ..), _)| of == tenant)
         };
-        let ((first, ..), ..) = self.permitted.front()?;
+        let first = self.permitted.front()?;
         let mut candidates = self.permitted.iter().take(PASSED_MAX);
-        let passing = candidates.position(|it| it.0.0 != *first && !has_backlog(it));
-        let passing = passing.filter(|_| !self.has_passed && has_backlog(&self.permitted[0]));
+        let passing = match !self.has_passed && has_backlog(first) {
+            true => candidates.position(|it| it.0.0 != first.0.0 && !has_backlog(it)),
+            false => None,
+        };
         self.has_passed = passing.is_some();
         self.permitted.remove(passing.unwrap_or(0))
     }

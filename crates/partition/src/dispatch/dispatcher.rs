@@ -600,14 +600,18 @@ impl Dispatcher {
     fn purge(&mut self, key: &InstanceKey, kind: WorkKind, matches: impl Fn(u64) -> bool) {
         if let Some(waiting) = self.queues.get_mut(&(key.hub, kind)) {
             let goes = |queued: &Queued| {
-                matches(queued.ticket)
-                    .then(|| self.ready.subtract(kind, queued.priority, 1))
-                    .is_some()
+                let goes = matches(queued.ticket);
+                if goes {
+                    self.ready.subtract(kind, queued.priority, 1);
+                }
+                goes
             };
             waiting.queue.purge(key, |queued| {
-                goes(queued)
-                    .then(|| waiting.ages.remove(queued.since))
-                    .is_some()
+                let goes = goes(queued);
+                if goes {
+                    waiting.ages.remove(queued.since);
+                }
+                goes
             });
             waiting.given_back.purge(key, goes);
         }
