@@ -2,10 +2,13 @@
 //! owner's operations run in the entity, and the owner cannot be terminated by force. In the end, no entity is locked
 //! and none has operations left.
 
+mod terminations;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_types::Timestamp;
 
+use self::terminations::Terminations;
 use super::Invariant;
 use crate::entities::sender_of;
 use crate::history::{Entry, Operation, What};
@@ -23,9 +26,9 @@ pub(super) struct Sections {
     forced: BTreeMap<u64, String>,
     /// Calls that replace an instance and have no response yet.
     replacing: BTreeMap<u64, String>,
-    /// Instances for which a termination was requested. If no worker ends them, the server does, and releases their locks.
-    terminated: BTreeSet<String>,
-    /// Executions of those that were seen to have lost a lock. They must have ended, so they get no further turn.
+    /// If no worker ends a terminated execution, the server does, and releases its locks.
+    terminations: Terminations,
+    /// Terminated executions that were seen to have lost a lock. They must have ended, so they get no further turn.
     released: BTreeSet<Execution>,
     views: BTreeMap<String, Option<EntityView>>,
 }
@@ -82,12 +85,18 @@ impl Sections {
 
     /// Fails with `text`, unless the server may have terminated the owner.
     fn lost_lock(&mut self, owner: Execution, text: String) -> Result<(), String> {
-        if !self.terminated.contains(&owner.0) {
+        if !self.terminations.may_have_reached(&owner) {
             return Err(text);
         }
         self.leave(&owner, |_| true);
         self.released.insert(owner);
         Ok(())
+    }
+
+    /// Returns whether the instance has a lock that no termination can have released.
+    fn surely_has_lock(&self, instance: &str) -> bool {
+        let mut owners = self.owners.values();
+        owners.any(|it| it.0 == instance && !self.terminations.may_have_reached(it))
     }
 
     fn leave(&mut self, owner: &Execution, which: impl Fn(&str) -> bool) {
@@ -123,6 +132,7 @@ impl Invariant for Sections {
     }
 
     fn judge(&mut self, moment: &TraceEvent, _high: Timestamp) -> Result<(), String> {
+        self.terminations.observe(moment);
         match moment {
             TraceEvent::TurnAnswered {
                 instance,
@@ -155,9 +165,6 @@ impl Invariant for Sections {
                 {
                     self.forced.insert(*call, instance.clone());
                 }
-                Request::Terminate { instance, .. } => {
-                    self.terminated.insert(instance.clone());
-                }
                 Request::Start { instance, .. } => {
                     self.replaced(instance);
                     self.replacing.insert(*call, instance.clone());
@@ -175,7 +182,7 @@ impl Invariant for Sections {
                 call,
                 answer: Answer::Done,
                 request: Request::Force { instance },
-            } if self.forced.contains_key(call) && !self.terminated.contains(instance) => {
+            } if self.forced.contains_key(call) && self.surely_has_lock(instance) => {
                 return Err(format!("{instance} was ended inside a critical section"));
             }
             TraceEvent::EntitySeen { entity, view } => {
