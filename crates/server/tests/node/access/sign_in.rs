@@ -75,15 +75,14 @@ async fn a_person_with_200_groups_in_user_info_gets_a_short_cookie() {
         assert_eq!(session["name"], "ann@corp.example");
         assert_eq!(session["hubRights"][0]["hubs"], "orders");
     }
-    let audit = std::fs::read_to_string(dir.path().join("audit")).expect("written");
-    assert_eq!(
-        audit
-            .lines()
-            .filter(|line| line.contains("sign in") && line.contains("ann@corp.example"))
-            .count(),
-        3,
-        "{audit}"
-    );
+    let sign_ins = || {
+        let audit = std::fs::read_to_string(dir.path().join("audit")).expect("written");
+        let is_hers = |line: &&str| line.contains("sign in") && line.contains("ann@corp.example");
+        audit.lines().filter(is_hers).count()
+    };
+    // Another thread writes the lines.
+    crate::support::until(async || (sign_ins() >= 3).then_some(())).await;
+    assert_eq!(sign_ins(), 3);
 
     let mut claims = claims(&issuer.url);
     claims["groups"] = json!(groups);
