@@ -10,6 +10,8 @@
 //! The nodes form their cluster, and its controller places the replicas. The nemesis injects faults, and has the operator
 //! add and remove nodes. Then the faults end, everything has to come to rest, and all replicas have to be equal.
 
+mod backups;
+mod bucket;
 mod costs;
 mod host;
 mod nemesis;
@@ -23,6 +25,7 @@ mod quiescence;
 mod simulation;
 mod task_queues;
 
+pub use backups::run_with_backup;
 pub use costs::{Costs, costs};
 pub use plan::Trouble;
 pub use simulation::{has_trouble, run};

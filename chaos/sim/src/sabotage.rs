@@ -101,6 +101,12 @@ pub enum Sabotage {
     DrainIsIgnored,
     /// The controller moves replicas, but does not let the node that had them leave.
     NodeNeverLeaves,
+    /// A restore cuts the logs of all partitions by time alone.
+    CutByTimeAlone,
+    /// A restore applies deliveries of messages that their source has not sent yet.
+    CutIgnoresSenders,
+    /// A restore removes messages from outboxes that their target has not received yet.
+    CutIgnoresReceivers,
 }
 
 /// Files of which only some syncs are done.

@@ -206,7 +206,7 @@ impl World {
     }
 
     /// Returns the latest time that any node can have reached by its clock.
-    fn high(&self) -> Timestamp {
+    pub(crate) fn high(&self) -> Timestamp {
         let machines = self.0.machines.lock();
         let highs = machines.iter().map(|machine| machine.clock.high());
         highs.max().unwrap_or(Timestamp::EPOCH)
@@ -340,6 +340,11 @@ impl World {
     /// workers get newer work.
     pub(crate) fn is_certain(&self, begun: u64) -> bool {
         self.0.plan.alone || self.0.witness.lock().changes == begun
+    }
+
+    /// Counts an event that is not part of the trace.
+    pub(crate) fn count(&self, name: &'static str) {
+        *self.0.witness.lock().counts.entry(name).or_default() += 1;
     }
 
     /// Returns how often each kind of event has happened.

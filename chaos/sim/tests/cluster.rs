@@ -11,6 +11,9 @@ const SEEDS: u64 = 200;
 /// One seed in this many also runs with a task queue.
 const LIMITED_SHARE: u64 = 4;
 
+/// One seed in this many also runs with a backup.
+const BACKUP_SHARE: u64 = 5;
+
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
 const REMEMBERED: [u64; 6] = [
     57, // A lost replica was never replaced, because another replica of its partition was to move first.
@@ -106,6 +109,25 @@ fn every_promise_is_kept_in_a_task_queue() {
         cluster::run_limited,
         &seeds,
         SEEDS / LIMITED_SHARE,
+        &must_happen,
+    );
+}
+
+#[test]
+fn every_promise_is_kept_with_a_backup() {
+    let must_happen = [
+        "restored state compared",
+        "restored after a split",
+        "gap in the backup",
+        "killed",
+        "clock of a node set",
+    ];
+    let mut seeds = seeds(SEEDS);
+    seeds.retain(|seed| seed % BACKUP_SHARE == 1 || chosen_seed().is_some());
+    expect_kept(
+        cluster::run_with_backup,
+        &seeds,
+        SEEDS / BACKUP_SHARE,
         &must_happen,
     );
 }

@@ -207,3 +207,26 @@ fn permits_that_are_used_twice() {
     let promise = "the rate of a task queue holds";
     check_limit(Sabotage::PermitsTwice, Counted::Rate, promise);
 }
+
+/// Expects that a restore without one of its rules is caught. With right clocks, time alone mostly gives the right order.
+fn check_cut(sabotage: Sabotage) {
+    // The seeds before this one only take time.
+    let seeds = (9..SEEDS).filter(|seed| cluster::has_trouble(*seed, &[Trouble::Clock]));
+    let promise = "a restored state is one that the cluster could have been in";
+    expect_caught(cluster::run_with_backup, seeds, sabotage, &[promise]);
+}
+
+#[test]
+fn a_restore_that_cuts_by_time_alone() {
+    check_cut(Sabotage::CutByTimeAlone);
+}
+
+#[test]
+fn a_restore_that_delivers_messages_before_they_are_sent() {
+    check_cut(Sabotage::CutIgnoresSenders);
+}
+
+#[test]
+fn a_restore_that_acknowledges_messages_before_they_are_received() {
+    check_cut(Sabotage::CutIgnoresReceivers);
+}

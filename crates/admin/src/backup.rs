@@ -1,4 +1,5 @@
-//! Backups of a running cluster.
+//! Backups of a running cluster. `status` and `sealing` serve the continuous one, which the nodes upload themselves. A single
+//! one is taken like this:
 //!
 //! ```text
 //!  coordinator, on the node that received the call  copies, on every node
@@ -16,11 +17,13 @@
 
 mod coordinator;
 mod copies;
-mod hubs;
 mod last;
 mod pinned;
+mod sealing;
 mod splits;
+pub(super) mod status;
 
 pub(super) use coordinator::{Coordinator, PartStream};
 pub(super) use copies::Copies;
 pub(super) use last::LastBackup;
+pub(super) use sealing::Sealing;

@@ -10,6 +10,8 @@ use longhaul_node::findings::finding;
 use longhaul_proto::admin::v1 as wire;
 use wire::{MovePhase, NodeState, Severity};
 
+use crate::lost_majority::WAYS_OUT;
+
 /// Free disk space in percent below which there is a warning, and below which it is critical.
 const DISK_LOW_PERCENT: u64 = 15;
 const DISK_VERY_LOW_PERCENT: u64 = 5;
@@ -101,7 +103,7 @@ impl Observed<'_> {
                 "the meta group has no majority: the cluster's members and task hubs cannot be changed, and this report \
                  may be old"
                     .to_owned(),
-                "start the nodes that are down, or repair the network between them",
+                format!("start the nodes that are down, or repair the network between them; if their data is lost, {WAYS_OUT}"),
             )
         })
     }
@@ -133,7 +135,7 @@ impl Observed<'_> {
                         "{partitions} {are} lost: a majority of the replicas has lost its data, and calls to its \
                          instances fail with DATA_LOSS"
                     ),
-                    "restore the newest backup into a new cluster (`longhaul restore`)",
+                    WAYS_OUT,
                 )
             }),
             without_majority.map(|(partitions, are)| {
@@ -143,7 +145,10 @@ impl Observed<'_> {
                     format!(
                         "{partitions} {are} without a majority of the replicas: calls to its instances wait or fail"
                     ),
-                    format!("start {}, which have the other replicas", self.missing(stalled)),
+                    format!(
+                        "start {}, which have the other replicas; if their data is lost, see docs/operate/recovery.md",
+                        self.missing(stalled)
+                    ),
                 )
             }),
             leaderless.map(|(partitions, are)| {

@@ -21,6 +21,7 @@ mod cluster_work;
 mod external_scaler;
 mod health;
 mod local_node;
+mod lost_majority;
 mod missing_nodes;
 mod node_poller;
 mod nodes;
@@ -41,7 +42,10 @@ use axum::Router;
 use longhaul_config::Config;
 use longhaul_gateway::sdk_service::{ShutdownSignals, hubs_over_rpc};
 use longhaul_node::Node;
+use longhaul_node::backup::ContinuousBackup;
 use longhaul_node::data_dir::DataDir;
+use longhaul_node::seal::KnownSeal;
+use longhaul_node::strangers::Strangers;
 use longhaul_partition::{Clock, Partitions, Randomness};
 use longhaul_proto::admin::v1::admin_server::AdminServer;
 use longhaul_replication::NodeId;
@@ -63,6 +67,18 @@ pub(crate) use nodes::OthersSetup;
 pub(crate) type LocalFindings =
     Arc<dyn Fn() -> Vec<longhaul_proto::admin::v1::Finding> + Send + Sync>;
 
+/// The parts of a node for backups and for the loss of data.
+#[derive(Clone, Default)]
+pub(crate) struct Safeguards {
+    /// Reaches the partitions, to seal them.
+    pub(crate) router: Option<longhaul_routing::Router>,
+    pub(crate) seal: Option<KnownSeal>,
+    pub(crate) continuous: Option<ContinuousBackup>,
+    pub(crate) strangers: Option<Strangers>,
+    /// Whether health notes that there is no backup.
+    pub(crate) expects_backup: bool,
+}
+
 /// The dependencies of the Admin service.
 pub(crate) struct AdminSetup {
     /// This node.
@@ -82,6 +98,7 @@ pub(crate) struct AdminSetup {
     /// The statistics of the last hours on this node.
     pub(crate) series: RecentStats,
     pub(crate) findings: LocalFindings,
+    pub(crate) safeguards: Safeguards,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) randomness: Arc<dyn Randomness>,
 }
@@ -96,7 +113,13 @@ pub struct Admin {
 
 impl Admin {
     /// Begins to handle requests of other nodes, and to record statistics. Must be called within a tokio runtime.
-    pub fn start(config: &Config, node: &Node, data: &DataDir, findings: LocalFindings) -> Self {
+    pub fn start(
+        config: &Config,
+        node: &Node,
+        data: &DataDir,
+        findings: LocalFindings,
+        expects_backup: bool,
+    ) -> Self {
         let (stats, router) = (RecentStats::new(), node.router.clone());
         let service = service(AdminSetup {
             node: node.id(),
@@ -116,6 +139,13 @@ impl Admin {
             data: data.path().to_owned(),
             series: stats.clone(),
             findings,
+            safeguards: Safeguards {
+                router: Some(node.router.clone()),
+                seal: Some(node.seal.clone()),
+                continuous: node.backup.clone(),
+                strangers: Some(node.strangers.clone()),
+                expects_backup,
+            },
             clock: node.machine.clock.clone(),
             randomness: node.machine.randomness.clone(),
         });
@@ -171,6 +201,7 @@ fn service(setup: AdminSetup) -> Service {
         data,
         series,
         findings,
+        safeguards,
         clock,
         randomness,
     } = setup;
@@ -182,7 +213,7 @@ fn service(setup: AdminSetup) -> Service {
         data,
         series,
         findings,
-        last_backup.clone(),
+        (last_backup.clone(), safeguards.clone()),
     );
     let here = Arc::new(here);
     let changes = others.as_ref().map(|others| others.members.clone());
@@ -215,6 +246,7 @@ fn service(setup: AdminSetup) -> Service {
         first_nodes,
         work,
         backups,
+        safeguards,
         _poller: AbortOnDropHandle::new(tokio::spawn(poller)),
     }
 }

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_node::backup::ContinuousBackup;
+use longhaul_node::seal::KnownSeal;
 use longhaul_partition::{Clock, Partitions};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
@@ -11,9 +13,10 @@ use longhaul_types::Timestamp;
 use wire::node_answer::Kind as Answer;
 use wire::node_request::Kind as Request;
 
-use super::backup::{Copies, LastBackup};
+use super::backup::{Copies, LastBackup, status};
 use super::view::milliseconds;
 use super::work;
+use crate::Safeguards;
 use crate::recent_stats::RecentStats;
 
 /// This node, as seen by the Admin service.
@@ -27,6 +30,7 @@ pub(super) struct LocalNode {
     series: RecentStats,
     findings: super::LocalFindings,
     last_backup: Arc<LastBackup>,
+    safeguards: Safeguards,
 }
 
 impl LocalNode {
@@ -37,7 +41,7 @@ impl LocalNode {
         data: PathBuf,
         series: RecentStats,
         findings: super::LocalFindings,
-        last_backup: Arc<LastBackup>,
+        (last_backup, safeguards): (Arc<LastBackup>, Safeguards),
     ) -> Self {
         Self {
             node,
@@ -48,6 +52,7 @@ impl LocalNode {
             series,
             findings,
             last_backup,
+            safeguards,
         }
     }
 
@@ -80,6 +85,13 @@ impl LocalNode {
                 self.copies.release(release.backup);
                 Answer::Done(wire::Done {})
             }
+            Request::Upload(_) => match &self.safeguards.continuous {
+                Some(backup) => match backup.upload_now().await {
+                    Ok(()) => Answer::Done(wire::Done {}),
+                    Err(reason) => Answer::Failed(reason),
+                },
+                None => Answer::Failed("backup.url is not set".to_owned()),
+            },
             Request::Work(request) => {
                 Answer::Work(work::here(self.node, &self.partitions, request.hub_id))
             }
@@ -102,13 +114,31 @@ impl LocalNode {
             disk.as_ref()
                 .map_or(0, |disk| blocks(disk).saturating_mul(disk.f_frsize))
         };
+        let mut backup = self
+            .safeguards
+            .continuous
+            .as_ref()
+            .map(ContinuousBackup::report);
+        if let Some(status) = backup.as_mut().and_then(|it| it.status.as_mut()) {
+            status.safe_ms = self.last_backup.safe_ms();
+        }
+        let mut findings = (self.findings)();
+        findings.extend(
+            self.safeguards
+                .continuous
+                .iter()
+                .flat_map(ContinuousBackup::findings),
+        );
+        let seal = self.safeguards.seal.as_ref().map(KnownSeal::get);
         wire::NodeReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             disk_bytes: bytes(|disk| disk.f_blocks),
             disk_free_bytes: bytes(|disk| disk.f_bavail),
             clock_ms: self.clock_ms(),
             last_backup_ms: self.last_backup.at_ms(),
-            findings: (self.findings)(),
+            findings,
+            backup,
+            seal: status::seal_state(seal.unwrap_or_default()).into(),
         }
     }
 }

@@ -8,6 +8,7 @@ use longhaul_replication::NodeId;
 use metrics::gauge;
 
 use super::backup::LastBackup;
+use super::backup::status::status;
 use super::cluster_source::Cluster;
 use super::health::CLOCKS_APART;
 use super::nodes::Nodes;
@@ -79,6 +80,9 @@ pub(super) fn run(
             }
             let backups = reports.values().map(|it| it.message.last_backup_ms);
             last_backup.note(backups.max().unwrap_or(0));
+            let reports = Vec::from_iter(reports.values().map(|it| &it.message));
+            let partitions = cluster.copy().map_or(0, |it| it.map.count());
+            last_backup.note_safe(status(&reports, partitions).safe_ms);
         }
     }
 }

@@ -15,14 +15,14 @@ use wire::node_answer::Kind as Answer;
 use wire::node_request::Kind as Question;
 use wire::{set_node_state_request as state_request, transfer_leader_request as transfer_request};
 
-use super::backup::{Coordinator, PartStream};
+use super::backup::{Coordinator, PartStream, Sealing, status};
 use super::cluster_source::{Cluster, Leaders};
 use super::cluster_work::ClusterWork;
 use super::nodes::Nodes;
 use super::preconditions::{self, NodeRef, Refused};
 use super::view::ClusterView;
 use super::work_findings::{self, FAILING_WINDOW};
-use super::{health, missing_nodes, task_queues};
+use super::{Safeguards, health, lost_majority, missing_nodes, task_queues};
 use crate::recent_stats;
 
 /// How long read-only requests wait for a majority before they use this node's copy of the catalog.
@@ -45,6 +45,7 @@ pub(super) struct Service {
     pub(super) first_nodes: Arc<[String]>,
     pub(super) work: ClusterWork,
     pub(super) backups: Coordinator,
+    pub(super) safeguards: Safeguards,
     pub(super) _poller: AbortOnDropHandle<()>,
 }
 
@@ -131,6 +132,16 @@ impl Service {
         }
     }
 
+    fn sealing(&self) -> Result<Sealing<'_>, Status> {
+        let router = self.safeguards.router.as_ref();
+        Ok(Sealing {
+            cluster: &self.cluster,
+            work: &self.work,
+            router: router.ok_or_else(|| Status::unavailable("this node reaches no partitions"))?,
+            backup: self.safeguards.continuous.as_ref(),
+        })
+    }
+
     /// Returns the newest catalog and state of the cluster, to check requests for changes.
     async fn newest(&self) -> Result<(Arc<Catalog>, MetaStatus), Status> {
         let (catalog, status) = tokio::join!(self.cluster.read(), self.cluster.leader_status());
@@ -168,7 +179,16 @@ impl Admin for Service {
         let reports = self.nodes.reports(up.clone()).await;
         let mut findings = health::findings(&cluster, &reports);
         let catalog = self.cluster.copy();
+        if let Some((strangers, catalog)) = self.safeguards.strangers.as_ref().zip(catalog.as_ref())
+        {
+            let strangers = strangers
+                .ask(catalog, |node| !reports.contains_key(&node.0))
+                .await;
+            lost_majority::explain(&mut findings, &cluster, &strangers);
+        }
         findings.extend(catalog.and_then(|it| missing_nodes::finding(&self.first_nodes, &it)));
+        let messages = Vec::from_iter(reports.values().map(|it| &it.message));
+        findings.extend(status::findings(&messages, self.safeguards.expects_backup));
         findings.extend(self.work_findings(&up).await);
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let conditions = reports.iter().map(|(node, report)| wire::NodeCondition {
@@ -317,6 +337,38 @@ impl Admin for Service {
         _: Request<wire::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         Ok(Response::new(self.backups.clone().take()))
+    }
+
+    async fn get_backup_status(
+        &self,
+        _: Request<wire::GetBackupStatusRequest>,
+    ) -> Result<Response<wire::BackupStatus>, Status> {
+        let reports = self.nodes.reports(self.work.members()).await;
+        let reports = Vec::from_iter(reports.values().map(|it| &it.message));
+        let status = status::status(&reports, self.cluster.copy().map_or(0, |it| it.map.count()));
+        self.backups.last_backup.note_safe(status.safe_ms);
+        Ok(Response::new(status))
+    }
+
+    async fn seal(
+        &self,
+        request: Request<wire::SealRequest>,
+    ) -> Result<Response<wire::SealResponse>, Status> {
+        note(&request, "seal", |_| "the cluster".to_owned());
+        let wait = Duration::from_millis(request.into_inner().wait_ms);
+        let unfinished = self.sealing()?.seal(self.backups.fresh(), wait).await?;
+        tracing::info!(unfinished, "an operator has sealed the cluster");
+        Ok(Response::new(wire::SealResponse { unfinished }))
+    }
+
+    async fn unseal(
+        &self,
+        request: Request<wire::UnsealRequest>,
+    ) -> Result<Response<wire::UnsealResponse>, Status> {
+        note(&request, "unseal", |_| "the cluster".to_owned());
+        self.sealing()?.unseal().await?;
+        tracing::info!("an operator has unsealed the cluster");
+        Ok(Response::new(wire::UnsealResponse {}))
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod about;
 mod access;
+mod backup;
 mod batches;
 mod breakdown;
 mod cluster;
@@ -32,6 +33,7 @@ pub use access::{
     HubRights, Key, KeyCreation, KeyList, KeyRotation, LockOut, LockOutList, NewKey, Session,
     SessionRequest,
 };
+pub use backup::{BackupStatus, SealState};
 pub use batches::{
     Batch, BatchAction, BatchFailure, BatchFailures, BatchList, BatchOutcome, BatchPlan,
     BatchRequest, BatchState,

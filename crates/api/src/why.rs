@@ -112,6 +112,8 @@ pub enum ReasonKind {
     Limited,
     /// The task queue of the work item is paused, or its task hub.
     Paused,
+    /// The cluster is sealed for a change of sites.
+    Sealed,
     /// The start is scheduled for later.
     ScheduledStart,
     /// A timer.

@@ -4,24 +4,38 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
-/// Parses the place of a backup on the command line.
-///
-/// # Errors
-/// It is a URL, which would be taken for a local directory such as `s3:`.
-pub fn parse_directory(text: &str) -> Result<PathBuf, &'static str> {
-    let is_scheme = |scheme: &str| {
-        let is_allowed = |it: char| it.is_ascii_alphanumeric() || "+-.".contains(it);
-        scheme.starts_with(|it: char| it.is_ascii_alphabetic()) && scheme.chars().all(is_allowed)
-    };
-    let is_login = |text: &str| text.contains('@') && !text.contains('/');
-    match text.split_once(":/") {
-        Some((before, _)) if is_scheme(before) || is_login(before) => Err(
-            "this release keeps backups only in directories of this machine; name one, and copy it to or from the other place \
-             with your own tools",
-        ),
-        _ if text.is_empty() => Err("name a directory"),
-        _ => Ok(text.into()),
+use longhaul_bucket::Location;
+
+/// Where a backup is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Place {
+    /// In a directory of this machine.
+    Directory(PathBuf),
+    /// In a bucket.
+    Bucket(Location),
+}
+
+impl FromStr for Place {
+    type Err = String;
+
+    /// Refuses other URLs than those of buckets, which would be taken for a local directory such as `https:`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_scheme = |scheme: &str| {
+            let is_allowed = |it: char| it.is_ascii_alphanumeric() || "+-.".contains(it);
+            scheme.starts_with(|it: char| it.is_ascii_alphabetic())
+                && scheme.chars().all(is_allowed)
+        };
+        let is_login = |text: &str| text.contains('@') && !text.contains('/');
+        match text.split_once(":/") {
+            Some((before, _)) if is_scheme(before) || is_login(before) => {
+                let refusal = |error| format!("name a directory of this machine, or {error}");
+                text.parse().map(Self::Bucket).map_err(refusal)
+            }
+            _ if text.is_empty() => Err("name a directory, or the URL of a bucket".to_owned()),
+            _ => Ok(Self::Directory(text.into())),
+        }
     }
 }
 
@@ -52,18 +66,17 @@ mod tests {
 
     #[test]
     fn urls_are_not_taken_for_directories() {
+        for url in ["s3://bucket/a", "gs://b", "az://b", "file:///b"] {
+            assert!(matches!(url.parse(), Ok(Place::Bucket(_))), "{url}");
+        }
         for url in [
-            "s3://bucket/a",
             "s3:/bucket",
-            "gs://b",
-            "az://b",
             "https://host/b",
-            "file:///b",
             "backup.example:/srv",
             "me@10.0.0.9:/srv",
             "",
         ] {
-            assert!(parse_directory(url).is_err(), "{url}");
+            assert!(url.parse::<Place>().is_err(), "{url}");
         }
         for path in [
             "nightly",
@@ -71,7 +84,7 @@ mod tests {
             "./s3://bucket",
             "2026-12-26T03:00/a",
         ] {
-            assert_eq!(parse_directory(path), Ok(path.into()));
+            assert_eq!(path.parse(), Ok(Place::Directory(path.into())));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The format of a backup, and its verification.
+//! The formats of backups, and their verification. [`in_bucket`] has those in buckets. One in a directory is:
 //!
 //! ```text
 //! DIR/partition-00000.rows …   the rows of each partition, in order of keys, as `rows` reads and writes them
@@ -12,12 +12,15 @@
 
 pub mod consistency;
 pub mod directory;
+pub mod in_bucket;
 pub mod keys_and_settings;
 pub mod manifest;
 mod problems;
 pub mod rows;
 pub mod series;
+mod status;
 
-pub use directory::parse_directory;
+pub use directory::Place;
 pub use problems::{Problem, find_problems, problems};
 pub use series::chosen;
+pub use status::shown_status;

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+use longhaul_proto::admin::v1 as wire;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -60,6 +61,19 @@ pub struct Hubs {
     pub listed: Vec<Hub>,
     /// Ids of deleted task hubs whose data may not be removed completely.
     pub doomed: Vec<u32>,
+}
+
+impl From<wire::Hubs> for Hubs {
+    fn from(hubs: wire::Hubs) -> Self {
+        let listed = hubs.listed.into_iter();
+        Self {
+            last_id: hubs.last_id,
+            listed: listed
+                .map(|wire::Hub { id, name }| Hub { id, name })
+                .collect(),
+            doomed: hubs.doomed,
+        }
+    }
 }
 
 /// A task hub.
@@ -132,6 +146,9 @@ pub enum ManifestError {
         "there is no {FILE_NAME}, which is written last: this is not a backup, or it was not finished"
     )]
     Missing,
+    /// The directory has backups in the form of a bucket.
+    #[error("this directory is a bucket; name it by its URL, file:// and its whole path")]
+    IsBucket,
     /// The file cannot be read.
     #[error(
         "{FILE_NAME} cannot be read: {0}; only the user who has taken a backup, and root, can read it"
@@ -169,6 +186,7 @@ impl Manifest {
     /// [`ManifestError`].
     pub fn read(dir: &Path) -> Result<Self, ManifestError> {
         let text = std::fs::read(dir.join(FILE_NAME)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound if is_bucket(dir) => ManifestError::IsBucket,
             io::ErrorKind::NotFound => ManifestError::Missing,
             _ => ManifestError::Unreadable(error),
         })?;
@@ -220,6 +238,12 @@ impl Manifest {
     fn checksum(&self) -> String {
         checksum_text(self.fingerprint())
     }
+}
+
+fn is_bucket(dir: &Path) -> bool {
+    let mut entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    entries
+        .any(|it| crate::in_bucket::names::of_backup(&it.file_name().to_string_lossy()).is_some())
 }
 
 /// Formats a checksum as in the manifest.

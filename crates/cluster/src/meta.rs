@@ -25,7 +25,7 @@ mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::BoxFuture;
 use longhaul_peer::{Class, Links, RpcEndpoint, RpcSetup};
@@ -46,6 +46,8 @@ use self::{
 use crate::catalog::{Catalog, ClusterSpec, Command, Join, Reply};
 use crate::controller::{self, Contact};
 use crate::durable_file::DurableFile;
+
+pub use machine::{Version, read_stopped};
 
 /// Id of the meta group.
 pub const GROUP: GroupId = GroupId(0);
@@ -163,7 +165,7 @@ pub enum StartError {
     Stopped(#[from] longhaul_replication::Stopped),
 }
 
-/// The leader of the meta group did not respond in time.
+/// The catalog cannot be changed or read now, mostly because the leader of the meta group did not respond in time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// Nothing was changed.
@@ -172,6 +174,9 @@ pub enum Unavailable {
     /// The change may have been made, or may still be made.
     #[error("the meta group did not respond, and the change may have been made: {0}")]
     Unknown(String),
+    /// Nothing was changed, because this node does not pass such changes on for now.
+    #[error("nothing was changed: {0}")]
+    Refused(&'static str),
 }
 
 /// The reason why the leadership of a partition was not transferred.
@@ -224,7 +229,11 @@ impl WeakMeta {
 struct Running {
     inner: Arc<Inner>,
     jobs: Mutex<JoinSet<()>>,
+    /// See [`Meta::refuse_by`].
+    refusal: OnceLock<Box<Refusing>>,
 }
+
+type Refusing = dyn Fn(&Command) -> Option<&'static str> + Send + Sync;
 
 /// The state that the jobs share.
 struct Inner {
@@ -306,6 +315,7 @@ impl Meta {
         Ok(Self(Arc::new(Running {
             inner,
             jobs: Mutex::new(jobs),
+            refusal: OnceLock::new(),
         })))
     }
 
@@ -319,6 +329,12 @@ impl Meta {
         self.0.inner.copy.catalog()
     }
 
+    /// Returns the same as [`Meta::catalog`], with a version by which copies on different nodes can be ordered.
+    #[must_use]
+    pub fn versions(&self) -> watch::Receiver<Option<Version>> {
+        self.0.inner.copy.versions()
+    }
+
     /// Changes the catalog, from any node. Sends the command to the leader and retries for up to 5 s. The command is
     /// applied once, however often it is sent. If this node's copy catches up within the same time, it has the change
     /// when this returns.
@@ -326,7 +342,18 @@ impl Meta {
     /// # Errors
     /// [`Unavailable`].
     pub async fn propose(&self, command: Command) -> Result<Reply, Unavailable> {
+        if let Some(reason) = self.0.refusal.get().and_then(|it| it(&command)) {
+            return Err(Unavailable::Refused(reason));
+        }
         self.0.inner.propose(command).await
+    }
+
+    /// Lets [`Meta::propose`] refuse the commands for which `refusal` returns a reason. Only the first call counts.
+    pub fn refuse_by(
+        &self,
+        refusal: impl Fn(&Command) -> Option<&'static str> + Send + Sync + 'static,
+    ) {
+        self.0.refusal.get_or_init(|| Box::new(refusal));
     }
 
     /// Returns the catalog with every change that was acknowledged, to any caller, before this call. Retries for up to

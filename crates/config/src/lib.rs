@@ -8,6 +8,7 @@
 
 mod address;
 mod auth;
+mod backup;
 mod cluster;
 mod dashboard;
 mod document;
@@ -32,6 +33,7 @@ use longhaul_auth::Role;
 
 pub use address::{InvalidAddress, ListenAddress, OptionalAddress};
 pub use auth::{Anonymous, Audit, ClientTls, Grants, Issuer, Issuers, OptionalFile, SignIn};
+pub use backup::{BucketOptions, OptionalUrl};
 pub use cluster::{Label, OptionalPlace, OptionalTls, Peer, Tls, partitions_for};
 pub use dashboard::{HostNames, TraceUrl};
 pub use document::changes;
@@ -56,9 +58,11 @@ pub fn is_ours(variable: &str) -> bool {
 }
 
 impl Config {
-    /// Returns the configuration without passwords, for diagnostics. Only the URL of the collector can contain one.
+    /// Returns the configuration without passwords, for diagnostics. Only the URL of the collector and the options of the
+    /// bucket can contain one.
     pub fn without_secrets(&self) -> Self {
         let mut config = self.clone();
+        config.backup.hide_secrets();
         if let OtlpEndpoint::Url(url) = &mut config.telemetry.otlp_endpoint
             && let Some((scheme, rest)) = url.split_once("://")
             && let Some((_, host)) = rest.rsplit_once('@')

@@ -4,15 +4,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use longhaul_bucket::Credentials;
 use longhaul_types::{HubName, PartitionCount};
 
 use crate::keys::settings;
 use crate::limit::{at_least, at_most, that_is, within, zero_or_at_least};
 use crate::{
-    Age, Anonymous, Audit, ByteCount, ClientTls, Grants, HostNames, HubAges, Issuers, Label,
-    ListenAddress, LogFormat, LogLevel, MemorySize, OptionalAddress, OptionalFile, OptionalPlace,
-    OptionalTable, OptionalTls, OtlpEndpoint, OtlpProtocol, OwnAge, Peer, Release, SignIn,
-    TraceUrl,
+    Age, Anonymous, Audit, BucketOptions, ByteCount, ClientTls, Grants, HostNames, HubAges,
+    Issuers, Label, ListenAddress, LogFormat, LogLevel, MemorySize, OptionalAddress, OptionalFile,
+    OptionalPlace, OptionalTable, OptionalTls, OptionalUrl, OtlpEndpoint, OtlpProtocol, OwnAge,
+    Peer, Release, SignIn, TraceUrl,
 };
 
 /// The longest `node.shutdown_grace`.
@@ -366,6 +367,27 @@ settings! {
         partition_write_buffer: MemorySize = "auto", at_least("64KiB");
         /// Number of threads that write and compact RocksDB's files.
         background_jobs: u32 = 2, within(1, 64);
+    }
+
+    /// The continuous backup; see docs/operate/backups.md. Set it alike on all nodes.
+    backup: Backup {
+        /// The bucket to which the cluster copies its log: `s3://BUCKET/PATH`, `az://CONTAINER/PATH`, `gs://BUCKET/PATH` or
+        /// `file:///DIRECTORY`. Empty for no continuous backup.
+        url: OptionalUrl = "";
+        /// Where the key of the bucket is: `environment` for variables such as `AWS_ACCESS_KEY_ID`; the path of a file with such
+        /// variables, which is read again when it changes; or `platform`, which also allows the cloud's metadata address and
+        /// workload identity.
+        credentials: Credentials = "environment";
+        /// Options of the store, such as `{ endpoint = "https://s3.example.org", region = "eu-1" }`. In the environment, they are
+        /// written in the same way.
+        options: BucketOptions = "";
+        /// How far back times can be restored. Older objects are deleted, but never those of the newest restorable time.
+        keep: Duration = "7days", at_least("1m");
+        /// Time between two uploads of a node. Changes of about the last two intervals are not in the bucket yet.
+        interval: Duration = "5s", within("1s", "5m");
+        /// Size of the log that a node keeps while the bucket cannot be written, and never more than a quarter of its free disk
+        /// space. Beyond that, the backup has a gap.
+        log_max: ByteCount = "4GiB", at_least("1MiB");
     }
 
     /// Logs, on standard error, and traces, sent to an OpenTelemetry collector.

@@ -9,8 +9,8 @@ use crate::effects::{Outcome, Reply};
 use crate::instance::InboxKind;
 use crate::now::Now;
 use crate::requests::RequestId;
-use crate::split;
 use crate::tables::{TableFault, Tables};
+use crate::{seal, split, upload};
 
 /// Applies one committed command. The same state and the same command give the same outcome on every replica.
 ///
@@ -33,6 +33,7 @@ pub fn apply(
     }
     let mut context = Context::new(tables, now);
     let reply = match command {
+        command if context.tables.partition().seal.refusal(&command).is_some() => Reply::Refused,
         command if split::has_moved(context.tables.partition(), &command) => Reply::Moved,
         Command::Once { request, command } => once(&mut context, request, *command)?,
         command => apply_inner(&mut context, command)?,
@@ -152,6 +153,14 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
         Command::Blobs { hub, change } => blobs::change(context, hub, change)?,
         Command::Route(map) => split::route(context, &map)?,
         Command::Split { .. } => Reply::Refused,
+        Command::NoteUpload(mark) => {
+            upload::note(context.tables.partition_mut(), *mark);
+            Reply::Done
+        }
+        Command::Seal(seal) => {
+            seal::set(context.tables.partition_mut(), seal);
+            Reply::Done
+        }
         // Proposers never nest `Once`. If it happens, the inner request is deduplicated, too.
         Command::Once { request, command } => once(context, request, *command)?,
     })

@@ -17,6 +17,8 @@ use crate::key::InstanceKey;
 use crate::message::{ChildEnd, Creation, Message};
 use crate::now::Now;
 use crate::requests::RequestId;
+use crate::seal::Seal;
+use crate::upload::UploadMark;
 
 /// Content of one Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -196,6 +198,10 @@ pub enum Command {
         /// The first voters of the child.
         voters: Vec<NodeId>,
     },
+    /// Records the progress of the continuous backup. Needs [`FeatureLevel::V0_3`].
+    NoteUpload(Box<UploadMark>),
+    /// Stops or resumes changes: see [`crate::seal`]. Needs [`FeatureLevel::V0_3`].
+    Seal(Seal),
 }
 
 /// The failures that a rewind removes from a history, so that what had failed runs again.

@@ -124,6 +124,8 @@ pub fn may_reach(command: &Command, key: &InstanceKey, instance: &Instance) -> b
         | Command::AckOutbox { .. }
         | Command::AckOutboxes(_)
         | Command::RaiseFeatureLevel(_)
+        | Command::NoteUpload(_)
+        | Command::Seal(_)
         | Command::Route(_)
         | Command::Split { .. }
         | Command::Blobs { .. } => false,

@@ -32,10 +32,12 @@ pub mod outbox;
 pub mod outstanding;
 pub mod query;
 pub mod requests;
+pub mod seal;
 pub mod search;
 pub mod split;
 pub mod tables;
 pub mod turn;
+pub mod upload;
 pub mod view;
 
 pub use apply::apply;

@@ -14,6 +14,7 @@ use longhaul_types::{HashRange, PartitionId, PartitionMap, limits};
 use crate::commands::context::Context;
 use crate::outbox::Inherited;
 use crate::tables::{PartitionState, TableFault, Tables};
+use crate::upload::UploadMark;
 use crate::{Command, Effect, InstanceKey, Reply};
 
 /// Returns the states of the parent and the child, if `map` is the partition's own map with one more split, of this partition.
@@ -34,6 +35,7 @@ pub fn halves(
     };
     let mut child = PartitionState {
         id: PartitionId(map.count() - 1),
+        upload: parent.upload.as_ref().map(UploadMark::of_child),
         ..parent.clone()
     };
     for (&target, &through) in &parent.sent {
@@ -153,6 +155,8 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         | Command::AckOutboxes(_)
         | Command::RaiseFeatureLevel(_)
         | Command::Blobs { .. }
+        | Command::NoteUpload(_)
+        | Command::Seal(_)
         | Command::Route(_)
         | Command::Split { .. } => return None,
     };

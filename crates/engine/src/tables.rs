@@ -13,6 +13,8 @@ use crate::lists::{InlineLimit, List, ListRow};
 use crate::message::Message;
 use crate::outbox::Inherited;
 use crate::requests::RecentRequests;
+use crate::seal::Seal;
+use crate::upload::UploadMark;
 
 /// The storage under a partition is broken; the replica must stop.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -47,6 +49,10 @@ pub struct PartitionState {
     pub purges_blobs: BTreeSet<HubId>,
     /// Counts tombstones, to give each a number of its own.
     pub tombstones: u64,
+    /// Whether the partition accepts changes.
+    pub seal: Seal,
+    /// The progress of the continuous backup, if there ever was one.
+    pub upload: Option<UploadMark>,
 }
 
 impl PartitionState {
@@ -64,6 +70,8 @@ impl PartitionState {
             level: FeatureLevel::default(),
             purges_blobs: BTreeSet::new(),
             tombstones: 0,
+            seal: Seal::Open,
+            upload: None,
         }
     }
 

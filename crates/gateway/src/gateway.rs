@@ -271,6 +271,7 @@ impl Gateway {
         let mut probe = ReadinessProbe::new(
             self.readiness.clone(),
             node.router.clone(),
+            node.seal.clone(),
             node.lacks_room(),
             on_isolation,
         );

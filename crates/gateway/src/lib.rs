@@ -17,6 +17,7 @@ mod open_waits;
 pub mod ports;
 mod proxy_timeouts;
 pub mod sdk_service;
+pub mod standby_ports;
 pub mod tls;
 mod wrong_port;
 

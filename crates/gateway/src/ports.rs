@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::Router;
 use axum::middleware::from_fn_with_state;
 use longhaul_config::Config;
 use longhaul_config::ListenAddress;
@@ -118,6 +119,31 @@ impl Bound {
             dashboard: address(&self.dashboard),
             metrics: address(&self.metrics),
         }
+    }
+
+    /// Serves `routes` on the ports for clients, and `observed` instead on that for metrics. Frees the port for other nodes.
+    pub(crate) fn serve_only(
+        self,
+        routes: &Router,
+        observed: Router,
+        tls: Option<&ClientTls>,
+    ) -> Result<HttpServers, ListenError> {
+        let stopped = CancellationToken::new();
+        let free = Arc::new(Semaphore::new(Shares::of_process().http as usize));
+        let for_clients = [self.grpc.listen()?].into_iter().chain(self.dashboard);
+        let for_clients = for_clients.map(|it| (it, routes.clone(), tls.cloned()));
+        let all = for_clients.chain(self.metrics.map(|it| (it, observed, None)));
+        let jobs = all.map(|(listeners, routes, tls)| {
+            tokio::spawn(http::serve(
+                listeners.sockets,
+                routes,
+                free.clone(),
+                tls,
+                stopped.clone(),
+            ))
+        });
+        let jobs = jobs.collect();
+        Ok(HttpServers { jobs, stopped })
     }
 
     /// Starts the HTTP servers and returns the other sockets.

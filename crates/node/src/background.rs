@@ -79,6 +79,11 @@ impl Background {
         }
     }
 
+    /// Adds a job that ends with the others.
+    pub(crate) fn add(&mut self, job: AbortOnDropHandle<()>) {
+        self.jobs.push(job);
+    }
+
     /// Stops the jobs, and returns when none of them uses the partitions any more. The next start continues their work.
     pub(crate) async fn stop(self) {
         for job in &self.jobs {

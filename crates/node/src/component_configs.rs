@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_bucket::Bucket;
 use longhaul_cluster::controller;
 use longhaul_config::Config;
 use longhaul_engine::FeatureLevel;
@@ -32,6 +33,8 @@ pub struct Components {
     pub partition: longhaul_partition::Config,
     /// The controller.
     pub controller: controller::Config,
+    /// The bucket of the continuous backup, if there is one.
+    pub bucket: Option<Bucket>,
     /// Creates the protocol of workers for this node's partitions.
     pub worker_protocol: Box<CreateProtocol>,
     /// Returns the transport for messages between partitions.
@@ -68,6 +71,8 @@ impl Components {
                 balance_after: config.cluster.balance_after,
                 ..controller::Config::default()
             },
+            bucket: (config.backup.url.0.as_ref())
+                .map(|url| Bucket::open(url, &config.backup.access())),
             worker_protocol: Box::new(move |partitions, payload_limits| WorkerProtocol {
                 encoder: Arc::new(RemoteEncoder),
                 completions: Arc::new(CompletionContext {

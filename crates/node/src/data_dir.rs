@@ -13,6 +13,9 @@
 //!   newest-protocol the newest protocol version that was used
 //!   .restoring/     the data while `longhaul restore` writes it
 //!   restored        marks such data until its first start
+//!   standby/        the data of a standby, instead of all the above; `promoted` marks the directory afterwards
+//!   predecessor     the cluster that this one has taken over from, until `promoted.json` says so in the bucket
+//!   before-recovery/ the data before `longhaul recover`
 //!   removed         marks the data of a node that was removed from its cluster
 //!   gone-*/         such data, after the node has joined as a new one; deleted after a day
 //! ```
@@ -43,7 +46,7 @@ pub use identity::{FORMAT, Identity, IdentityError, Membership, hex};
 pub use lock::LockError;
 pub use longhaul_cluster::durable_file::{FileError, Sync};
 pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve};
-pub(crate) use restoring::{Restoring, has_data};
+pub(crate) use restoring::{Restoring, Scratch, finish_moving, has_data, move_aside, remove};
 
 use lock::DirLock;
 use longhaul_cluster::durable_file::{DurableFile, failed};
@@ -108,6 +111,22 @@ pub enum OpenError {
         /// The directory.
         dir: PathBuf,
     },
+    /// A recovery in it has not ended.
+    #[error(
+        "the recovery in {dir} was interrupted; run `longhaul recover` again, and delete nothing: the directory may have the last replica"
+    )]
+    HalfRecovered {
+        /// The directory.
+        dir: PathBuf,
+    },
+    /// It belongs to a standby.
+    #[error(
+        "{dir} has the data of a standby; run it with `longhaul standby run`, and make it serve with `longhaul standby promote`"
+    )]
+    Standby {
+        /// The directory.
+        dir: PathBuf,
+    },
     /// A backup cannot be restored into it, because it has data.
     #[error(
         "{dir} is not empty: it has the data of a node; move its content away, or choose another directory with --data"
@@ -141,6 +160,15 @@ pub enum OpenError {
 /// Marks a directory that was created by a release that can ask callers to sign in. In an older one, a node stays open until
 /// the configuration says something else. It is not part of the identity, because older releases refuse unknown fields there.
 const ASKS_FOR_SIGN_IN: &str = "asks-for-sign-in";
+
+/// See [`DataDir::predecessor_file`].
+const PREDECESSOR: &str = "predecessor";
+
+/// The directory in which the old data of a node stays after a recovery.
+pub const BEFORE_RECOVERY: &str = "before-recovery";
+
+/// The directory with the data of a standby.
+pub(crate) const STANDBY: &str = "standby";
 
 /// The entries that hold the data of a node.
 const DATA: [&str; 4] = ["wal", "wal.watermark", "state", "catalog"];
@@ -348,6 +376,11 @@ impl DataDir {
         self.dir.file(FORMATION_RECORD)
     }
 
+    /// Returns the file with the id of the cluster that this one has taken over from, while that one has not been told.
+    pub(crate) fn predecessor_file(&self) -> DurableFile {
+        self.dir.file(PREDECESSOR)
+    }
+
     /// Returns this node's copy of the catalog.
     #[must_use]
     pub fn catalog_file(&self) -> DurableFile {
@@ -383,8 +416,13 @@ impl FormatRaiser {
     }
 }
 
+/// Returns whether a process uses the directory.
+pub(crate) fn is_in_use(dir: &Path) -> bool {
+    dir.is_dir() && matches!(DirLock::take(dir), Err(LockError::InUse { .. }))
+}
+
 /// Creates a directory that only its owner can read, unless it exists.
-fn create(path: &Path) -> Result<(), FileError> {
+pub(crate) fn create(path: &Path) -> Result<(), FileError> {
     if path.exists() {
         return Ok(());
     }
@@ -399,6 +437,19 @@ fn create(path: &Path) -> Result<(), FileError> {
 /// Checks that a directory without an identity has no data of a node. Other files are allowed, because volumes have
 /// directories of their own, such as `lost+found`.
 fn check_empty(dir: &Directory) -> Result<(), OpenError> {
+    if [BEFORE_RECOVERY, restoring::MOVING]
+        .iter()
+        .any(|it| dir.file(it).exists())
+    {
+        return Err(OpenError::HalfRecovered {
+            dir: dir.path.clone(),
+        });
+    }
+    if dir.file(STANDBY).exists() {
+        return Err(OpenError::Standby {
+            dir: dir.path.clone(),
+        });
+    }
     if dir.file(restoring::DRAFT).exists() {
         return Err(OpenError::HalfRestored {
             dir: dir.path.clone(),

@@ -1,8 +1,9 @@
 //! Reports on the groups that this node leads, and changes them for the controller.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -14,15 +15,20 @@ use longhaul_replication::{Group, NodeId};
 use longhaul_types::{PartitionId, PartitionMap};
 use parking_lot::Mutex;
 
+use crate::backup::ContinuousBackup;
 use crate::data_dir::DataDir;
 use crate::disk::Disk;
 use crate::machine::Machine;
+
+/// How long a transfer of leadership waits for the upload of the log.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lets the controller change the groups that this node leads. Has no partitions at first, because the meta group
 /// starts before them.
 #[derive(Clone)]
 pub(crate) struct LeaderOps {
     partitions: Arc<Mutex<Option<Partitions>>>,
+    backup: Arc<OnceLock<ContinuousBackup>>,
     is_stopping: Arc<AtomicBool>,
     disk: Arc<dyn Disk>,
     data_dir: PathBuf,
@@ -32,6 +38,7 @@ impl LeaderOps {
     pub(crate) fn new(machine: &Machine, data: &DataDir) -> Self {
         Self {
             partitions: Arc::default(),
+            backup: Arc::default(),
             is_stopping: Arc::default(),
             disk: machine.disk.clone(),
             data_dir: data.path().to_owned(),
@@ -40,6 +47,10 @@ impl LeaderOps {
 
     pub(crate) fn serve(&self, partitions: Partitions) {
         *self.partitions.lock() = Some(partitions);
+    }
+
+    pub(crate) fn upload_before_transfers(&self, backup: ContinuousBackup) {
+        self.backup.get_or_init(|| backup);
     }
 
     /// Tells the controller to move no leadership to this node any more.
@@ -129,7 +140,11 @@ impl ReplicaOps for LeaderOps {
         partition: PartitionId,
         to: NodeId,
     ) -> BoxFuture<'static, Result<(), String>> {
+        let backup = self.backup.get().cloned();
         self.change(partition, move |it| async move {
+            if let Some(backup) = backup {
+                backup.try_upload(UPLOAD_TIMEOUT).await;
+            }
             it.group().transfer_leader(to).await
         })
     }

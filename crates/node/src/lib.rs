@@ -5,14 +5,18 @@
 //! Machine    ─┤                    ├─► files           the write-ahead log and the state
 //! PeerPort   ─┼─► Node::start ─────┼─► replicas        starts and removes partitions as the catalog says
 //! Components ─┘                    ├─► hubs            the task hubs
+//!                                  ├─► backup          copies the logs that it leads to a bucket
 //!                                  └─► background      retention, erasing, held logs, and the reserve on the disk
 //! restore                          fills a data directory from a backup
+//! standby                          follows a bucket, and becomes such a directory when it is promoted
+//! recover                          fills one from the last replicas of a cluster
 //! ```
 //!
 //! Files, store, links, clock and randomness are arguments, so the simulation starts the same node as a server.
 //! Several nodes can run in one process: only the recorder of metrics and the logs are global.
 
 mod background;
+pub mod backup;
 mod clock;
 pub mod component_configs;
 pub mod data_dir;
@@ -35,9 +39,13 @@ mod other_peers;
 pub mod peer_port;
 pub mod readiness;
 mod reclaim;
+pub mod recover;
 mod replicas;
 pub mod restore;
+pub mod seal;
 pub mod second_cluster;
+pub mod standby;
+pub mod strangers;
 pub mod upgrade;
 
 pub use component_configs::{Components, RETRY_TIMEOUT};

@@ -12,7 +12,7 @@ use longhaul_config::Config;
 use longhaul_frontend::{MessageMemory, PayloadLimits};
 use longhaul_partition::{Partition, Partitions};
 use longhaul_peer::Links;
-use longhaul_replication::{Group, Network, NodeId, RolledBack, is_rolled_back};
+use longhaul_replication::{Group, GroupConfig, Network, NodeId, RolledBack, is_rolled_back};
 use longhaul_routing::{ClusterSetup, Router, RouterSetup};
 use longhaul_wal::Wal;
 use parking_lot::Mutex;
@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::background::Background;
+use crate::backup::ContinuousBackup;
 use crate::component_configs::{Components, RETRY_TIMEOUT};
 use crate::data_dir::DataDir;
 use crate::files::Files;
@@ -31,11 +32,16 @@ use crate::membership::{self, CatalogDecisions, Connections, Endpoints, Member, 
 use crate::readiness::Readiness;
 use crate::replicas::Replicas;
 use crate::restore::first_start;
+use crate::seal::KnownSeal;
 use crate::second_cluster::SecondCluster;
+use crate::strangers::Strangers;
 use crate::upgrade;
 
 /// Pause before a configured task hub is created again.
 const HUB_RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long a node that stops tries to upload the end of its logs.
+const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// The parameters of [`Node::start`].
 pub struct NodeSetup<'a> {
@@ -70,6 +76,12 @@ pub struct Node {
     pub machine: Machine,
     /// The listed nodes that serve another cluster.
     pub second_cluster: SecondCluster,
+    /// Whether the cluster accepts changes.
+    pub seal: KnownSeal,
+    /// Finds members that have lost their data, or belong to another cluster now.
+    pub strangers: Strangers,
+    /// Its part of the continuous backup, if there is one.
+    pub backup: Option<ContinuousBackup>,
     pub(crate) files: Files,
     background: Background,
     led: LeaderOps,
@@ -179,8 +191,14 @@ impl Node {
         let following = AbortOnDropHandle::new(tokio::spawn(replicas.follow(catalog.clone())));
         let hubs = hubs(config, CatalogDecisions::new(meta.clone(), catalog.clone())).await?;
         task_queues::catch_up(&meta, partitions.task_queues()).await;
+        let seal = KnownSeal::new(&partitions);
+        meta.refuse_by({
+            let seal = seal.clone();
+            move |command| seal.refusal(command)
+        });
         let mut node = Self {
             id,
+            seal,
             hubs: Arc::new(hubs),
             partitions,
             router,
@@ -191,6 +209,8 @@ impl Node {
             machine: (*machine).clone(),
             files,
             second_cluster: SecondCluster::default(),
+            strangers: Strangers(member.calls.clone()),
+            backup: None,
             background: Background::default(),
             led,
             _upgrading: upgrading,
@@ -198,6 +218,12 @@ impl Node {
             links,
         };
         node.background = Background::start(config, &node, data, member.calls.clone());
+        if let Some(bucket) = &components.bucket {
+            let (backup, jobs) = ContinuousBackup::start(config, bucket, &node, data);
+            node.background.add(jobs);
+            node.led.upload_before_transfers(backup.clone());
+            node.backup = Some(backup);
+        }
         Ok(node)
     }
 
@@ -271,6 +297,9 @@ impl Node {
 
     /// Finishes the commands in progress, writes a last checkpoint and closes the log.
     pub async fn stop(self) {
+        if let Some(backup) = &self.backup {
+            backup.try_upload(LAST_UPLOAD_TIMEOUT).await;
+        }
         self.background.stop().await;
         self.following.abort();
         // Wait, so that the job cannot start a replica after the others have stopped.
@@ -303,7 +332,10 @@ impl NodeSetup<'_> {
             count: spec.partitions,
             node,
             config: self.components.partition.clone(),
-            group_config: self.components.group.clone(),
+            group_config: GroupConfig {
+                has_backup: self.components.bucket.is_some(),
+                ..self.components.group.clone()
+            },
             network,
             clock: machine.clock.clone(),
             randomness: machine.randomness.clone(),

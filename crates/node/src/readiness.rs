@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_engine::seal::Seal;
 use longhaul_frontend::SERVICES;
 use longhaul_partition::Partition;
 use longhaul_routing::Router;
@@ -12,6 +13,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
+
+use crate::seal::KnownSeal;
 
 /// How long a problem has to last before a ready node becomes unready. Longer than calls wait for a new leader, and
 /// than elections take.
@@ -36,6 +39,10 @@ pub enum NotReady {
     DiskFull,
     /// The node is stopping.
     Stopping,
+    /// Another cluster has taken over.
+    Superseded,
+    /// The process is a standby.
+    Standby,
 }
 
 impl fmt::Display for NotReady {
@@ -52,6 +59,8 @@ impl fmt::Display for NotReady {
                 "the disk is full; the node continues by itself once there is free space"
             }
             Self::Stopping => "the node is stopping",
+            Self::Superseded => "another cluster has taken over from this one",
+            Self::Standby => "this is a standby, which serves after `longhaul standby promote`",
         })
     }
 }
@@ -134,6 +143,7 @@ pub struct ReadinessProbe<F> {
     /// Called when the node no longer reaches any leader.
     on_isolation: Box<dyn Fn() + Send>,
     router: Router,
+    seal: KnownSeal,
     lacks_room: F,
     hysteresis: Hysteresis,
     /// Whether the replicas have caught up since the node started.
@@ -145,6 +155,7 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
     pub fn new(
         readiness: Readiness,
         router: Router,
+        seal: KnownSeal,
         lacks_room: F,
         on_isolation: impl Fn() + Send + 'static,
     ) -> Self {
@@ -152,6 +163,7 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
             readiness,
             on_isolation: Box::new(on_isolation),
             router,
+            seal,
             lacks_room,
             hysteresis: Hysteresis::new(false),
             caught_up: false,
@@ -190,6 +202,10 @@ impl<F: Fn() -> bool> ReadinessProbe<F> {
     }
 
     fn check(&mut self) -> Option<NotReady> {
+        // One that is only sealed stays ready, so that it can be reached and unsealed.
+        if self.seal.get() == Seal::Superseded {
+            return Some(NotReady::Superseded);
+        }
         let mut observation = Observation {
             lacks_room: (self.lacks_room)(),
             ..Observation::default()

@@ -131,7 +131,9 @@ impl Reclaimer {
         for (partition, position) in reached {
             let purged = async {
                 let group = partition.group();
-                while group.progress().purged < Some(position.index)
+                // The last entry that a backup keeps is its own note.
+                let has_backup = group.kept_after() < u64::MAX;
+                while group.progress().purged < position.index.checked_sub(has_backup.into())
                     && group.purge(Some(position)).await.is_ok()
                 {
                     sleep(POLL / 50).await;

@@ -2,7 +2,9 @@
 //!
 //! ```text
 //! if_new        whether this node restores at all
-//! this file     verify the backup ─► fill the data directory: new cluster, rows, task hubs, keys
+//! from_files    verifies a backup in a directory, and imports its rows
+//! from_bucket   replays a backup in a bucket up to a time
+//! this file     fills the data directory: new cluster, rows, task hubs, keys
 //! first_start   whether the node serves its data, or joins another one that has restored the same backup
 //! ```
 //!
@@ -13,257 +15,257 @@
 //! the backup, so the two must not serve the same workers and clients at the same time.
 
 pub(crate) mod first_start;
+mod from_bucket;
+mod from_files;
 pub mod if_new;
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::BufReader;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context, bail, ensure};
-use bytes::Bytes;
-use longhaul_backup as backup;
-use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, Manifest, ROWS_FORMAT};
-use longhaul_backup::rows::RowReader;
+use anyhow::{Context, ensure};
+use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, ROWS_FORMAT};
 use longhaul_cluster::catalog::{Command, Reply};
 use longhaul_cluster::meta::{self, Meta};
 use longhaul_config::{Config, Release};
-use longhaul_replication::{Applied, NodeId, initial_state};
+use longhaul_engine::seal::Seal;
+use longhaul_limiter::{Change, Pause};
+use longhaul_replication::{NodeId, initial_state};
+use longhaul_routing::PROTOCOL_OF_0_3;
 use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
 use longhaul_storage::repartition::repartition;
-use longhaul_storage::rows::{RowBatch, Rows};
+use longhaul_storage::rows::RowBatch;
 use longhaul_storage::{Store, keys};
-use longhaul_types::{HubId, HubName, PartitionId, PartitionMap};
+use longhaul_types::{HubId, HubName, PartitionMap};
 
+pub use self::from_bucket::{Replayed, catalog_at};
+pub use self::from_files::{Backup, restore};
 use crate::component_configs::{Components, storage_config};
-use crate::data_dir::{DataDir, Restoring};
+use crate::data_dir::{DataDir, Restoring, Scratch};
 use crate::files::Files;
 use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, Endpoints, MetaParts};
 use crate::peer_port::NoPeerPort;
 
-/// Size of the batches in which rows are written.
-const BATCH_BYTES: usize = 4 << 20;
-
 /// The directory in which the partitions of a backup are while their rows are divided among another number.
 const OLD_PARTITIONS: &str = "old-partitions";
 
-/// A backup that is complete and undamaged.
-pub struct Backup {
-    /// Its partitions.
+/// Everything that a new cluster gets, except for the rows.
+pub struct Contents {
+    /// The partitions.
     pub map: PartitionMap,
-    dir: PathBuf,
-    /// Its contents.
-    pub manifest: Manifest,
+    /// The task hubs.
+    pub hubs: manifest::Hubs,
     /// The commands that restore keys, lock-outs and settings of task hubs; `None` in backups of releases before 0.3.
     pub keys_and_settings: Option<Vec<Command>>,
+    pub(crate) replicas: u32,
+    pub(crate) rows_format: u32,
+    /// Tells these contents from others.
+    pub(crate) fingerprint: u64,
 }
 
-impl Backup {
-    /// Reads the whole backup in `dir`.
+impl Contents {
+    /// Pauses the task hubs that `is_chosen` accepts.
     ///
     /// # Errors
-    /// It is incomplete or damaged, or has a later format.
-    pub fn verified(dir: &Path) -> anyhow::Result<Self> {
-        let read = || {
-            let manifest = Manifest::read(dir)?;
-            check(dir, &manifest)?;
-            let encoded = backup::keys_and_settings::read(dir, &manifest)?;
-            let commands = encoded.as_deref().map(longhaul_cluster::decode_commands);
-            anyhow::Ok(Self {
-                dir: dir.to_owned(),
-                map: map_of(dir, &manifest)?,
-                manifest,
-                keys_and_settings: commands.transpose()?,
-            })
+    /// The name of one is invalid.
+    pub fn pause(&mut self, pause: &Pause, is_chosen: fn(&HubName) -> bool) -> anyhow::Result<()> {
+        let commands = self.keys_and_settings.get_or_insert_default();
+        // Earlier releases know no pause.
+        commands.push(Command::RaiseProtocol(PROTOCOL_OF_0_3));
+        self.rows_format = ROWS_FORMAT;
+        for hub in &self.hubs.listed {
+            let hub = HubName::parse(&hub.name)?;
+            let change = Change {
+                pause: Some(Some(pause.clone())),
+                ..Change::default()
+            };
+            let base = None;
+            commands.extend(is_chosen(&hub).then_some(Command::ChangeQueues { hub, base, change }));
+        }
+        Ok(())
+    }
+
+    /// Draws the id of a cluster with these contents.
+    pub(crate) fn new_cluster_id(&self, machine: &Machine) -> [u8; 16] {
+        let mut id = [0; 16];
+        machine.randomness.fill(&mut id);
+        first_start::name_backup(&mut id, self.fingerprint);
+        id
+    }
+}
+
+/// Where the rows are.
+pub(crate) enum RowsAt {
+    /// In the files of a backup in this directory.
+    Files(PathBuf, Vec<manifest::Partition>),
+    /// In a closed store on the disk of the data directory. It is moved.
+    Store(PathBuf),
+}
+
+/// A cluster that is to be created.
+pub(crate) struct NewCluster<'a> {
+    pub(crate) id: [u8; 16],
+    pub(crate) contents: &'a Contents,
+    pub(crate) rows: RowsAt,
+    /// The number of partitions with which it is formed; without one, it gets those of the contents, with their splits.
+    pub(crate) partitions: Option<u32>,
+    /// The cluster that it takes over from, and that its backup job has to tell so.
+    pub(crate) predecessor: Option<&'a str>,
+}
+
+impl NewCluster<'_> {
+    /// Creates it in a data directory. After an error, that has no data.
+    pub(crate) async fn create(
+        self,
+        restoring: Restoring,
+        config: &Config,
+        machine: &Machine,
+    ) -> anyhow::Result<()> {
+        let mut alone = config.clone();
+        alone.node.data_dir = restoring.draft();
+        alone.cluster.peers.clear();
+        alone.cluster.partitions = self
+            .partitions
+            .unwrap_or(self.contents.map.first().get().into());
+        alone.cluster.replicas = self.contents.replicas;
+        let draft = Scratch(restoring.draft());
+        self.fill(&alone, machine).await?;
+        draft.keep();
+        Ok(restoring.finish()?)
+    }
+
+    /// Creates it in an empty directory.
+    async fn fill(self, config: &Config, machine: &Machine) -> anyhow::Result<()> {
+        let (contents, keeps_splits) = (self.contents, self.partitions.is_none());
+        check_release(contents.rows_format, config)?;
+        let mut data = DataDir::open(&config.node.data_dir, machine.fresh_directory())?;
+        if let Some(predecessor) = self.predecessor {
+            data.predecessor_file().replace(predecessor.as_bytes())?;
+        }
+        let endpoints = Endpoints {
+            peers: Box::new(NoPeerPort),
+            clients: config.listen.grpc.clone(),
         };
-        read().with_context(|| dir.display().to_string())
-    }
-}
-
-/// Restores `backup` into the configured data directory, which must have no data. After an error, it still has none.
-/// The new cluster is formed with this number of `partitions`; without one, it gets those of the backup, with their splits.
-pub async fn restore(
-    backup: &Backup,
-    partitions: Option<u32>,
-    config: &Config,
-    machine: &Machine,
-) -> anyhow::Result<()> {
-    let manifest = &backup.manifest;
-    ensure!(
-        manifest.rows_format == EARLIER_ROWS_FORMAT
-            || config.node.compatible_with == Release::Current,
-        "the backup was taken after the upgrade to release {}, so earlier releases cannot use it; remove node.compatible_with, or restore an older backup",
-        manifest.version
-    );
-    let restoring = Restoring::begin(&config.node.data_dir)?;
-    let mut alone = config.clone();
-    alone.node.data_dir = restoring.draft();
-    alone.cluster.peers.clear();
-    alone.cluster.partitions = partitions.unwrap_or(backup.map.first().get().into());
-    alone.cluster.replicas = manifest.cluster.replicas;
-    match fill(backup, partitions.is_none(), &alone, machine).await {
-        Ok(()) => Ok(restoring.finish()?),
-        Err(error) => {
-            // If this fails too, the next restore removes the rest.
-            drop(restoring.abandon());
-            Err(error)
+        let mut spec = membership::cluster_spec(config, &*machine.randomness)?;
+        spec.cluster_id = self.id;
+        let (old, count) = (contents.map.clone(), spec.partitions);
+        let is_divided = !keeps_splits && old != count.into();
+        let (member, port) =
+            membership::become_member(config, &mut data, endpoints, spec, machine).await?;
+        let old_dir = config.node.data_dir.join(OLD_PARTITIONS);
+        if let RowsAt::Store(dir) = &self.rows {
+            let to = if is_divided {
+                old_dir.clone()
+            } else {
+                data.state_dir()
+            };
+            std::fs::rename(dir, to).with_context(|| format!("cannot move {}", dir.display()))?;
         }
+        let files = Files::open(config, &data, &member, machine, None).await?;
+        let (store, node, disk) = (
+            files.store.clone(),
+            member.identity.node,
+            machine.disk.clone(),
+        );
+        let storage = storage_config(config, &machine.memory, old.count());
+        let rows = self.rows;
+        let imported = files.blocking.run(move || {
+            if !is_divided {
+                return prepare(&*store, &rows, &old, node);
+            }
+            let as_backed_up = disk.open_store(&old_dir, &storage)?;
+            prepare(&*as_backed_up, &rows, &old, node)?;
+            repartition(&*as_backed_up, &old, &*store, count)?;
+            drop(as_backed_up);
+            Ok(std::fs::remove_dir_all(&old_dir)?)
+        });
+        imported.await??;
+        data.note_log()?;
+        if contents.rows_format > EARLIER_ROWS_FORMAT {
+            data.format_raiser().raise()?;
+        }
+
+        let components = Components::of(config, machine);
+        let parts = MetaParts {
+            log: files.wal.group(meta::GROUP),
+            connections: member.connect(port, &components)?,
+            hosting: Arc::new(LeaderOps::new(machine, &data)),
+        };
+        let meta = member.join_meta(&components, &data, parts, machine).await?;
+        let catalog = membership::first_catalog(&meta).await?;
+        let made = fill_catalog(&meta, contents, keeps_splits).await;
+        meta.stop().await;
+        drop((catalog, meta, member));
+        made?;
+        let closed = files.closed();
+        files.close().await?;
+        // The same process may open them again.
+        closed.await;
+        Ok(())
     }
 }
 
-fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
-    let format = manifest.rows_format;
+/// Fails if the node has to stay compatible with a release that cannot read rows of this format.
+pub(crate) fn check_release(rows_format: u32, config: &Config) -> anyhow::Result<()> {
     ensure!(
-        (EARLIER_ROWS_FORMAT..=ROWS_FORMAT).contains(&format),
-        "the backup has rows of format {format}, but this binary reads formats up to {ROWS_FORMAT}; restore it with release {}",
-        manifest.version
+        rows_format == EARLIER_ROWS_FORMAT || config.node.compatible_with == Release::Current,
+        "the backup was taken after the upgrade to release 0.3, or is to be paused, so earlier releases cannot use it; remove node.compatible_with, or restore an older backup"
     );
-    match backup::problems(dir, manifest).first() {
-        None => Ok(()),
-        Some(first) => bail!("the backup is incomplete or damaged: {first}"),
-    }
+    Ok(())
 }
 
-/// Returns the partitions of a backup. The newest one knows all splits, and its own row is the first in its file.
-fn map_of(dir: &Path, manifest: &Manifest) -> anyhow::Result<PartitionMap> {
-    let newest = manifest
-        .partitions
-        .last()
-        .context("the backup has no partition")?;
-    let first = RowReader::new(BufReader::new(File::open(dir.join(&newest.file.name))?)).next()?;
-    let (_, row) = first
-        .filter(|(key, _)| key == keys::PARTITION)
-        .context("the row with the partition's metadata is missing")?;
-    let map = decode_partition_row(row.into())?.state.map;
-    ensure!(
-        u32::from(map.count()) == manifest.cluster.partitions,
-        "its rows are those of a cluster with {} partitions",
-        map.count()
-    );
-    Ok(map)
-}
-
-/// Creates a cluster in an empty directory, with the content of the backup.
-async fn fill(
-    backup: &Backup,
-    keeps_splits: bool,
+/// Opens the store in `dir` that a replay fills.
+pub(crate) fn open_store(
+    dir: &std::path::Path,
     config: &Config,
     machine: &Machine,
-) -> anyhow::Result<()> {
-    let manifest = &backup.manifest;
-    let mut data = DataDir::open(&config.node.data_dir, machine.fresh_directory())?;
-    let endpoints = Endpoints {
-        peers: Box::new(NoPeerPort),
-        clients: config.listen.grpc.clone(),
-    };
-    let mut spec = membership::cluster_spec(config, &*machine.randomness)?;
-    let (old, count) = (backup.map.clone(), spec.partitions);
-    first_start::name_backup(&mut spec.cluster_id, manifest.fingerprint());
-    let (member, port) =
-        membership::become_member(config, &mut data, endpoints, spec, machine).await?;
-    let files = Files::open(config, &data, &member, machine, None).await?;
-    let (from, partitions) = (backup.dir.clone(), manifest.partitions.clone());
-    let (store, node) = (files.store.clone(), member.identity.node);
-    let (disk, dir) = (
-        machine.disk.clone(),
-        config.node.data_dir.join(OLD_PARTITIONS),
-    );
+) -> anyhow::Result<Arc<dyn Store>> {
+    crate::data_dir::create(dir)?;
     let storage = storage_config(config, &machine.memory, 0);
-    let imported = files.blocking.run(move || {
-        if keeps_splits || old == count.into() {
-            return import_all(&*store, &from, &partitions, node);
-        }
-        let as_backed_up = disk.open_store(
-            &dir,
-            &longhaul_storage::Config {
-                first_partitions: old.count(),
-                ..storage
-            },
-        )?;
-        import_all(&*as_backed_up, &from, &partitions, node)?;
-        repartition(&*as_backed_up, &old, &*store, count)?;
-        drop(as_backed_up);
-        Ok(std::fs::remove_dir_all(&dir)?)
-    });
-    imported.await??;
-    data.note_log()?;
-    if manifest.rows_format > EARLIER_ROWS_FORMAT {
-        data.format_raiser().raise()?;
-    }
-
-    let components = Components::of(config, machine);
-    let parts = MetaParts {
-        log: files.wal.group(meta::GROUP),
-        connections: member.connect(port, &components)?,
-        hosting: Arc::new(LeaderOps::new(machine, &data)),
-    };
-    let meta = member.join_meta(&components, &data, parts, machine).await?;
-    let catalog = membership::first_catalog(&meta).await?;
-    let made = fill_catalog(&meta, backup, keeps_splits).await;
-    meta.stop().await;
-    drop((catalog, meta, member));
-    made?;
-    files.close().await
+    Ok(machine.disk.open_store(dir, &storage)?)
 }
 
-fn import_all(
-    store: &dyn Store,
-    backup: &Path,
-    partitions: &[manifest::Partition],
-    node: NodeId,
-) -> anyhow::Result<()> {
+/// Gives `store` the rows, and each partition the log position and the members of a new Raft group.
+fn prepare(store: &dyn Store, at: &RowsAt, map: &PartitionMap, node: NodeId) -> anyhow::Result<()> {
+    if let RowsAt::Files(dir, partitions) = at {
+        from_files::import_all(store, dir, partitions)?;
+    }
     let first = initial_state(BTreeSet::from([node]));
-    for partition in partitions {
-        let id = PartitionId(u16::try_from(partition.copy.id)?);
+    for id in map.all() {
         let rows = store.partition(id)?;
-        let path = backup.join(&partition.file.name);
-        import(&*rows, &path, id, &first).with_context(|| path.display().to_string())?;
+        let row = rows.get(keys::PARTITION)?;
+        let row =
+            row.with_context(|| format!("the row with the metadata of partition {id} is missing"))?;
+        let mut row = decode_partition_row(row)?;
+        ensure!(
+            row.state.id == id,
+            "partition {id} has the rows of partition {}",
+            row.state.id
+        );
+        row.applied = first.position.map(|it| Position {
+            term: it.term,
+            index: it.index,
+        });
+        row.membership.clone_from(&first.membership);
+        (row.state.seal, row.state.upload) = (Seal::Open, None);
+        let mut batch = RowBatch::default();
+        batch.put_with(keys::PARTITION, |out| put_partition_row(&row, out));
+        rows.write(batch)?;
         rows.flush()?;
     }
     Ok(())
 }
 
-/// Writes the rows of one file. Replaces their log position and membership with those of a new Raft group.
-fn import(rows: &dyn Rows, path: &Path, id: PartitionId, first: &Applied) -> anyhow::Result<()> {
-    let mut reader = RowReader::new(BufReader::with_capacity(1 << 20, File::open(path)?));
-    let mut batch = RowBatch::default();
-    let mut found = false;
-    while let Some((key, value)) = reader.next()? {
-        if key == keys::PARTITION {
-            found = true;
-            let mut row = decode_partition_row(Bytes::from(value))?;
-            ensure!(
-                row.state.id == id,
-                "the file has the rows of partition {}",
-                row.state.id
-            );
-            row.applied = first.position.map(|it| Position {
-                term: it.term,
-                index: it.index,
-            });
-            row.membership.clone_from(&first.membership);
-            batch.put_with(&key, |out| put_partition_row(&row, out));
-        } else {
-            batch.put(&key, &value);
-        }
-        if batch.bytes() >= BATCH_BYTES {
-            rows.write(std::mem::take(&mut batch))?;
-        }
-    }
-    ensure!(found, "the row with the partition's metadata is missing");
-    Ok(rows.write(batch)?)
-}
-
-async fn fill_catalog(meta: &Meta, backup: &Backup, keeps_splits: bool) -> anyhow::Result<()> {
-    make_hubs(meta, &backup.manifest.hubs).await?;
-    for command in backup.keys_and_settings.iter().flatten() {
+async fn fill_catalog(meta: &Meta, contents: &Contents, keeps_splits: bool) -> anyhow::Result<()> {
+    make_hubs(meta, &contents.hubs).await?;
+    for command in contents.keys_and_settings.iter().flatten() {
         decide(meta, command.clone()).await?;
     }
-    if keeps_splits && !backup.map.parents().is_empty() {
-        decide(meta, Command::RestoreSplits(backup.map.parents().to_vec())).await?;
+    let parents = contents.map.parents();
+    if keeps_splits && !parents.is_empty() {
+        decide(meta, Command::RestoreSplits(parents.to_vec())).await?;
     }
     Ok(())
 }

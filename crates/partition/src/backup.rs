@@ -1,8 +1,12 @@
-//! Support for backups: a view of a partition's rows, and a way to pause its outbox meanwhile.
+//! Support for backups: a view of a partition's rows, a way to pause its outbox meanwhile, and the progress of its upload.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use longhaul_engine::Tables;
+use longhaul_engine::seal::Seal;
+use longhaul_engine::upload::UploadMark;
 use longhaul_storage::RowsView;
+use longhaul_types::PartitionId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -62,7 +66,39 @@ impl Drop for UnderWay<'_> {
     }
 }
 
+/// The state of a replica that the continuous backup needs, as of one entry.
+#[derive(Clone, Debug)]
+pub struct BackupState {
+    /// Index of that entry.
+    pub applied: u64,
+    /// The partitions that were split off this one.
+    pub children: Vec<PartitionId>,
+    /// Whether it accepts changes.
+    pub seal: Seal,
+    /// The progress of the upload that was last noted.
+    pub upload: Option<UploadMark>,
+}
+
 impl Partition {
+    /// Returns whether this replica accepts changes, as of its last applied entry.
+    #[must_use]
+    pub fn seal(&self) -> Seal {
+        self.shared.core.lock().tables.partition().seal
+    }
+
+    /// Returns the state as of the last applied entry.
+    #[must_use]
+    pub fn backup_state(&self) -> BackupState {
+        let core = self.shared.core.lock();
+        let state = core.tables.partition();
+        BackupState {
+            applied: core.tables.applied().map_or(0, |it| it.index),
+            children: state.map.children(state.id).collect(),
+            seal: state.seal,
+            upload: state.upload.clone(),
+        }
+    }
+
     /// Pauses the outbox until this time, which replaces the time of an earlier call. A replica that does not lead
     /// remembers the pause, too, so that it outlasts a change of leaders.
     pub fn hold_shipping(&self, until: Instant) {

@@ -33,7 +33,6 @@ impl CompletionGuard {
     }
 
     /// Returns the lease.
-    #[cfg(test)]
     pub(crate) fn lease(&self) -> LeaseId {
         self.lease
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
+use longhaul_engine::seal::Seal;
 use longhaul_engine::{Entity, InstanceKey, Now, Status, TableFault, Tables};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
 
@@ -31,6 +32,8 @@ pub struct Inspection {
     pub awaited: Vec<Awaited>,
     /// Number of further entries that were left out of `awaited`.
     pub more: u64,
+    /// Whether the partition hands out no work, because it is sealed or being sealed.
+    pub is_sealed: bool,
 }
 
 /// The relevant part of the stored record of an instance or entity.
@@ -112,6 +115,7 @@ impl Partition {
                 timers: &leader.timers,
                 node,
                 now,
+                is_sealed: tables.partition().seal != Seal::Open,
             };
             if key.id.is_entity() {
                 let entity = tables.entity(key)?;
@@ -182,6 +186,7 @@ struct Here<'a> {
     timers: &'a Timers,
     node: NodeId,
     now: Now,
+    is_sealed: bool,
 }
 
 impl Here<'_> {
@@ -266,6 +271,7 @@ impl Here<'_> {
                 }),
             awaited,
             more,
+            is_sealed: self.is_sealed,
         }
     }
 
@@ -292,6 +298,7 @@ impl Here<'_> {
             work: self.in_real_time(self.dispatcher.turn_standing(key, self.node)),
             awaited: Vec::new(),
             more: 0,
+            is_sealed: self.is_sealed,
         }
     }
 }

@@ -49,6 +49,7 @@ mod transfer;
 mod waiters;
 mod worker_streams;
 
+pub use backup::BackupState;
 pub use blobs::NeededBlobs;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
 pub use computed::{Answering, ComputedOutcome, Next};

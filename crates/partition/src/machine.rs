@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::FutureExt;
+use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, Reply, Tables, apply};
 use longhaul_replication::{
     Applied, Checkpoint, GroupLog, Machine, MachineFault, Position, Relief, Snapshot, StagedState,
@@ -126,7 +127,7 @@ impl Machine for PartitionMachine {
             .commands
             .add(count, self.shared.clock.now().since(batch.now.at));
         let mut notifications = Notifications::default();
-        let mut answers = Vec::new();
+        let (mut answers, mut is_unsealed) = (Vec::new(), false);
         let mut digest = apply_digest::ApplyDigest::default();
         {
             let mut core = self.shared.core.lock();
@@ -148,6 +149,8 @@ impl Machine for PartitionMachine {
                 let target = CommandTarget::of(&command)
                     .before(tables)
                     .map_err(MachineFault::new)?;
+                let refusal = tables.partition().seal.refusal(&command);
+                is_unsealed |= is_unsealing(&command);
                 let outcome = apply(tables, batch.now, command).map_err(MachineFault::new)?;
                 digest
                     .add(&target, &outcome, tables)
@@ -165,7 +168,12 @@ impl Machine for PartitionMachine {
                         .map_err(MachineFault::new)?;
                 }
                 if let Some(Some(caller)) = callers.next() {
-                    answers.push((caller, outcome.reply));
+                    let answer = match (refusal, outcome.reply) {
+                        (Some(reason), _) => Err(ProposeError::NotApplied(reason)),
+                        (None, Reply::Moved) => Err(ProposeError::Moved),
+                        (None, reply) => Ok(reply),
+                    };
+                    answers.push((caller, answer));
                 }
             }
             if let Some(leader) = leader.as_mut().filter(|_| mine) {
@@ -188,15 +196,14 @@ impl Machine for PartitionMachine {
         }
         self.metrics.entries.increment(1);
         self.metrics.commands.increment(count);
-        for (caller, reply) in answers {
+        for (caller, answer) in answers {
             // The caller may have gone.
-            drop(caller.send(if reply == Reply::Moved {
-                Err(ProposeError::Moved)
-            } else {
-                Ok(reply)
-            }));
+            drop(caller.send(answer));
         }
         self.shared.wake(notifications);
+        if is_unsealed {
+            self.shared.wake_more(usize::MAX);
+        }
         Ok(())
     }
 
@@ -289,6 +296,13 @@ impl Machine for PartitionMachine {
             "installed a snapshot of another replica"
         );
         Ok(())
+    }
+}
+
+fn is_unsealing(command: &Command) -> bool {
+    match command {
+        Command::Once { command, .. } => is_unsealing(command),
+        command => matches!(command, Command::Seal(Seal::Open)),
     }
 }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event::{self, Executed};
+use longhaul_engine::seal::Seal;
 use longhaul_engine::turn::{Answer, decide, fail};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, TableFault, Tables};
 use longhaul_replication::Group;
@@ -90,7 +91,11 @@ impl Partition {
         )))
     }
 
-    pub(crate) async fn barrier(&self) -> Result<(), ReadError> {
+    /// Waits until this replica has applied everything that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// [`ReadError`], also if it does not lead.
+    pub async fn barrier(&self) -> Result<(), ReadError> {
         use longhaul_replication::ReadError as Failure;
         self.group
             .read_barrier()
@@ -157,7 +162,16 @@ impl Partition {
         guard: CompletionGuard,
     ) -> Result<bool, ProposeError> {
         // Waits for free space even if the disk is full, because the worker would otherwise run the item again.
-        let is_applied = self.submit(command).await? != Reply::Stale;
+        let is_applied = match self.submit(command).await {
+            // The item is offered again if the cluster is unsealed, long after the worker has given up.
+            Err(sealed @ ProposeError::NotApplied(_)) if self.seal() > Seal::Draining => {
+                let lease = guard.lease();
+                drop(guard);
+                self.abandon(lease, AbandonDelay::Backoff);
+                return Err(sealed);
+            }
+            outcome => outcome? != Reply::Stale,
+        };
         if is_applied {
             guard.applied();
         } else {
@@ -549,6 +563,9 @@ impl Partition {
         };
         let mut nonce = || fresh_number(&*self.shared.randomness);
         let claimed = self.shared.with_leader(|leader, tables, notifications| {
+            if tables.partition().seal != Seal::Open {
+                return Ok(Default::default());
+            }
             let served = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
             leader.reconsider_released(tables, request.now, notifications)?;
             let Overlong { held, ended } = leader.dispatcher.take_overlong();

@@ -171,6 +171,9 @@ impl Proposer {
         let Some(leader) = leader else {
             return Err(self.not_leader());
         };
+        if let Some(reason) = tables.partition().seal.refusal(command) {
+            return Err(ProposeError::NotApplied(reason));
+        }
         let config = &self.shared.config;
         self.inbox_limit
             .admit(tables, self.number, command, config.pending_events_max)?;

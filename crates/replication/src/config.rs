@@ -28,6 +28,8 @@ pub struct GroupConfig {
     /// Whether a leader keeps the entries that another replica still needs, until it has them or
     /// [`Group::give_up_hold`](crate::Group::give_up_hold) is called.
     pub holds_log: bool,
+    /// Whether a replica that starts keeps its whole log, until [`Group::keep_for_backup`](crate::Group::keep_for_backup) is called.
+    pub has_backup: bool,
     /// The thread on which checkpoints are written.
     pub checkpoint_thread: BlockingThread,
 }
@@ -68,6 +70,7 @@ impl Default for GroupConfig {
             entries_per_message_max: 64,
             keeps_log: true,
             holds_log: false,
+            has_backup: false,
             checkpoint_thread: BlockingThread::Pool,
         }
     }

@@ -1,5 +1,6 @@
 //! One replica of a group: propose, read, follow leadership, checkpoint, stop.
 
+mod backup;
 mod full_disk;
 mod held_log;
 mod members;
@@ -23,6 +24,7 @@ use tokio::{
     time::Instant,
 };
 
+pub use self::backup::read_commands;
 pub use self::members::{ChangeError, Membership};
 use self::read_index::ReadIndexBatches;
 use crate::{
@@ -66,6 +68,8 @@ struct Replica {
     holds_log: bool,
     /// Index up to which the log is purged once no other replica needs it.
     purgeable: parking_lot::Mutex<Option<u64>>,
+    /// See [`Group::keep_for_backup`].
+    kept_after: parking_lot::Mutex<u64>,
     snapshots: SentSnapshots,
     catching_up: parking_lot::Mutex<CatchingUp>,
 }
@@ -302,6 +306,7 @@ impl Group {
             keeps_log: config.keeps_log,
             holds_log: config.holds_log,
             purgeable: parking_lot::Mutex::default(),
+            kept_after: parking_lot::Mutex::new(if config.has_backup { 0 } else { u64::MAX }),
             snapshots,
             catching_up: parking_lot::Mutex::new(CatchingUp::NotBegun),
         })))
@@ -516,13 +521,14 @@ impl Group {
     }
 
     /// Allows the log to be purged up to a position that [`Group::checkpoint`] has returned, also with
-    /// [`GroupConfig::keeps_log`] or [`GroupConfig::holds_log`].
+    /// [`GroupConfig::keeps_log`] or [`GroupConfig::holds_log`]. Entries that a backup needs stay.
     ///
     /// # Errors
     /// The replica has stopped.
     pub async fn purge(&self, upto: Option<Position>) -> Result<(), Stopped> {
         let Some(upto) = upto else { return Ok(()) };
-        let purged = self.0.raft.trigger().purge_log(upto.index).await;
+        let upto = upto.index.min(self.kept_after());
+        let purged = self.0.raft.trigger().purge_log(upto).await;
         purged.map_err(|_| Stopped)
     }
 

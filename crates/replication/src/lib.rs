@@ -39,7 +39,7 @@ pub use config::{BlockingThread, GroupConfig};
 pub use fault::{GroupFault, OnFault, RolledBack};
 pub use group::{
     ChangeError, Group, GroupSetup, Membership, Progress, ProposeError, ReadError, StartError,
-    Stopped,
+    Stopped, read_commands,
 };
 pub use leadership::Leadership;
 pub use longhaul_wal::{GroupId, GroupLog};

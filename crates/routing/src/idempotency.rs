@@ -34,8 +34,9 @@ fn needs_request_id(command: &Command) -> bool {
         // An entity remembers only a few ids of requests, and other signals may arrive between the attempts.
         | Command::SignalEntity { .. }
         | Command::Send(_)
-        // A repetition could undo a later call that has switched purging on or off.
+        // A repetition could undo a later call that has switched purging or the seal on or off.
         | Command::Blobs { .. }
+        | Command::Seal(_)
         // The repetition finds nothing to delete, but the caller needs the count of the first attempt.
         | Command::Purge { .. } => true,
         // These commands contain the number of a turn, batch or message, by which repetitions are recognised.
@@ -52,6 +53,7 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::FireTimers(_)
         | Command::EndTerminating(_)
         | Command::RaiseFeatureLevel(_)
+        | Command::NoteUpload(_)
         | Command::Route(_)
         | Command::Split { .. }
         | Command::Once { .. } => false,

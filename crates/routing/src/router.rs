@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use longhaul_engine::InstanceKey;
+use futures::future::join_all;
+use longhaul_engine::seal::Seal;
+use longhaul_engine::{Command, InstanceKey};
 use longhaul_partition::{LeaseId, Partitions, Randomness, WorkKind, WorkerStreams};
 use longhaul_peer::{Class, Contact, Links, RpcEndpoint, RpcSetup, WeakRpcEndpoint};
 use longhaul_types::{HubId, NodeId, PartitionId};
@@ -226,6 +228,20 @@ impl Router {
             partition.remove_hub(hub).await?;
         }
         Ok(())
+    }
+
+    /// Sets the seal of all partitions that this node knows.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: some may have it.
+    pub async fn set_seal(&self, seal: Seal) -> Result<(), ProposeError> {
+        let all = self.0.partitions.map().all().map(|id| async move {
+            self.partition(id)
+                .propose(Command::Seal(seal))
+                .await
+                .map(drop)
+        });
+        join_all(all).await.into_iter().collect()
     }
 }
 

@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod mentions;
+mod recovery;
 mod reference;
 
 use std::path::PathBuf;
@@ -12,6 +13,7 @@ use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use longhaul_auth::Role;
 use longhaul_bench::BenchArgs;
+use longhaul_bucket::Bucket;
 use longhaul_cli::WatchedHub;
 use longhaul_cli::kubernetes;
 use longhaul_cli::manage::{
@@ -30,6 +32,7 @@ use longhaul_types::HubName;
 
 use crate::kubernetes_credentials::CredentialsArgs;
 
+pub use recovery::{RecoverArgs, RestoreArgs, StandbyCommand, StandbyPlace, StandbyRunArgs};
 pub use reference::reference_page;
 
 /// The version, and the abbreviated id of the commit that this binary was built from.
@@ -90,11 +93,18 @@ pub enum Command {
     /// List and split partitions, or move their leadership
     #[command(subcommand)]
     Partition(PartitionCommand),
-    /// Back up a running cluster into a directory, or verify a backup
+    /// Take, list and verify backups, and show how far the continuous one has got
     #[command(subcommand)]
     Backup(BackupCommand),
     /// Create a new cluster from a backup, with its keys; `longhaul server` then runs it, and the other nodes join
     Restore(RestoreArgs),
+    /// Follow the continuous backup of a cluster at another site, and take over from it
+    #[command(subcommand)]
+    Standby(StandbyCommand),
+    /// Create a new cluster from the data of the last nodes, after a majority has lost its data
+    ///
+    /// Stop all nodes first. The command says what may be missing, and asks before it changes anything.
+    Recover(RecoverArgs),
     /// Run the hooks of pods in Kubernetes
     #[command(subcommand)]
     Kubernetes(KubernetesCommand),
@@ -257,27 +267,6 @@ pub struct DevArgs {
     pub node: NodeArgs,
 }
 
-/// Arguments of `longhaul restore`.
-#[derive(Debug, Args)]
-pub struct RestoreArgs {
-    /// Directory of the backup; with several backups of `backup create --keep`, the newest is restored
-    #[arg(value_name = "DIR", value_parser = longhaul_backup::parse_directory)]
-    pub backup: PathBuf,
-
-    /// Do nothing if this node has data, if another node of `cluster.peers` restores the backup, or if one of them belongs
-    /// to a cluster already; to run before each start of a node
-    #[arg(long)]
-    pub if_new: bool,
-
-    /// Number of partitions of the new cluster, a power of two up to 1024 [default: that of the backup]
-    #[arg(long, value_name = "N", value_parser = partition_count)]
-    pub partitions: Option<u32>,
-
-    /// The first node of the new cluster
-    #[command(flatten)]
-    pub node: NodeArgs,
-}
-
 /// Arguments of every node.
 #[derive(Debug, Args)]
 pub struct NodeArgs {
@@ -339,7 +328,7 @@ impl ConfigArgs {
         Ok(loaded)
     }
 
-    /// Checks the configuration, and the certificate files that it names. Returns the problems of certificates with which a
+    /// Checks the configuration, and the certificate files that it names. Returns the problems of certificates and the bucket with which a
     /// node still starts.
     ///
     /// # Errors
@@ -355,7 +344,18 @@ impl ConfigArgs {
         let clock = Arc::new(SystemClock);
         Gate::new(loaded.config.auth.clone(), clock).context("a file of the section [auth]")?;
         let findings = CertificateWatch::load(&loaded.config)?.findings(&SystemClock);
-        Ok(findings.into_iter().map(|it| it.what).collect())
+        let backup = &loaded.config.backup;
+        let of_bucket = backup
+            .url
+            .0
+            .iter()
+            .filter_map(|url| Bucket::check(url, &backup.access()).err());
+        let of_bucket = of_bucket.map(|error| format!("it has no backup: {error}"));
+        Ok(findings
+            .into_iter()
+            .map(|it| it.what)
+            .chain(of_bucket)
+            .collect())
     }
 }
 

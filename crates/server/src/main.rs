@@ -4,11 +4,14 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser};
+use longhaul_backup::Place;
 use longhaul_cli::{kubernetes, manage, operate, probe};
 use longhaul_server::args::{
     Cli, ClusterCommand, Command, ConfigCommand, KubernetesCommand, VERSION,
 };
-use longhaul_server::{cluster_init, kubernetes_credentials, restore_command, run};
+use longhaul_server::{
+    cluster_init, kubernetes_credentials, recover_command, restore_command, run, standby_command,
+};
 
 /// Buffers are often allocated on one thread and freed on another. With glibc's malloc, this causes contention and
 /// memory that is never returned to the system.
@@ -50,7 +53,16 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Node(command) => return operate::run(operate::Command::Node(command)),
         Command::Partition(command) => return operate::run(operate::Command::Partition(command)),
-        Command::Backup(command) => return operate::run(operate::Command::Backup(command)),
+        Command::Backup(command) => {
+            if let operate::BackupCommand::Verify(args) = &command
+                && let Place::Bucket(url) = &args.place
+            {
+                return restore_command::verify(url, args);
+            }
+            return operate::run(operate::Command::Backup(command));
+        }
+        Command::Standby(command) => return standby_command::run(&command),
+        Command::Recover(args) => return recover_command::run(&args),
         Command::Restore(args) => return restore_command::run(&args),
         Command::Kubernetes(KubernetesCommand::Credentials(args)) => {
             return kubernetes_credentials::run(&args);

@@ -1,16 +1,42 @@
-//! `longhaul restore`.
+//! `longhaul restore`, and `longhaul backup verify` for a bucket, which is a restore into a temporary directory.
 
 use std::io::Write;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
-use anyhow::bail;
-use longhaul_backup as backup;
+use anyhow::{Context, bail};
+use longhaul_backup::in_bucket::{Millis, Source, choose, find_all};
+use longhaul_backup::{self as backup, Place};
+use longhaul_bucket::{Bucket, Location};
+use longhaul_cli::operate::{self, BackupChoice, VerifyArgs};
 use longhaul_cluster::catalog::Command;
 use longhaul_config::{Config, Loaded, Origin};
+use longhaul_limiter::Pause;
 use longhaul_node::Machine;
-use longhaul_node::restore::{Backup, if_new, restore};
+use longhaul_node::restore::{Backup, Contents, Replayed, if_new, restore};
+use longhaul_replay::Progress;
+use serde_json::json;
 
 use crate::args::RestoreArgs;
+use crate::http_api;
+
+/// Time between two lines about the progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The last lines of a command that has created a cluster.
+pub(crate) const NEXT_STEPS: &str = "start this node with `longhaul server` and the same settings, and the others with empty data \
+                                     directories; they join it and get replicas";
+
+/// Runs a future on a runtime of its own. The future may block, because requests run on other threads.
+pub(crate) fn block_on<T>(future: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()?;
+    let outcome = runtime.block_on(future);
+    // A request to a directory that hangs never ends.
+    runtime.shutdown_background();
+    outcome
+}
 
 /// Runs `longhaul restore`. Must be called outside of any async runtime.
 ///
@@ -19,28 +45,182 @@ use crate::args::RestoreArgs;
 pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     let loaded = args.node.load(Config::server())?;
     loaded.print_warnings();
-    let machine = Machine::of_process(&loaded.config);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()?;
-    if args.if_new
-        && let Some(reason) = runtime.block_on(if_new::reason_against(&loaded.config))?
-    {
-        writeln!(std::io::stdout(), "nothing is restored: {reason}")?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    let backup = Backup::verified(&backup::chosen(&args.backup))?;
-    check_partitions(args, &backup, &loaded)?;
-    runtime.block_on(restore(&backup, args.partitions, &loaded.config, &machine))?;
-    let partitions = args
-        .partitions
-        .unwrap_or(backup.manifest.cluster.partitions);
-    std::io::stdout().write_all(summary(&backup, partitions, &loaded.config).as_bytes())?;
+    let (config, machine) = (&loaded.config, &Machine::of_process(&loaded.config));
+    let said = block_on(async {
+        if args.if_new
+            && let Some(reason) = if_new::reason_against(config).await?
+        {
+            return Ok(format!("nothing is restored: {reason}\n"));
+        }
+        match &args.backup {
+            Place::Directory(dir) => {
+                args.choice.check_for_directory()?;
+                let mut backup = Backup::verified(&backup::chosen(dir))?;
+                adapt(args, &mut backup.contents, &loaded, machine)?;
+                restore(&backup, args.partitions, config, machine).await?;
+                let origin = (&*backup.manifest.cluster.id, &*backup.manifest.taken_at);
+                Ok(summary(
+                    args,
+                    origin,
+                    &backup.contents,
+                    (OLD_KEYS, ""),
+                    config,
+                ))
+            }
+            Place::Bucket(url) => from_bucket(url, args, &loaded, machine).await,
+        }
+    })?;
+    std::io::stdout().write_all(said.as_bytes())?;
     Ok(ExitCode::SUCCESS)
 }
 
+const OLD_KEYS: &str = "as of the backup; revoke again what was revoked since";
+
+async fn from_bucket(
+    url: &Location,
+    args: &RestoreArgs,
+    loaded: &Loaded,
+    machine: &Machine,
+) -> anyhow::Result<String> {
+    let config = &loaded.config;
+    let bucket = args.choice.bucket.open_with(url, config.backup.access());
+    let (source, mut replayed) = replay((url, &bucket), &args.choice, config, machine).await?;
+    for damage in &replayed.passed {
+        eprintln!("warning: {damage}; the restore has done without it");
+    }
+    adapt(args, &mut replayed.contents, loaded, machine)?;
+    let (cluster, single) = source.origin();
+    let keys = match (replayed.has_old_keys, single) {
+        (true, _) => "not the newest, which are damaged; revoke again what was revoked lately",
+        (false, Some(_)) => OLD_KEYS,
+        (false, None) => "the newest in the bucket",
+    };
+    let again = match replayed.open_activities {
+        0 => String::new(),
+        count => {
+            format!("activities that had no result at that time and will run again: {count}\n")
+        }
+    };
+    let time = replayed.time.to_string();
+    let contents = replayed.finish(args.partitions, config, machine).await?;
+    Ok(summary(
+        args,
+        (cluster, &time),
+        &contents,
+        (keys, &again),
+        config,
+    ))
+}
+
+/// Replays the chosen backup into the configured data directory.
+async fn replay(
+    (url, bucket): (&Location, &Bucket),
+    choice: &BackupChoice,
+    config: &Config,
+    machine: &Machine,
+) -> anyhow::Result<(Source, Replayed)> {
+    let mut told = Instant::now();
+    let tell = move |progress| {
+        if told.elapsed() >= PROGRESS_INTERVAL {
+            told = Instant::now();
+            match progress {
+                Progress::Bases(done, all) => {
+                    eprintln!("loaded {} of {} MiB of rows", done >> 20, all >> 20)
+                }
+                Progress::Segments(done, all) => {
+                    eprintln!("replayed {done} of {all} objects of the log")
+                }
+            }
+        }
+    };
+    let replaying = async {
+        let all = find_all(bucket).await?;
+        let found = choose(&all, choice.cluster.as_deref(), choice.at)?;
+        let source = Source::open(bucket, &found.id).await?;
+        eprintln!("reading the backup {}", source.id);
+        let replayed = Replayed::of(source.clone(), choice.at, config, machine, tell).await;
+        let before = all
+            .iter()
+            .find(|it| it.promoted_to.as_ref() == Some(&found.id));
+        if let Some(before) = before.filter(|_| replayed.is_err()) {
+            eprintln!(
+                "this cluster has taken over from another one, whose times are restored with --cluster {}",
+                before.id
+            );
+        }
+        let replayed = replayed?;
+        anyhow::Ok((source, replayed))
+    };
+    replaying.await.with_context(|| url.to_string())
+}
+
+/// Runs `longhaul backup verify` for a bucket. Must be called outside of any async runtime.
+///
+/// # Errors
+/// The time cannot be restored, or an object that was read is damaged.
+pub fn verify(url: &Location, args: &VerifyArgs) -> anyhow::Result<ExitCode> {
+    let dir = tempfile::Builder::new()
+        .prefix("longhaul-verify-")
+        .tempdir();
+    let dir =
+        dir.context("cannot create a temporary directory; choose another place with TMPDIR")?;
+    let mut config = Config::server();
+    config.node.data_dir = dir.path().to_owned();
+    let (machine, began) = (Machine::of_process(&config), Instant::now());
+    let bucket = args.choice.bucket.open(url)?;
+    let (source, time, contents): (_, Millis, _) = block_on(async {
+        let (source, replayed) = replay((url, &bucket), &args.choice, &config, &machine).await?;
+        let time = replayed.time;
+        if !replayed.passed.is_empty() {
+            let lines = Vec::from_iter(replayed.passed.iter().map(ToString::to_string));
+            bail!("{url}: {}\n{time} can still be restored", lines.join("\n"));
+        }
+        Ok((
+            source,
+            time,
+            replayed.finish(None, &config, &machine).await?,
+        ))
+    })?;
+    let (cluster, count, took) = (
+        source.origin().0,
+        contents.map.count(),
+        began.elapsed().as_secs_f64(),
+    );
+    let said = format!(
+        "whole: {count} partitions of cluster {cluster} as of {time}, restored in {took:.1} s"
+    );
+    let result = json!({
+        "whole": true,
+        "cluster_id": cluster,
+        "taken_at": time.to_string(),
+        "version": source.description.release,
+        "partitions": count,
+        "seconds": took,
+    });
+    operate::print(args.output, said, result)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Checks the contents against the configuration, and pauses the task hubs if that is asked for.
+fn adapt(
+    args: &RestoreArgs,
+    contents: &mut Contents,
+    loaded: &Loaded,
+    machine: &Machine,
+) -> anyhow::Result<()> {
+    check_partitions(args, contents, loaded)?;
+    if args.paused {
+        let pause = Pause {
+            since: u64::try_from(machine.clock.now().seconds).unwrap_or(0),
+            reason: "restored with --paused".to_owned(),
+        };
+        contents.pause(&pause, http_api::is_shown)?;
+    }
+    Ok(())
+}
+
 /// Checks that the configuration fits the number of partitions with which the new cluster is formed.
-fn check_partitions(args: &RestoreArgs, backup: &Backup, loaded: &Loaded) -> anyhow::Result<()> {
+fn check_partitions(args: &RestoreArgs, backup: &Contents, loaded: &Loaded) -> anyhow::Result<()> {
     let (has, set) = (
         u32::from(backup.map.first().get()),
         loaded.config.cluster.partitions,
@@ -64,31 +244,36 @@ fn check_partitions(args: &RestoreArgs, backup: &Backup, loaded: &Loaded) -> any
     }
 }
 
-/// Returns what was restored, and what to do next.
-fn summary(backup: &Backup, partitions: u32, config: &Config) -> String {
-    let manifest = &backup.manifest;
-    let divided = match partitions == manifest.cluster.partitions {
-        true => String::new(),
-        false => format!("the new cluster has {partitions} partitions\n"),
+/// Returns what was restored, and what to do next. `notes` are the age of the keys, and further lines.
+fn summary(
+    args: &RestoreArgs,
+    (cluster, time): (&str, &str),
+    contents: &Contents,
+    (age, notes): (&str, &str),
+    config: &Config,
+) -> String {
+    let partitions = contents.map.count();
+    let divided = match args.partitions.filter(|it| *it != u32::from(partitions)) {
+        None => String::new(),
+        Some(partitions) => format!("the new cluster has {partitions} partitions\n"),
     };
-    let keys = match &backup.keys_and_settings {
+    let keys = match &contents.keys_and_settings {
         None => "this backup has no keys: create those of your programs again with `longhaul key create`".to_owned(),
         Some(commands) => {
             let count = |is_counted: fn(&&Command) -> bool| commands.iter().filter(is_counted).count();
             format!(
-                "keys: {}, lock-outs: {}, as of the backup; revoke again what was revoked since",
+                "keys: {}, lock-outs: {}, {age}",
                 count(|it| matches!(it, Command::PutKey(_))),
                 count(|it| matches!(it, Command::Revoke(_))),
             )
         }
     };
+    let paused = match args.paused {
+        true => "all task hubs are paused; resume each with `longhaul hub resume NAME`\n",
+        false => "",
+    };
     format!(
-        "restored {} partitions of cluster {} as of {} into {}\n{divided}{keys}\n\
-         start this node with `longhaul server` and the same settings, and the others with empty data directories; they join it \
-         and get replicas\n",
-        manifest.partitions.len(),
-        manifest.cluster.id,
-        manifest.taken_at,
+        "restored {partitions} partitions of cluster {cluster} as of {time} into {}\n{divided}{keys}\n{notes}{paused}{NEXT_STEPS}\n",
         config.node.data_dir.display()
     )
 }

@@ -73,7 +73,7 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
     } else {
         PlainGrpc::Off
     };
-    let ended = run(&loaded, data, plain_grpc, Duration::ZERO, |node| {
+    let ended = run(&loaded, data, plain_grpc, true, |node| {
         // Errors are ignored, because standard output may be closed.
         let banner = banner(node, &loaded.config, authority.clone());
         let _ = write!(std::io::stdout(), "{banner}");
@@ -94,27 +94,27 @@ pub fn server(args: &NodeArgs) -> anyhow::Result<ExitCode> {
         rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
             .context("cannot request a signal for the end of the parent process")?;
     }
-    // Nodes with the same parent process stop together, so there is no other node that clients could move to.
-    let linger = match args.with_parent {
-        true => Duration::ZERO,
-        false => LINGER,
-    };
     let ended = run(
         &loaded,
         DataPlace::Configured,
         PlainGrpc::Off,
-        linger,
+        args.with_parent,
         |_| {},
     );
     if matches!(ended, Ok(Ended::Removed)) && loaded.config.node.rejoin {
         // A new process begins with a new data directory, and releases everything that this one may still hold.
-        let program = std::env::current_exe().context("cannot start again")?;
-        let mut arguments = std::env::args_os();
-        let name = arguments.next().unwrap_or_else(|| "longhaul".into());
-        let error = Command::new(program).arg0(name).args(arguments).exec();
-        return Err(error).context("cannot start again");
+        return start_again();
     }
     ended.map(|_| ExitCode::SUCCESS)
+}
+
+/// Replaces the process by one with the same arguments. Returns only an error.
+pub(crate) fn start_again() -> anyhow::Result<ExitCode> {
+    longhaul_telemetry::log_queue::flush();
+    let program = std::env::current_exe().context("cannot start again")?;
+    let mut arguments = std::env::args_os();
+    let name = arguments.next().unwrap_or_else(|| "longhaul".into());
+    Err(Command::new(program).arg0(name).args(arguments).exec()).context("cannot start again")
 }
 
 /// Why a node has ended without an error.
@@ -129,7 +129,7 @@ fn run(
     loaded: &Loaded,
     data: DataPlace,
     plain_grpc: PlainGrpc,
-    linger: Duration,
+    is_for_development: bool,
     announce: impl FnOnce(&Server),
 ) -> anyhow::Result<Ended> {
     arenas::limit();
@@ -143,7 +143,13 @@ fn run(
         tracing::warn!("{warning}");
     }
     let setup = ServerSetup {
-        linger,
+        // Nodes for development stop together, so there is no other node that clients could move to.
+        linger: if is_for_development {
+            Duration::ZERO
+        } else {
+            LINGER
+        },
+        expects_backup: !is_for_development,
         ..ServerSetup::of_process(loaded, data, plain_grpc)?
     };
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -51,6 +51,8 @@ pub struct ServerSetup {
     /// How long a stopping server waits for its last checkpoint, and for its files to close. Without that checkpoint, the next
     /// start only reads more of the log. But the same process cannot open the files again before they are closed.
     pub close_timeout: Duration,
+    /// Whether health notes that the cluster has no backup. One for development needs none.
+    pub expects_backup: bool,
 }
 
 impl ServerSetup {
@@ -71,6 +73,7 @@ impl ServerSetup {
             metrics: MetricsPage::of_process()?,
             linger: Duration::ZERO,
             close_timeout: CLOSE_TIMEOUT,
+            expects_backup: false,
         })
     }
 }
@@ -116,7 +119,13 @@ impl Server {
             let of_node = second_cluster.findings().into_iter().chain(ignored.clone());
             of_gateway().into_iter().chain(of_node).collect()
         };
-        let admin = Admin::start(config, &node, &data, Arc::new(findings));
+        let admin = Admin::start(
+            config,
+            &node,
+            &data,
+            Arc::new(findings),
+            setup.expects_backup,
+        );
         let api = ServedApi::start(config, &node, &gateway, &admin, service.clone());
 
         let scaler = admin.scaler_routes(config, &node, gateway.stopping.clone());

@@ -8,6 +8,7 @@
 //! Decoded payloads and texts are slices of the input and keep it in memory. Only this module knows the formats. Tests
 //! compare them with the golden bytes in `testdata/`.
 
+mod backup_state;
 #[cfg(test)]
 mod bad_input;
 mod blobs;

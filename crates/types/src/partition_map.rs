@@ -105,6 +105,12 @@ impl PartitionMap {
             .zip((self.0.first.get()..).map(PartitionId))
     }
 
+    /// Returns the partitions that were split off `parent` itself, oldest first.
+    pub fn children(&self, parent: PartitionId) -> impl Iterator<Item = PartitionId> {
+        let splits = self.splits();
+        splits.filter_map(move |(of, child)| (of == parent).then_some(child))
+    }
+
     /// Returns the partition whose split has made this one.
     #[must_use]
     pub fn parent(&self, child: PartitionId) -> Option<PartitionId> {

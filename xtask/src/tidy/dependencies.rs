@@ -201,6 +201,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-http-api",
         "the HTTP API, and the dashboard's embedded files",
         &[
+            "longhaul-backup",
             "longhaul-limiter",
             "longhaul-auth",
             "longhaul-types",
@@ -218,6 +219,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-cli",
         "subcommands that are clients, such as `instance` and `hub`",
         &[
+            "longhaul-bucket",
             "longhaul-backup",
             "longhaul-http-client",
             "longhaul-auth",
@@ -241,9 +243,31 @@ pub(super) const TABLE: &[Rule] = &[
         &["rocksdb", "openraft"],
     ),
     rule(
+        "longhaul-bucket",
+        "objects in S3, Azure, Google's store or a directory",
+        &[],
+        &["tonic", "axum", "rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul-replay",
+        "applies logs outside of Raft up to a consistent state, for restores, standbys and recovery",
+        &[
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-storage",
+            "longhaul-backup",
+        ],
+        &["tokio", "tonic", "rocksdb", "openraft"],
+    ),
+    rule(
         "longhaul-backup",
-        "the files of a backup",
-        &["longhaul-api"],
+        "the formats of backups, in directories and buckets, and the times that they can restore",
+        &[
+            "longhaul-bucket",
+            "longhaul-proto",
+            "longhaul-types",
+            "longhaul-api",
+        ],
         &["tokio", "tonic", "rocksdb", "openraft"],
     ),
     rule(
@@ -256,6 +280,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-config",
         "the settings: their sources, and their validation",
         &[
+            "longhaul-bucket",
             "longhaul-types",
             "longhaul-auth",
             "longhaul-peer",
@@ -279,6 +304,9 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-node",
         "a running node: its data directory, membership, replicas and background jobs",
         &[
+            "longhaul-auth",
+            "longhaul-bucket",
+            "longhaul-replay",
             "longhaul-limiter",
             "longhaul-types",
             "longhaul-cluster",
@@ -323,6 +351,7 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-admin",
         "the Admin service: status, findings, task hubs, keys, backups; the scaler for KEDA",
         &[
+            "longhaul-routing",
             "longhaul-limiter",
             "longhaul-types",
             "longhaul-auth",
@@ -348,6 +377,8 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-server",
         "the binary: arguments, the assembly of node and gateway, and the subcommands that work on local files",
         &[
+            "longhaul-bucket",
+            "longhaul-replay",
             "longhaul-limiter",
             "longhaul-client",
             "longhaul-types",
@@ -395,6 +426,9 @@ pub(super) const TABLE: &[Rule] = &[
         "longhaul-sim",
         "the deterministic simulation, in `chaos/sim`",
         &[
+            "longhaul-backup",
+            "longhaul-bucket",
+            "longhaul-replay",
             "longhaul-limiter",
             "longhaul-types",
             "longhaul-engine",

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use longhaul_limiter::Definition;
 
+use super::backups::BackupPlan;
 use super::network::HostId;
 use crate::plan::Plan;
 use crate::rng::Rng;
@@ -92,6 +93,8 @@ pub(crate) struct ClusterPlan {
     pub(crate) has_one_worker: bool,
     /// The task queue that takes all work.
     pub(crate) task_queue: Option<Definition>,
+    /// The continuous backup.
+    pub(crate) backup: Option<BackupPlan>,
     /// Whether the faults begin while the cluster forms.
     pub(crate) troubled_from_the_start: bool,
     /// How long faults are injected.
@@ -149,6 +152,7 @@ impl ClusterPlan {
             auto_split: false,
             has_one_worker: false,
             task_queue: None,
+            backup: None,
         };
         if plan.zones > 0 && rng.percent(70) {
             plan.troubles.push(Trouble::Zone);

@@ -42,9 +42,13 @@ pub(super) fn boot(
     (id, machine): (ProcessId, usize),
     faults: &Faults,
 ) -> Boot {
-    let config = config(world, plan, HostId(id.node));
+    let mut config = config(world, plan, HostId(id.node));
+    if let Some(backup) = &plan.backup {
+        backup.configure(&mut config);
+    }
     let mut boot = Boot::new(world, (id, machine), config, faults);
     let components = &mut boot.components;
+    components.bucket = plan.backup.as_ref().map(|it| it.store.for_nodes(world));
     components.group.keeps_log = plan.keeps_log;
     components.group.holds_log = plan.holds_log;
     components.group.snapshot_timeout = Duration::from_secs(10);

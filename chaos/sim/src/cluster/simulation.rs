@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::EnvFilter;
 
+use super::backups::Samples;
 use super::host::{self, Host, State};
 use super::nemesis::Nemesis;
 use super::network::{HostId, Net};
@@ -94,6 +95,8 @@ pub(super) struct Simulation {
     pub(super) hosts: Vec<Host>,
     pub(super) now: Duration,
     pub(super) operator: Operator,
+    /// The states that partitions were seen in, if there is a backup.
+    pub(super) samples: Samples,
     /// When the scripts of the clients begin; `None` until then.
     origin: Option<Duration>,
     clients: Vec<Option<Attached>>,
@@ -130,6 +133,7 @@ impl Simulation {
             hosts: vec![],
             now: Duration::ZERO,
             operator: Operator::default(),
+            samples: Samples::default(),
             origin: None,
             clients: (0..stories).map(|_| None).collect(),
             time,
@@ -176,7 +180,9 @@ impl Simulation {
             troubles.happen(self);
         }
         troubles.end(self);
-        self.come_to_rest()
+        let states = self.come_to_rest();
+        self.check_backup();
+        states
     }
 
     /// Returns whether all hosts run a node, except for those that are switched off for good.
@@ -225,6 +231,7 @@ impl Simulation {
             self.attach(story);
         }
         self.operate();
+        self.sample();
         let up = self.hosts.iter().filter(|host| host.process().is_some());
         let mut running = up.filter_map(|host| host.running.as_ref());
         if running.all(|it| it.workers == 0) && self.world.healed() {

@@ -10,6 +10,7 @@ use longhaul_backup::consistency;
 use longhaul_backup::manifest::{EARLIER_ROWS_FORMAT, Exchanged, PartitionCopy, ROWS_FORMAT};
 use longhaul_cluster::catalog::Catalog;
 use longhaul_engine::FeatureLevel;
+use longhaul_node::backup::hubs;
 use longhaul_node::data_dir::hex;
 use longhaul_node::upgrade;
 use longhaul_partition::Randomness;
@@ -27,7 +28,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::super::cluster_source::{Cluster, Leaders};
 use super::super::nodes::{NodeFailure, Nodes};
-use super::{LastBackup, hubs, splits};
+use super::{LastBackup, splits};
 
 /// How long one attempt holds back messages between partitions, at most.
 const HOLD: Duration = Duration::from_secs(5);
@@ -258,7 +259,7 @@ impl Coordinator {
         Err(format!("partition {partition}: {reason}"))
     }
 
-    fn fresh(&self) -> u64 {
+    pub(crate) fn fresh(&self) -> u64 {
         let mut bytes = [0; 8];
         self.randomness.fill(&mut bytes);
         u64::from_be_bytes(bytes)

@@ -15,6 +15,8 @@ const LAST: &str = "longhaul_last_backup_timestamp_seconds";
 /// The time of the last backup, in milliseconds since 1970; zero for none.
 pub(crate) struct LastBackup {
     at_ms: AtomicU64,
+    /// The safe time of the continuous backup, which is not stored.
+    safe_ms: AtomicU64,
     file: DurableFile,
     shown: Gauge,
 }
@@ -29,6 +31,7 @@ impl LastBackup {
         let at_ms: u64 = text.and_then(|text| text.parse().ok()).unwrap_or(0);
         let last = Self {
             at_ms: AtomicU64::new(at_ms),
+            safe_ms: AtomicU64::new(0),
             file,
             shown: gauge!(LAST),
         };
@@ -38,6 +41,16 @@ impl LastBackup {
 
     pub(crate) fn at_ms(&self) -> u64 {
         self.at_ms.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn safe_ms(&self) -> u64 {
+        self.safe_ms.load(Ordering::Relaxed)
+    }
+
+    /// Records the safe time of the continuous backup.
+    pub(crate) fn note_safe(&self, safe_ms: u64) {
+        self.safe_ms.fetch_max(safe_ms, Ordering::Relaxed);
+        self.show(self.at_ms());
     }
 
     /// Records the time of a backup that was taken through this or another node.
@@ -54,7 +67,8 @@ impl LastBackup {
     }
 
     fn show(&self, at_ms: u64) {
-        self.shown.set(Duration::from_millis(at_ms).as_secs_f64());
+        let newest = Duration::from_millis(at_ms.max(self.safe_ms()));
+        self.shown.set(newest.as_secs_f64());
     }
 }
 

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use longhaul_backup::rows;
 use longhaul_engine::outbox;
+use longhaul_node::backup::rows::read_chunk;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_storage::RowsView;
 use longhaul_storage::keys;
@@ -51,26 +50,11 @@ impl Pinned {
 
     /// Returns the next chunk of rows after the key `after`; no rows at the end.
     pub(super) fn read(&self, after: &[u8]) -> Result<wire::RowsRead, PinFailure> {
-        // The smallest key that is greater than `after`.
-        let start = match after {
-            [] => Vec::new(),
-            after => [after, &[0]].concat(),
-        };
-        let mut cursor = self.view.walk(start..END.to_vec())?;
-        let (mut out, mut count, mut last) = (Vec::new(), 0, Vec::new());
-        while let Some((key, value)) = cursor.row() {
-            rows::put(key, value, &mut out);
-            count += 1;
-            last = key.to_vec();
-            if out.len() >= CHUNK_BYTES {
-                break;
-            }
-            cursor.advance()?;
-        }
+        let chunk = read_chunk(&*self.view, after, CHUNK_BYTES)?;
         Ok(wire::RowsRead {
-            rows: Bytes::from(out),
-            count,
-            last: Bytes::from(last),
+            rows: chunk.rows.into(),
+            count: chunk.count,
+            last: chunk.last.into(),
         })
     }
 }

@@ -26,6 +26,8 @@ fn view(made_up: &MadeUp, confirmed: bool) -> wire::Cluster {
 fn report(free_percent: u64, ahead_ms: i64) -> Report {
     Report {
         message: wire::NodeReport {
+            backup: None,
+            seal: 0,
             version: "1.0.0".to_owned(),
             disk_bytes: 100 << 30,
             disk_free_bytes: free_percent << 30,

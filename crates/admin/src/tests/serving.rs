@@ -97,6 +97,7 @@ fn serve(made_up: MadeUp, has_majority: bool) -> (Arc<Meta>, Service) {
     });
     let service = service(AdminSetup {
         findings: Arc::new(Vec::new),
+        safeguards: crate::Safeguards::default(),
         node: NodeId(1),
         cluster: meta.clone(),
         leaders: Arc::new(Default::default),

@@ -41,6 +41,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/overview", ANY_ROLE),
     ("GET", "/api/v1/live", ANY_ROLE),
     ("GET", "/api/v1/health", OBSERVE),
+    ("GET", "/api/v1/backup", OBSERVE),
     ("GET", "/api/v1/cluster", OBSERVE),
     ("POST", "/api/v1/cluster/partitions/{id}/leader", OPERATE),
     ("POST", "/api/v1/cluster/nodes/{id}/state", OPERATE),

@@ -109,6 +109,9 @@ pub const RPCS: &[Service] = &[
             ("GetWork", OBSERVE),
             ("GetCourse", OBSERVE),
             ("Backup", OWN),
+            ("GetBackupStatus", OBSERVE),
+            ("Seal", OWN),
+            ("Unseal", OWN),
         ],
     ),
     (

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     Connection, Failure, FailureKind, Outcome, Session, Shown, Target, WatchedTarget, json,
-    restart, tables,
+    restart, seal, tables,
 };
 use crate::document::Document;
 
@@ -29,6 +29,11 @@ const LASTING_WARNINGS: &[&str] = &[
     "certificate-not-reloaded",
     "worker-unresponsive",
     "work-given-back",
+    "backup-failing",
+    "backup-behind",
+    "backup-gap",
+    "backup-log-held",
+    "sealed",
 ];
 
 /// Subcommands of `longhaul cluster`.
@@ -43,7 +48,7 @@ pub enum ClusterCommand {
     Health(WatchedTarget),
     /// Wait until the cluster is healthy, and print its problems meanwhile; the nodes need not be running yet
     ///
-    /// Warnings about disks, clocks, certificates and applications are printed, but not waited for.
+    /// Warnings about disks, clocks, certificates, backups and applications are printed, but not waited for.
     Wait(WaitArgs),
     /// Check whether the cluster keeps working while a node restarts; exits with 0 if it does, 10 if not
     SafeToRestart {
@@ -55,6 +60,18 @@ pub enum ClusterCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// Stop all changes and upload the rest, so that a standby can take over without a loss; reads go on
+    Seal {
+        /// How long activities that run may take to end; the others run again at the new site
+        #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = humantime::parse_duration)]
+        wait: Duration,
+
+        /// The cluster
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Accept changes again, unless a standby has taken over
+    Unseal(Target),
 }
 
 /// Arguments of `longhaul cluster wait`.
@@ -81,6 +98,8 @@ pub(super) async fn execute(
         }
         ClusterCommand::Health(watched) => health(watched, session).await,
         ClusterCommand::Wait(args) => wait(args, session).await,
+        ClusterCommand::Seal { wait, target } => seal::seal(wait, &target, session).await,
+        ClusterCommand::Unseal(target) => seal::unseal(&target, session).await,
         ClusterCommand::SafeToRestart { node, target } => {
             restart::execute(node, target, session).await
         }

@@ -112,6 +112,28 @@ impl Connection {
         Ok(answer(&self.url, call).await?.child)
     }
 
+    pub(super) async fn backup_status(&mut self) -> Result<wire::BackupStatus, Failure> {
+        let call = self
+            .client
+            .get_backup_status(wire::GetBackupStatusRequest {});
+        answer(&self.url, call).await
+    }
+
+    /// Seals the cluster. Returns the number of work items that had not ended. The server limits the time of each step.
+    pub(super) async fn seal(&mut self, wait: Duration) -> Result<u64, Failure> {
+        let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        let sealed = self.client.seal(wire::SealRequest { wait_ms }).await;
+        let sealed = sealed.map_err(|status| refused(&self.url, &status))?;
+        Ok(sealed.into_inner().unfinished)
+    }
+
+    pub(super) async fn unseal(&mut self) -> Result<(), Failure> {
+        let unsealed = self.client.unseal(wire::UnsealRequest {}).await;
+        unsealed
+            .map(drop)
+            .map_err(|status| refused(&self.url, &status))
+    }
+
     /// Starts a backup and returns the stream of its parts. The caller converts errors of the stream with [`refused`].
     pub(super) async fn backup(&mut self) -> Result<tonic::Streaming<wire::BackupPart>, Failure> {
         let begun = self.client.backup(wire::BackupRequest {}).await;

@@ -15,6 +15,7 @@ mod json;
 mod node;
 mod partition;
 mod restart;
+mod seal;
 mod tables;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -23,7 +24,7 @@ use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
 
-pub use backup::BackupCommand;
+pub use backup::{BackupChoice, BackupCommand, BucketArgs, VerifyArgs};
 pub use cluster::ClusterCommand;
 pub use node::NodeCommand;
 pub use partition::PartitionCommand;
@@ -40,6 +41,14 @@ pub use connection::Connection;
 /// Fails only if the runtime cannot be created. All other failures are printed and are in the exit code.
 pub fn run(command: Command) -> anyhow::Result<ExitCode> {
     exit_code::run(command.execute())
+}
+
+/// Prints the result of a command that needs no server, in the format `output`.
+///
+/// # Errors
+/// Standard output is closed.
+pub fn print(output: Output, text: String, json: serde_json::Value) -> Result<(), Failure> {
+    Session::of_process().print(output, || text, || json)
 }
 
 /// A command for operators.

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_replication::{
-    Applied, Checkpoint, Machine, MachineFault, Position, Snapshot, SnapshotReader, Stage,
-    StagedState, Staging,
+    Applied, Checkpoint, GroupLog, Machine, MachineFault, Position, Snapshot, SnapshotReader,
+    Stage, StagedState, Staging, read_commands,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -31,12 +31,17 @@ const STATE_BYTES_MAX: usize = 256 << 20;
 /// Time between two attempts to write to a full disk.
 const ROOM_PAUSE: Duration = Duration::from_millis(500);
 
+/// A catalog, and an index of the log as of which it is in effect.
+pub type Version = (u64, Arc<Catalog>);
+
 /// The state as other parts of this node see it. Clones share it.
 #[derive(Clone)]
 pub(super) struct Copy(Arc<Shown>);
 
 struct Shown {
     catalog: watch::Sender<Option<Arc<Catalog>>>,
+    /// The catalog again, with an index as of which it is exactly this. It changes only with the catalog.
+    versioned: watch::Sender<Option<Version>>,
     /// Index of the last entry that was applied.
     applied: watch::Sender<Option<u64>>,
     replies: Mutex<VecDeque<(Position, Reply)>>,
@@ -47,6 +52,7 @@ impl Copy {
         let applied = state.applied.position.map(|position| position.index);
         Self(Arc::new(Shown {
             catalog: watch::Sender::new(state.catalog.clone()),
+            versioned: watch::Sender::new(applied.zip(state.catalog.clone())),
             applied: watch::Sender::new(applied),
             replies: Mutex::default(),
         }))
@@ -54,6 +60,10 @@ impl Copy {
 
     pub(super) fn catalog(&self) -> watch::Receiver<Option<Arc<Catalog>>> {
         self.0.catalog.subscribe()
+    }
+
+    pub(super) fn versions(&self) -> watch::Receiver<Option<Version>> {
+        self.0.versioned.subscribe()
     }
 
     pub(super) fn applied(&self) -> watch::Receiver<Option<u64>> {
@@ -70,7 +80,7 @@ impl Copy {
     /// Publishes a state: first the catalog, then its index, so that a caller that waits for an index finds the
     /// catalog.
     fn show(&self, state: &State) {
-        self.0.catalog.send_if_modified(|shown| {
+        let is_modified = self.0.catalog.send_if_modified(|shown| {
             let modified = match (&*shown, &state.catalog) {
                 (Some(shown), Some(now)) => !Arc::ptr_eq(shown, now),
                 (shown, now) => shown.is_some() != now.is_some(),
@@ -81,6 +91,10 @@ impl Copy {
             modified
         });
         let applied = state.applied.position.map(|position| position.index);
+        if is_modified {
+            let version = applied.zip(state.catalog.clone());
+            self.0.versioned.send_replace(version);
+        }
         self.0.applied.send_replace(applied);
     }
 }
@@ -105,6 +119,22 @@ fn write(file: &DurableFile, state: &Bytes) -> Result<(), MachineFault> {
             done => return done.map_err(MachineFault::new),
         }
     }
+}
+
+/// Returns the catalog of a node that does not run: that in its file, with all entries of its log, committed or not. Blocks.
+///
+/// # Errors
+/// The file or the log is damaged.
+pub fn read_stopped(file: DurableFile, log: &GroupLog) -> Result<Option<Version>, MachineFault> {
+    let mut state = CatalogMachine::open(file)?.state;
+    let first = state.applied.position.map_or(0, |it| it.index + 1);
+    let entries = read_commands(log, first..=u64::MAX, u64::MAX).map_err(MachineFault::new)?;
+    for entry in entries.iter().filter(|it| !it.is_empty()) {
+        let (request, command) = decode_entry(entry).map_err(MachineFault::new)?;
+        state.apply(request, command);
+    }
+    let last = (first + entries.len() as u64).saturating_sub(1);
+    Ok(state.catalog.map(|catalog| (last, catalog)))
 }
 
 impl CatalogMachine {

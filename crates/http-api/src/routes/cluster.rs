@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, State};
 use longhaul_api::{
-    Cluster, ClusterNode, ClusterPartition, Learner, MetaGroup, Move, MovePhase, NodeChoice,
-    NodeState, NodeStateRequest,
+    BackupStatus, Cluster, ClusterNode, ClusterPartition, Learner, MetaGroup, Move, MovePhase,
+    NodeChoice, NodeState, NodeStateRequest,
 };
 use longhaul_proto::admin::v1 as admin;
 
@@ -41,6 +41,14 @@ pub(super) async fn get(State(dashboard): State<Dashboard>) -> Answer<Cluster> {
         },
         health: overview::findings(health.findings),
     })
+}
+
+/// Returns the state of the continuous backup.
+#[utoipa::path(get, path = "/api/v1/backup", tag = "cluster", responses((status = 200, body = BackupStatus)))]
+pub(super) async fn backup(State(dashboard): State<Dashboard>) -> Answer<BackupStatus> {
+    let request = admin::GetBackupStatusRequest {};
+    let status = dashboard.admin().get_backup_status(request).await?;
+    answer(longhaul_backup::shown_status(status.into_inner()))
 }
 
 #[allow(clippy::cast_precision_loss)]

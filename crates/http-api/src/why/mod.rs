@@ -70,6 +70,22 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
         Some(status) => facts.of_orchestration(status),
         None => facts.of_entity(),
     };
+    if facts.inspection.is_sealed
+        && !facts
+            .inspection
+            .record
+            .status
+            .is_some_and(Status::is_terminal)
+    {
+        let text = "The cluster is sealed for a change of sites, so it hands out no work.";
+        let advice = "it goes on at the new site, or here after `longhaul cluster unseal`";
+        let sealed = Reason {
+            severity: Concern::Attention,
+            advice: Some(advice.to_owned()),
+            ..reason(ReasonKind::Sealed, text.to_owned())
+        };
+        reasons.insert(0, sealed);
+    }
     // Reasons that need attention come first. The sort is stable, so the rest keep their order.
     reasons.sort_by_key(|reason| std::cmp::Reverse(reason.severity));
     let more = reasons.len().saturating_sub(REASONS_MAX) as u64 + facts.inspection.more;

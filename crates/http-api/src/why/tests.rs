@@ -50,6 +50,7 @@ fn running() -> Inspection {
         work: None,
         awaited: Vec::new(),
         more: 0,
+        is_sealed: false,
     }
 }
 
@@ -175,7 +176,19 @@ fn each_state_has_its_reason() {
     };
     let delayed = |setbacks| with_work(at(ItemLocation::Delayed(later(8)), setbacks));
     let lost = with_work(at(ItemLocation::Leased(None), 0));
+    let sealed = Inspection {
+        is_sealed: true,
+        ..with_work(at(ItemLocation::Queued, 0))
+    };
     for (inspection, streams, kind, severity, waiting, says) in [
+        (
+            sealed,
+            idle,
+            Kind::Sealed,
+            Attention,
+            true,
+            "The cluster is sealed",
+        ),
         (
             with_status(Status::Completed),
             none,

@@ -15,13 +15,16 @@ use longhaul_cluster::durable_file::{DurableFile, FileError, Sync, failed};
 
 use super::identity::FILE_NAME as IDENTITY;
 use super::lock::{DirLock, FILE_NAME as LOCK};
-use super::{DATA, OpenError, create};
+use super::{BEFORE_RECOVERY, DATA, OpenError, create};
 
 /// The directory that is filled.
 pub(super) const DRAFT: &str = ".restoring";
 
 /// Marks data that was restored, and has not been served yet.
 pub(super) const MARK: &str = "restored";
+
+/// The old data while it is moved aside.
+pub(super) const MOVING: &str = ".moving-aside";
 
 /// A locked data directory that is being restored.
 pub(crate) struct Restoring {
@@ -55,11 +58,6 @@ impl Restoring {
         self.target.join(DRAFT)
     }
 
-    /// Removes the draft, because it could not be filled.
-    pub(crate) fn abandon(self) -> Result<(), FileError> {
-        remove(&self.draft())
-    }
-
     /// Moves the content of the draft into the data directory. If root restores, the owner of the directory gets the files.
     pub(crate) fn finish(self) -> Result<(), FileError> {
         let (draft, target) = (self.draft(), &self.target);
@@ -88,6 +86,52 @@ impl Restoring {
     }
 }
 
+/// A directory that is removed when this is dropped, unless it is kept.
+pub(crate) struct Scratch(pub(crate) PathBuf);
+
+impl Scratch {
+    pub(crate) fn keep(mut self) {
+        self.0.clear();
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        // If this fails, the next attempt removes the rest.
+        if !self.0.as_os_str().is_empty() {
+            drop(remove(&self.0));
+        }
+    }
+}
+
+/// Moves the data of a node into [`BEFORE_RECOVERY`] in `dir`, except for the entry `kept`. The caller has locked `dir`.
+pub(crate) fn move_aside(dir: &Path, kept: &str) -> Result<(), FileError> {
+    let moving = dir.join(MOVING);
+    create(&moving)?;
+    let entries = fs::read_dir(dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    for entry in entries.map_err(failed("read", dir))? {
+        let name = entry.file_name();
+        if ![MOVING, LOCK, "lost+found", kept]
+            .iter()
+            .any(|it| name == *it)
+        {
+            fs::rename(entry.path(), moving.join(name)).map_err(failed("move", &entry.path()))?;
+        }
+    }
+    DurableFile::real(moving.join(IDENTITY), Sync::Always).sync_directory()?;
+    fs::rename(&moving, dir.join(BEFORE_RECOVERY)).map_err(failed("move", &moving))?;
+    DurableFile::real(moving, Sync::Always).sync_directory()
+}
+
+/// Finishes a [`move_aside`] that was interrupted, if there is one.
+pub(crate) fn finish_moving(dir: &Path, kept: &str) -> Result<(), OpenError> {
+    if dir.join(MOVING).exists() {
+        let _lock = DirLock::take(dir)?;
+        move_aside(dir, kept)?;
+    }
+    Ok(())
+}
+
 /// Returns whether the directory has the data of a node. What an interrupted restore has left does not count.
 pub(crate) fn has_data(dir: &Path) -> bool {
     let has = |name: &str| dir.join(name).exists();
@@ -108,7 +152,7 @@ pub(super) fn remove_data(dir: &Path) -> Result<(), FileError> {
 }
 
 /// Removes a file or a directory, if it exists.
-fn remove(path: &Path) -> Result<(), FileError> {
+pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
     let removed = match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() => fs::remove_dir_all(path),
         Ok(_) => fs::remove_file(path),

@@ -52,8 +52,8 @@ pub(crate) async fn settle(
                 return Ok(data.discard_restored(machine.fresh_directory())?);
             }
             Verdict::Refuse(node, cluster) => bail!(
-                "this node has restored a backup, but {node} belongs to cluster {}, and both would run the same orchestrations; \
-                 stop all nodes of that cluster and empty their data directories, or empty this node's to join that cluster",
+                "this node was restored or recovered, but {node} belongs to cluster {}, and both would run the same orchestrations; \
+                 stop all nodes of that cluster and empty their data directories, or move this node's data away to join that cluster",
                 ClusterId(cluster)
             ),
             Verdict::Wait(node, reason) if node != logged => {

@@ -152,6 +152,8 @@ fn weight(command: &Command) -> usize {
         | Command::AckOutboxes(_)
         | Command::Restart { .. }
         | Command::RaiseFeatureLevel(_)
+        | Command::NoteUpload(_)
+        | Command::Seal(_)
         | Command::Route(_)
         | Command::Split { .. }
         | Command::Blobs { .. } => 0,

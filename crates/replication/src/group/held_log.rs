@@ -38,7 +38,7 @@ impl Group {
 
     /// Purges what no other replica needs, ignoring the `ignored` replicas that are furthest behind.
     async fn purge_except_for(&self, ignored: usize) -> Result<Option<NodeId>, Stopped> {
-        let purgeable = *self.0.purgeable.lock();
+        let purgeable = self.purgeable().min(Some(self.kept_after()));
         let (matched, purged) = self.matched();
         if purgeable <= purged {
             return Ok(None);

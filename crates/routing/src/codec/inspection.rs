@@ -32,6 +32,7 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
             .map(awaited_to_wire)
             .collect(),
         more: inspection.more,
+        sealed: inspection.is_sealed,
         execution_id: record.execution.as_ref().map(execution_to_wire),
     }
 }
@@ -61,6 +62,7 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
         work: inspection.work.map(standing).transpose()?,
         awaited: awaited.collect::<Result<_, _>>()?,
         more: inspection.more,
+        is_sealed: inspection.sealed,
     })
 }
 

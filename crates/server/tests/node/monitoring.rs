@@ -8,8 +8,16 @@ use http::StatusCode;
 
 use crate::support::{Http, check_metrics_page, dashboard_port, get, new_dir, start_in};
 
-/// Metrics that appear only after their first event or with TLS, which a node that has just started does not have.
-const LATER: [&str; 13] = [
+/// Metrics that appear only after their first event, with TLS, with a bucket or on a standby, which this node does not have.
+const LATER: [&str; 21] = [
+    "longhaul_backup_safe_timestamp_seconds",
+    "longhaul_backup_interval_seconds",
+    "longhaul_backup_held_log_bytes",
+    "longhaul_backup_held_log_max_bytes",
+    "longhaul_backup_uploaded_bytes_total",
+    "longhaul_backup_requests_total",
+    "longhaul_backup_gaps_total",
+    "longhaul_standby_lag_seconds",
     "longhaul_certificate_expiry_timestamp_seconds",
     "longhaul_certificate_warning_timestamp_seconds",
     "longhaul_activity_runs_total",

@@ -6,12 +6,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use longhaul_engine::FeatureLevel;
 use longhaul_engine::outbox::Inherited;
 use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
+use longhaul_engine::seal::Seal;
 use longhaul_engine::tables::PartitionState;
 use longhaul_proto::storage::v1::{self as wire, partition_state as w};
 use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap, Timestamp};
 
 use super::values::{out_of_range, partition_id, required, timestamp, timestamp_to_wire};
-use super::{Corrupt, InstanceCounts, envelope, instance_counts};
+use super::{Corrupt, InstanceCounts, backup_state, envelope, instance_counts};
 
 /// Size of a request's id.
 const ID_BYTES: usize = 16;
@@ -109,6 +110,8 @@ fn state_to_wire(state: &PartitionState) -> wire::PartitionState {
         level: level_to_wire(state.level),
         purges_blobs: state.purges_blobs.iter().map(|hub| hub.0).collect(),
         tombstones: state.tombstones,
+        seal: (state.seal != Seal::Open).then(|| backup_state::seal_to_wire(state.seal)),
+        upload: state.upload.as_ref().map(backup_state::mark_to_wire),
     }
 }
 
@@ -141,6 +144,8 @@ fn state(state: wire::PartitionState) -> Result<PartitionState, Corrupt> {
         level: level(state.level)?,
         purges_blobs: state.purges_blobs.into_iter().map(HubId).collect(),
         tombstones: state.tombstones,
+        seal: backup_state::seal(state.seal.unwrap_or_default())?,
+        upload: state.upload.map(backup_state::mark),
     })
 }
 

@@ -368,6 +368,8 @@ pub(crate) fn partition_row() -> PartitionRow {
             received: [(PartitionId(1), 300)].into(),
             requests: RecentRequests::default(),
             level: longhaul_engine::FeatureLevel::V0_2,
+            seal: Default::default(),
+            upload: None,
             purges_blobs: Default::default(),
             tombstones: 0,
         },

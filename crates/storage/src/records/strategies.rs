@@ -23,7 +23,9 @@ use longhaul_engine::lists::queue::{Counts, Spilled};
 use longhaul_engine::lists::{Map, Queue};
 use longhaul_engine::message::{ChildEnd, Creation, Message, MessageBody, RewindChild};
 use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
+use longhaul_engine::seal::Seal;
 use longhaul_engine::tables::PartitionState;
+use longhaul_engine::upload::{BaseMark, UploadMark};
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -414,6 +416,35 @@ fn any_map() -> impl Strategy<Value = longhaul_types::PartitionMap> {
     })
 }
 
+fn any_seal() -> impl Strategy<Value = Seal> {
+    prop_oneof![
+        Just(Seal::Open),
+        Just(Seal::Draining),
+        any::<u64>().prop_map(Seal::Sealed),
+        Just(Seal::Superseded),
+    ]
+}
+
+fn any_upload_mark() -> impl Strategy<Value = UploadMark> {
+    let base = any::<[u64; 3]>().prop_map(|[index, time_ms, bytes]| BaseMark {
+        index,
+        time_ms,
+        bytes,
+    });
+    let parts = (any::<([u64; 6], String, bool)>(), option::of(base));
+    parts.prop_map(|((numbers, object, follows_split), base)| UploadMark {
+        destination: numbers[0],
+        since: numbers[1],
+        index: numbers[2],
+        object,
+        safe_ms: numbers[3],
+        gap_from_ms: numbers[4],
+        follows_split,
+        base,
+        log_bytes: numbers[5],
+    })
+}
+
 pub(crate) fn any_partition_row() -> impl Strategy<Value = PartitionRow> {
     let numbers = || btree_map(any_partition(), any::<u64>(), 0..3);
     let part = (any_partition(), any::<u64>())
@@ -440,9 +471,17 @@ pub(crate) fn any_partition_row() -> impl Strategy<Value = PartitionRow> {
                     level,
                     purges_blobs: hubs.into_iter().map(HubId).collect(),
                     tombstones,
+                    seal: Seal::Open,
+                    upload: None,
                 }
             },
         );
+    let state = (state, any_seal(), option::of(any_upload_mark()));
+    let state = state.prop_map(|(state, seal, upload)| PartitionState {
+        seal,
+        upload,
+        ..state
+    });
     let applied = option::of(any_position());
     (applied, payload(), state, any::<u32>(), any_counts()).prop_map(
         |(applied, membership, state, indexes_version, instance_counts)| PartitionRow {

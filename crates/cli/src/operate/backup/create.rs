@@ -220,11 +220,6 @@ impl Writer {
 
 fn content(begin: wire::BackupBegin) -> Manifest {
     let taken_at = UNIX_EPOCH + Duration::from_millis(begin.taken_at_ms);
-    let hubs = begin.hubs.unwrap_or_default();
-    let listed = hubs.listed.into_iter().map(|hub| manifest::Hub {
-        id: hub.id,
-        name: hub.name,
-    });
     Manifest {
         cluster: manifest::Cluster {
             id: begin.cluster_id,
@@ -234,11 +229,7 @@ fn content(begin: wire::BackupBegin) -> Manifest {
         taken_at: humantime::format_rfc3339_seconds(taken_at).to_string(),
         version: begin.version,
         rows_format: begin.rows_format,
-        hubs: manifest::Hubs {
-            last_id: hubs.last_id,
-            listed: listed.collect(),
-            doomed: hubs.doomed,
-        },
+        hubs: begin.hubs.unwrap_or_default().into(),
         partitions: Vec::new(),
     }
 }

@@ -1,48 +1,111 @@
-//! `longhaul backup`: copies a running cluster into a directory, and verifies such a backup.
+//! `longhaul backup`: takes, lists and verifies backups, and shows the continuous one.
 
+mod bucket_args;
 mod create;
+mod list;
+mod status;
+mod upload;
 mod verify;
 
 use std::num::NonZeroU32;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::{Args, Subcommand};
-use longhaul_backup::{parse_directory, series};
+use longhaul_backup::in_bucket::Millis;
+use longhaul_backup::{Place, series};
+use longhaul_bucket::Location;
 
-use super::{Failure, Outcome, Session, Target};
+pub use self::bucket_args::BucketArgs;
+use super::{Failure, Outcome, Output, Session, Target};
 
 /// Subcommands of `longhaul backup`.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Copy all data of a running cluster into a directory
+    /// Show how far the continuous backup of a running cluster has got; exits with 1 if no time can be restored
+    Status(Box<Target>),
+    /// Copy all data of a running cluster into a directory or a bucket
     Create {
-        /// Directory to write, which must be new or empty; only you can read the backup
-        #[arg(value_name = "DIR", value_parser = parse_directory)]
-        dir: PathBuf,
+        /// Directory to write, which must be new or empty; only you can read the backup. Or a bucket, such as s3://BUCKET/PATH
+        #[arg(value_name = "DIR|URL")]
+        place: Place,
 
         /// Write into a new directory in DIR, named after the time, verify the backup, and then remove all but the newest N;
         /// for regular backups
         #[arg(long, value_name = "N")]
         keep: Option<NonZeroU32>,
 
+        /// The bucket
+        #[command(flatten)]
+        bucket: BucketArgs,
+
         /// The cluster
         #[command(flatten)]
         target: Box<Target>,
     },
+    /// List the backups in a bucket, and the times that they can restore; needs no server
+    List {
+        /// The bucket, such as s3://BUCKET/PATH
+        url: Location,
+
+        /// The bucket
+        #[command(flatten)]
+        bucket: BucketArgs,
+
+        /// Output format
+        #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+        output: Output,
+    },
     /// Check that a backup is complete, undamaged and consistent across partitions; needs no server
+    ///
+    /// One in a bucket is restored for that, into a directory below TMPDIR.
     Verify(VerifyArgs),
 }
 
 /// Arguments of `longhaul backup verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Directory that `backup create` has written; with several backups of `--keep`, the newest is verified
-    #[arg(value_name = "DIR", value_parser = parse_directory)]
-    dir: PathBuf,
+    /// Directory that `backup create` has written, or a bucket; with several backups of `--keep`, the newest is verified
+    #[arg(value_name = "DIR|URL")]
+    pub place: Place,
+
+    /// The backup in the bucket
+    #[command(flatten)]
+    pub choice: BackupChoice,
 
     /// Output format
-    #[arg(short, long, value_enum, ignore_case = true, default_value_t = super::Output::Table)]
-    output: super::Output,
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+    pub output: Output,
+}
+
+/// Chooses a backup in a bucket, and a time.
+#[derive(Debug, Default, Args)]
+pub struct BackupChoice {
+    /// Time to restore from a bucket, such as '2026-12-25 09:14:00' in UTC, or with an offset [default: the newest]
+    #[arg(long, value_name = "TIME")]
+    pub at: Option<Millis>,
+
+    /// Beginning of the id that `backup list` shows, if the bucket has several clusters
+    #[arg(long, value_name = "ID")]
+    pub cluster: Option<String>,
+
+    /// The bucket
+    #[command(flatten)]
+    pub bucket: BucketArgs,
+}
+
+impl BackupChoice {
+    /// Checks that nothing is chosen, because the backup is in a directory.
+    ///
+    /// # Errors
+    /// Something is.
+    pub fn check_for_directory(&self) -> Result<(), Failure> {
+        match (self.at, &self.cluster) {
+            (None, None) => Ok(()),
+            _ => Err(Failure::mistyped(
+                "a backup in a directory has one time and one cluster; --at and --cluster need a URL, such as file:///DIRECTORY",
+            )),
+        }
+    }
 }
 
 pub(super) async fn execute(
@@ -50,17 +113,39 @@ pub(super) async fn execute(
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     match command {
+        BackupCommand::Status(target) => status::execute(&target, session).await,
         BackupCommand::Create {
-            dir,
-            keep: None,
+            place,
+            keep,
+            bucket,
             target,
-        } => create::execute(&dir, &target, session).await,
-        BackupCommand::Create {
-            dir,
-            keep: Some(keep),
-            target,
-        } => add_to_series(&dir, keep, &target, session).await,
-        BackupCommand::Verify(VerifyArgs { dir, output }) => verify::execute(&dir, output, session),
+        } => match (place, keep) {
+            (Place::Directory(dir), None) => create::execute(&dir, &target, session).await,
+            (Place::Directory(dir), Some(keep)) => {
+                add_to_series(&dir, keep, &target, session).await
+            }
+            (Place::Bucket(url), keep) => {
+                upload::execute((&url, &bucket.open(&url)?), keep, &target, session).await
+            }
+        },
+        BackupCommand::List {
+            url,
+            bucket,
+            output,
+        } => list::execute((&url, &bucket.open(&url)?), output, session).await,
+        BackupCommand::Verify(VerifyArgs {
+            place,
+            choice,
+            output,
+        }) => {
+            let Place::Directory(dir) = place else {
+                return Err(Failure::failed(
+                    "only the server's binary can verify a backup in a bucket",
+                ));
+            };
+            choice.check_for_directory()?;
+            verify::execute(&dir, output, session)
+        }
     }
 }
 

@@ -213,6 +213,27 @@ impl Admin for FakeCluster {
         Ok(Response::new(wire::TransferLeaderResponse { node: 3 }))
     }
 
+    async fn get_backup_status(
+        &self,
+        _: Request<wire::GetBackupStatusRequest>,
+    ) -> Result<Response<wire::BackupStatus>, Status> {
+        Err(Status::unimplemented("a server of an earlier release"))
+    }
+
+    async fn seal(
+        &self,
+        _: Request<wire::SealRequest>,
+    ) -> Result<Response<wire::SealResponse>, Status> {
+        Err(Status::unimplemented("a server of an earlier release"))
+    }
+
+    async fn unseal(
+        &self,
+        _: Request<wire::UnsealRequest>,
+    ) -> Result<Response<wire::UnsealResponse>, Status> {
+        Err(Status::unimplemented("a server of an earlier release"))
+    }
+
     type BackupStream = futures::stream::BoxStream<'static, Result<wire::BackupPart, Status>>;
 
     async fn backup(

@@ -141,13 +141,16 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
         any_record(),
         option::of(any_standing()),
         vec(any_awaited(), 0..3),
-        any::<u64>(),
+        any::<(u64, bool)>(),
     );
-    parts.prop_map(|(at, record, work, awaited, more)| Inspection {
-        at,
-        record,
-        work,
-        awaited,
-        more,
-    })
+    parts.prop_map(
+        |(at, record, work, awaited, (more, is_sealed))| Inspection {
+            at,
+            record,
+            work,
+            awaited,
+            more,
+            is_sealed,
+        },
+    )
 }

@@ -303,6 +303,8 @@ fn any_lifecycle_command() -> impl Strategy<Value = Command> {
             }),
         vec(any_due_timer(), 0..3).prop_map(Command::FireTimers),
         super::any_map().prop_map(Command::Route),
+        super::any_seal().prop_map(Command::Seal),
+        super::any_upload_mark().prop_map(|mark| Command::NoteUpload(Box::new(mark))),
         (
             super::any_map(),
             vec(any::<u64>().prop_map(longhaul_types::NodeId), 0..4)

@@ -10,7 +10,8 @@ use longhaul_proto::admin::v1 as wire;
 ///
 /// Hubs that were created meanwhile are in `after`. The copies may still have instances of hubs that were deleted
 /// meanwhile. These hubs are returned as being deleted, so that a restored cluster deletes the instances again.
-pub(super) fn between(before: &Hubs, after: &Hubs) -> wire::Hubs {
+#[must_use]
+pub fn between(before: &Hubs, after: &Hubs) -> wire::Hubs {
     let listed: Vec<wire::Hub> = after
         .list()
         .map(|hub| wire::Hub {

@@ -1,0 +1,35 @@
+//! Backups in a bucket: their objects, and which times they can restore.
+//!
+//! ```text
+//! URL/CLUSTER/cluster.json                              format, release, partitions, replicas
+//!             catalog/VERSION-TIME                      task hubs, task queues and hashes of keys, after each change
+//!             base/PARTITION/TIME-INDEX/0001 … manifest the rows at one log index; the manifest is written last
+//!             log/DAY/HOUR/MINUTE/TIME-NODE-NUMBER      a segment: slices of the logs that one node leads
+//!             sealed.json, promoted.json                a change of sites
+//! URL/CLUSTER-TIME/                                     a single backup: bases of one moment, and no log
+//! ```
+//!
+//! `docs/internals/backups.md` describes the rules.
+
+mod base_writer;
+mod catalogs;
+mod choice;
+pub mod encoding;
+mod expiry;
+mod millis;
+pub mod names;
+mod records;
+mod safe_time;
+mod source;
+mod timeline;
+
+pub use base_writer::BaseWriter;
+pub use catalogs::{Catalogs, catalog_object};
+pub use choice::{Found, choose, find_all};
+pub use expiry::{Inventory, expired};
+pub use longhaul_proto::backup::v1::{Base, Catalog, Segment, Slice};
+pub use millis::Millis;
+pub use records::{Description, FORMAT, Promoted, Record, Sealed};
+pub use safe_time::SafeTime;
+pub use source::{Damage, Dated, ReadError, Source};
+pub use timeline::{Timeline, Window};

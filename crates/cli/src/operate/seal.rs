@@ -1,0 +1,47 @@
+//! `longhaul cluster seal` and `unseal`.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::{Failure, Outcome, Session, Target, cluster::open};
+
+pub(super) async fn seal(
+    wait: Duration,
+    target: &Target,
+    session: &mut Session<'_>,
+) -> Result<Outcome, Failure> {
+    let mut connection = open(target).await?;
+    session.tell(format_args!(
+        "sealing waits up to {} for the work that runs",
+        humantime::format_duration(wait)
+    ));
+    let unfinished = connection.seal(wait).await?;
+    let said = || {
+        let again = match unfinished {
+            0 => String::new(),
+            count => {
+                format!("work items that had not ended, and run again at the new site: {count}\n")
+            }
+        };
+        format!(
+            "the cluster is sealed, and everything is in the bucket\n{again}run `longhaul standby promote` at the new site"
+        )
+    };
+    session.print(
+        target.output,
+        said,
+        || json!({ "sealed": true, "unfinished": unfinished }),
+    )?;
+    Ok(Outcome::Done)
+}
+
+pub(super) async fn unseal(target: &Target, session: &mut Session<'_>) -> Result<Outcome, Failure> {
+    open(target).await?.unseal().await?;
+    session.print(
+        target.output,
+        || "the cluster accepts changes",
+        || json!({ "sealed": false }),
+    )?;
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,255 @@
+//! Makes a new cluster of what the last nodes of one hold, after a majority has lost its data.
+//!
+//! ```text
+//! data directories ─► the most advanced replica of each partition, with its whole log ─► a consistent cut, or a repair
+//!                  ─► the operator agrees ─► the old data moves aside ─► a new cluster of one node, as after a restore
+//! ```
+//!
+//! Entries that a replica does not know to be committed are applied, too: it may have been part of their majority.
+
+mod survivor;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use longhaul_backup::in_bucket::{Millis, Promoted, Record, Source};
+use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, ROWS_FORMAT};
+use longhaul_bucket::Bucket;
+use longhaul_cluster::catalog::Catalog;
+use longhaul_config::Config;
+use longhaul_engine::FeatureLevel;
+use longhaul_replay::{Cut, Repaired};
+use longhaul_types::{PartitionId, PartitionMap, limits};
+use xxhash_rust::xxh3::xxh3_64;
+
+use self::survivor::Survivor;
+use crate::backup::hubs;
+use crate::data_dir::{self, BEFORE_RECOVERY, DataDir, Restoring, Scratch, hex};
+use crate::machine::Machine;
+use crate::restore::{Contents, NewCluster, RowsAt, check_release, open_store};
+use crate::upgrade;
+
+/// The directory with the store of the new cluster, until the operator has agreed.
+const SCRATCH: &str = ".recovering";
+
+/// How long the bucket may take to tell its safe time.
+const BUCKET_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The changes that a recovery may lack.
+#[derive(Debug, Default)]
+pub struct Losses {
+    /// The time of the newest entry that any survivor has.
+    pub newest: Millis,
+    /// Partitions whose only replica was still being created, or was being removed.
+    pub incomplete: Vec<PartitionId>,
+    /// The number of entries that depend on missing ones and are left out, with the time of the oldest.
+    pub left_out: Option<(usize, Millis)>,
+    /// Set if the partitions did not fit together at any point.
+    pub repaired: Option<Repaired>,
+}
+
+/// A recovery that has changed nothing yet. Dropping it gives it up.
+pub struct Recovery {
+    /// The id of the old cluster.
+    pub old_cluster: String,
+    /// The contents of the new one.
+    pub contents: Contents,
+    /// The changes that may be missing.
+    pub losses: Losses,
+    scratch: Scratch,
+    /// Keeps the node from starting meanwhile.
+    own: Option<DataDir>,
+}
+
+impl Recovery {
+    /// Reads the configured data directory and those of `others`, whose nodes must be stopped. Blocks.
+    ///
+    /// # Errors
+    /// One is in use or damaged, or they are of different clusters.
+    pub fn prepare(others: &[PathBuf], config: &Config, machine: &Machine) -> anyhow::Result<Self> {
+        let dir = &config.node.data_dir;
+        let (dirs, has_data) = sources(dir, others)?;
+        let survivors = dirs.iter().map(|dir| {
+            Survivor::open(dir, config, machine).with_context(|| dir.display().to_string())
+        });
+        let survivors: Vec<Survivor> = survivors.collect::<Result<_, _>>()?;
+        let catalog = newest_catalog(&survivors)?;
+        let rows_format = match upgrade::level(catalog) {
+            FeatureLevel::V0_2 => EARLIER_ROWS_FORMAT,
+            FeatureLevel::V0_3 => ROWS_FORMAT,
+        };
+        check_release(rows_format, config)?;
+        let scratch = Scratch(dir.join(SCRATCH));
+        data_dir::remove(&scratch.0)?;
+        let mut cut = Cut::open(open_store(&scratch.0, config, machine)?)?;
+        let (losses, map) = combine(&mut cut, &survivors, catalog)?;
+        cut.flush()?;
+
+        let old_cluster = hex(&catalog.spec.cluster_id);
+        let positions = Vec::from_iter(cut.states().map(|it| it.1));
+        let hubs = hubs::between(&catalog.hubs, &catalog.hubs);
+        let contents = Contents {
+            map,
+            hubs: manifest::Hubs::from(hubs),
+            keys_and_settings: Some(catalog.keys_and_settings()),
+            replicas: catalog.spec.replicas.into(),
+            rows_format,
+            fingerprint: xxh3_64(format!("{old_cluster}{positions:?}").as_bytes()),
+        };
+        let own = survivors.into_iter().next().filter(|_| has_data);
+        Ok(Self {
+            old_cluster,
+            contents,
+            losses,
+            scratch,
+            own: own.map(Survivor::close),
+        })
+    }
+
+    /// Returns the safe time of the old cluster's continuous backup, if it has one that can be read.
+    pub async fn safe_time_of_backup(&self, config: &Config) -> Option<Millis> {
+        let bucket = Bucket::open(config.backup.url.0.as_ref()?, &config.backup.access());
+        let read = async {
+            Source::open(&bucket, &self.old_cluster)
+                .await?
+                .safe_time()
+                .await
+        };
+        tokio::time::timeout(BUCKET_TIMEOUT, read)
+            .await
+            .ok()?
+            .ok()?
+            .0
+    }
+
+    /// Moves the old data aside, and creates the new cluster. Then tells the old one through the bucket of its backup, if there is
+    /// one; returns the error of that.
+    ///
+    /// # Errors
+    /// The directory cannot be written. The recovery can be repeated.
+    pub async fn finish(
+        self,
+        config: &Config,
+        machine: &Machine,
+    ) -> anyhow::Result<Option<String>> {
+        let (dir, id) = (&config.node.data_dir, self.contents.new_cluster_id(machine));
+        if let Some(own) = self.own {
+            data_dir::move_aside(own.path(), SCRATCH)?;
+        }
+        let new = NewCluster {
+            id,
+            contents: &self.contents,
+            rows: RowsAt::Store(self.scratch.0.clone()),
+            partitions: None,
+            predecessor: config.backup.url.0.as_ref().map(|_| &*self.old_cluster),
+        };
+        let created = new.create(Restoring::begin(dir)?, config, machine).await;
+        created.with_context(|| {
+            format!(
+                "the old data is in {}; run the command again",
+                dir.join(BEFORE_RECOVERY).display()
+            )
+        })?;
+        let Some(url) = &config.backup.url.0 else {
+            return Ok(None);
+        };
+        let promoted = Promoted {
+            cluster_id: hex(&id),
+            at_ms: machine.clock.now().into(),
+        };
+        let bucket = Bucket::open(url, &config.backup.access()).below(&self.old_cluster);
+        let written = bucket.put(Promoted::NAME, promoted.encode()).await;
+        Ok(written.err().map(|error| error.to_string()))
+    }
+}
+
+/// Returns the directories to read, and whether the first is `dir` itself.
+fn sources(dir: &Path, others: &[PathBuf]) -> anyhow::Result<(Vec<PathBuf>, bool)> {
+    data_dir::finish_moving(dir, SCRATCH)?;
+    let (has_data, before) = (data_dir::has_data(dir), dir.join(BEFORE_RECOVERY));
+    let own = match (has_data, before.exists()) {
+        (true, true) => bail!(
+            "{} is left from an earlier recovery; delete it or move it away first",
+            before.display()
+        ),
+        (true, false) => Some(dir.to_owned()),
+        // That recovery was interrupted.
+        (false, true) => Some(before),
+        (false, false) => None,
+    };
+    let mut dirs = Vec::from_iter(own);
+    for other in others {
+        ensure!(
+            data_dir::has_data(other),
+            "{} has no data of a node",
+            other.display()
+        );
+        let is_same = |known: &PathBuf| known.canonicalize().ok() == other.canonicalize().ok();
+        if !dirs.iter().any(is_same) {
+            dirs.push(other.clone());
+        }
+    }
+    ensure!(
+        !dirs.is_empty(),
+        "{} has no data of a node; name the directory of a surviving node with --data",
+        dir.display()
+    );
+    Ok((dirs, has_data))
+}
+
+fn newest_catalog(survivors: &[Survivor]) -> anyhow::Result<&Catalog> {
+    let catalogs = || survivors.iter().map(|it| &it.catalog);
+    let (_, newest) = catalogs()
+        .max_by_key(|it| it.0)
+        .expect("there is a survivor");
+    let of_each = survivors.iter().map(|it| {
+        format!(
+            "{} to {}",
+            it.dir().display(),
+            hex(&it.catalog.1.spec.cluster_id)
+        )
+    });
+    ensure!(
+        catalogs().all(|(_, it)| it.spec.cluster_id == newest.spec.cluster_id),
+        "the directories belong to different clusters: {}",
+        Vec::from_iter(of_each).join(", ")
+    );
+    Ok(newest)
+}
+
+/// Copies the most advanced replica of each partition, and applies their logs as far as they fit together.
+fn combine(
+    cut: &mut Cut,
+    survivors: &[Survivor],
+    catalog: &Catalog,
+) -> anyhow::Result<(Losses, PartitionMap)> {
+    let mut losses = Losses::default();
+    for id in (0..limits::PARTITIONS_MAX).map(PartitionId) {
+        let mut replicas = Vec::new();
+        for survivor in survivors {
+            replicas.extend(survivor.end_of(id)?.map(|end| (end, survivor)));
+        }
+        let Some((_, best)) = replicas.into_iter().max_by_key(|it| it.0) else {
+            continue;
+        };
+        best.copy(id, cut)?;
+        let plan = catalog.plans.get(usize::from(id.0));
+        if plan.is_some_and(|it| !it.voters.is_empty() && !it.voters.contains(&best.node)) {
+            losses.incomplete.push(id);
+        }
+    }
+    cut.run(Millis::MAX)?;
+    let has_all = cut
+        .map()
+        .is_some_and(|it| it.count() >= catalog.map.count());
+    if has_all && cut.inconsistency()?.is_none() {
+        let left_out = cut.oldest_waiting().map(|time| (cut.waiting(), time));
+        losses.left_out = left_out.filter(|it| it.0 > 0);
+    } else {
+        losses.repaired = Some(cut.repair(&catalog.map)?);
+    }
+    let times = cut.states().map(|(state, _)| Millis::from(state.clock));
+    losses.newest = times.max().unwrap_or_default();
+    Ok((losses, cut.map().context("there is no partition")?))
+}

@@ -1,0 +1,115 @@
+//! Reads the data directory of a stopped node.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Context;
+use longhaul_backup::in_bucket::Millis;
+use longhaul_cluster::meta::{self, Version};
+use longhaul_config::Config;
+use longhaul_engine::tables::PartitionState;
+use longhaul_replay::Cut;
+use longhaul_replication::read_commands;
+use longhaul_storage::records::{Position, decode_partition_row};
+use longhaul_storage::{Store, keys};
+use longhaul_types::{NodeId, PartitionId};
+use longhaul_wal::Wal;
+
+use crate::component_configs::{storage_config, wal_config};
+use crate::data_dir::DataDir;
+use crate::machine::Machine;
+use crate::replicas::group_of;
+
+pub(super) struct Survivor {
+    pub(super) node: NodeId,
+    pub(super) catalog: Version,
+    wal: Wal,
+    store: Arc<dyn Store>,
+    /// The partitions that the store has.
+    stored: Vec<PartitionId>,
+    /// Dropped last, because it locks the directory.
+    data: DataDir,
+}
+
+impl Survivor {
+    pub(super) fn open(dir: &Path, config: &Config, machine: &Machine) -> anyhow::Result<Self> {
+        const NO_MEMBER: &str = "its node has never been a member of a cluster";
+        let data = DataDir::open(dir, machine.fresh_directory())?;
+        let member = data.identity().membership.context(NO_MEMBER)?;
+        let owner = longhaul_wal::Identity {
+            cluster_id: member.cluster_id,
+            node_id: member.node.0,
+        };
+        let wal = machine
+            .disk
+            .open_log(wal_config(config, &data, machine), owner)?;
+        let storage = storage_config(config, &machine.memory, 0);
+        let store = machine.disk.open_store(&data.state_dir(), &storage)?;
+        let catalog = meta::read_stopped(data.catalog_file(), &wal.group(meta::GROUP))?;
+        Ok(Self {
+            node: member.node,
+            catalog: catalog.context(NO_MEMBER)?,
+            wal,
+            stored: store.partitions()?,
+            store,
+            data,
+        })
+    }
+
+    pub(super) fn dir(&self) -> &Path {
+        self.data.path()
+    }
+
+    /// Returns the last entry that the rows of a partition include.
+    fn applied(&self, id: PartitionId) -> anyhow::Result<Option<Position>> {
+        if !self.stored.contains(&id) {
+            return Ok(None);
+        }
+        let row = self.store.partition(id)?.get(keys::PARTITION)?;
+        Ok(row
+            .map(decode_partition_row)
+            .transpose()?
+            .and_then(|it| it.applied))
+    }
+
+    /// Returns the last entry that this node has of a partition; `None` if it has no replica.
+    pub(super) fn end_of(&self, id: PartitionId) -> anyhow::Result<Option<Position>> {
+        if !self.stored.contains(&id) && !self.wal.groups().contains(&group_of(id)) {
+            return Ok(None);
+        }
+        let (applied, log) = (self.applied(id)?, self.wal.group(group_of(id)));
+        let next = applied.map_or(0, |it| it.index + 1);
+        let goes_on = log.first_index().is_some_and(|first| first <= next);
+        let last = log.last().filter(|_| goes_on);
+        Ok(applied.max(last.map(|(term, index)| Position { term, index })))
+    }
+
+    /// Gives `cut` the rows of a partition, and the entries after them.
+    pub(super) fn copy(&self, id: PartitionId, cut: &mut Cut) -> anyhow::Result<()> {
+        let applied = self.applied(id)?;
+        if applied.is_some() {
+            let (view, mut writer) = (self.store.partition(id)?.view()?, cut.replace(id)?);
+            let mut cursor = view.walk(Vec::new()..vec![u8::MAX])?;
+            while let Some((key, value)) = cursor.row() {
+                writer.put(key, value)?;
+                cursor.advance()?;
+            }
+            cut.add(writer)?;
+        } else {
+            cut.open_tables(PartitionState::new(id, self.catalog.1.spec.partitions))?;
+        }
+        let next = applied.map_or(0, |it| it.index + 1);
+        let entries = read_commands(&self.wal.group(group_of(id)), next..=u64::MAX, u64::MAX)?;
+        for (index, entry) in (next..).zip(entries) {
+            cut.push((id, index), entry, (Millis::default(), Millis::MAX))?;
+        }
+        Ok(())
+    }
+
+    /// Closes the files, and returns the directory, which stays locked.
+    pub(super) fn close(self) -> DataDir {
+        // Nothing was written to the log.
+        drop(self.wal.close());
+        self.data
+    }
+}

@@ -1,0 +1,175 @@
+//! Restores a backup in a bucket.
+
+use anyhow::Context;
+use longhaul_backup::in_bucket::{Catalog, Catalogs, Damage, Millis, ReadError, Source};
+use longhaul_backup::manifest;
+use longhaul_cluster::catalog::Command;
+use longhaul_cluster::{decode_commands, encode_commands};
+use longhaul_config::Config;
+use longhaul_replay::{Cut, Progress, Replay, ReplayError};
+use longhaul_types::PartitionMap;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Contents, NewCluster, RowsAt, check_release, open_store};
+use crate::data_dir::{Restoring, Scratch};
+use crate::machine::Machine;
+
+/// The directory in the draft into which a backup is replayed.
+const REPLAYED: &str = "replayed";
+
+/// How many of the task hubs that were created after the restored time may have rows, because clocks differ.
+const LATER_HUBS: u32 = 8;
+
+/// A backup that has been replayed into a data directory, which belongs to no node yet. Dropping it empties the directory.
+pub struct Replayed {
+    draft: Scratch,
+    restoring: Restoring,
+    /// The contents of the new cluster.
+    pub contents: Contents,
+    /// The restored time.
+    pub time: Millis,
+    /// The number of activities that had no result at that time.
+    pub open_activities: usize,
+    /// Damage that the restore did not depend on.
+    pub passed: Vec<Damage>,
+    /// Whether a newer catalog than that of the keys is damaged.
+    pub has_old_keys: bool,
+}
+
+impl Replayed {
+    /// Replays `source` up to `at`, or else its safe time, into the configured data directory, which must have no data.
+    ///
+    /// # Errors
+    /// The bucket lacks what that time needs, or the directory cannot be used.
+    pub async fn of(
+        source: Source,
+        at: Option<Millis>,
+        config: &Config,
+        machine: &Machine,
+        on_progress: impl FnMut(Progress) + Send + 'static,
+    ) -> anyhow::Result<Self> {
+        check_release(source.description.rows_format, config)?;
+        let restoring = Restoring::begin(&config.node.data_dir)?;
+        let draft = Scratch(restoring.draft());
+        let cut = Cut::open(open_store(&draft.0.join(REPLAYED), config, machine)?)?;
+        let mut replay = Replay::new(source.clone(), cut, Millis::MAX, on_progress);
+        let time = replay.restore(at).await?;
+        let (catalog, has_old_keys) = catalog_at(&mut replay, time).await?;
+        let open_activities = replay.cut.open_activities()?;
+        replay.cut.flush()?;
+        let map = replay.cut.map().context("the backup has no partition")?;
+        Ok(Self {
+            draft,
+            restoring,
+            contents: Contents::of_bucket(&source, time, map, catalog)?,
+            time,
+            open_activities,
+            passed: replay.passed,
+            has_old_keys,
+        })
+    }
+
+    /// Creates the new cluster, with this number of `partitions` or else those of the backup. Returns its contents.
+    ///
+    /// # Errors
+    /// The directory cannot be written. It has no data then.
+    pub async fn finish(
+        self,
+        partitions: Option<u32>,
+        config: &Config,
+        machine: &Machine,
+    ) -> anyhow::Result<Contents> {
+        let new = NewCluster {
+            id: self.contents.new_cluster_id(machine),
+            contents: &self.contents,
+            rows: RowsAt::Store(self.draft.0.join(REPLAYED)),
+            partitions,
+            predecessor: None,
+        };
+        self.draft.keep();
+        new.create(self.restoring, config, machine).await?;
+        Ok(self.contents)
+    }
+}
+
+impl Contents {
+    pub(crate) fn of_bucket(
+        source: &Source,
+        time: Millis,
+        map: PartitionMap,
+        catalog: Catalog,
+    ) -> anyhow::Result<Self> {
+        let listed = catalog.hubs.into_iter();
+        Ok(Self {
+            map,
+            hubs: manifest::Hubs {
+                last_id: catalog.last_hub_id,
+                listed: listed
+                    .map(|(id, name)| manifest::Hub { id, name })
+                    .collect(),
+                doomed: catalog.deleted_hubs,
+            },
+            keys_and_settings: Some(decode_commands(&catalog.keys_and_settings)?),
+            replicas: source.description.replicas,
+            rows_format: source.description.rows_format,
+            fingerprint: xxh3_64(format!("{}@{time}", source.id).as_bytes()),
+        })
+    }
+}
+
+/// Returns the task hubs and task queues as of `time`, with the newest keys, so that no revoked one works again. Says whether
+/// those are not the newest, because that catalog is damaged.
+///
+/// # Errors
+/// The catalog of that time is missing or damaged.
+pub async fn catalog_at(replay: &mut Replay, time: Millis) -> anyhow::Result<(Catalog, bool)> {
+    let source = replay.source().clone();
+    let catalogs = Catalogs::list(&source, replay.catalogs()).await?;
+    let version = catalogs.at(time).with_context(|| {
+        format!(
+            "all objects in {}/catalog are missing; no time can be restored",
+            source.id
+        )
+    })?;
+    let then = match catalogs.read(&source, version, &mut replay.passed).await {
+        Err(ReadError::Damage(damage)) => {
+            let (timeline, before) = (
+                source.timeline().await?.0,
+                catalogs.last_time_before(version),
+            );
+            return Err(ReplayError::Unreachable {
+                reason: damage.to_string(),
+                newest: before.and_then(|it| timeline.newest_until(it)),
+            }
+            .into());
+        }
+        read => read?,
+    };
+    let mut has_old_keys = false;
+    for later in Vec::from_iter(catalogs.after(version)) {
+        match catalogs.read(&source, later, &mut replay.passed).await {
+            Err(ReadError::Damage(damage)) => replay.passed.push(damage),
+            newest => return Ok((with_keys_of(then, &newest?)?, has_old_keys)),
+        }
+        has_old_keys = true;
+    }
+    Ok((then, has_old_keys))
+}
+
+fn with_keys_of(mut then: Catalog, newest: &Catalog) -> anyhow::Result<Catalog> {
+    let is_about_keys = |it: &Command| matches!(it, Command::PutKey(_) | Command::Revoke(_));
+    let mut commands = decode_commands(&then.keys_and_settings)?;
+    commands.retain(|it| !is_about_keys(it));
+    commands.extend(
+        decode_commands(&newest.keys_and_settings)?
+            .into_iter()
+            .filter(is_about_keys),
+    );
+    let later_hubs = then.last_hub_id + 1..=newest.last_hub_id.min(then.last_hub_id + LATER_HUBS);
+    then.deleted_hubs.extend(later_hubs);
+    Ok(Catalog {
+        last_hub_id: newest.last_hub_id.max(then.last_hub_id),
+        keys_and_settings: encode_commands(&commands),
+        ..then
+    })
+}

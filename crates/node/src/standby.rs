@@ -1,0 +1,128 @@
+//! A standby: replays the backup of a cluster into a data directory as it grows, and becomes a new cluster when it is promoted.
+//!
+//! ```text
+//! follower    reads the bucket up to its safe time, and writes checkpoints
+//! promotion   decides whether the standby may take over, and tells the old cluster
+//! control     the files through which `standby status` and `standby promote` reach the process
+//! ```
+//!
+//! The directory is disposable: everything in it is in the bucket, too.
+
+mod cached;
+pub mod control;
+mod follower;
+mod promotion;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use longhaul_backup::in_bucket::Millis;
+use longhaul_bucket::{Bucket, Location};
+use longhaul_config::Config;
+use metrics::gauge;
+use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
+
+use self::control::{Control, Promotion, Status};
+use self::follower::Follower;
+use crate::data_dir::{self, Restoring};
+use crate::machine::Machine;
+use crate::restore::{NewCluster, RowsAt, check_release};
+
+/// Marks a data directory that was that of a standby.
+const PROMOTED: &str = "promoted";
+
+/// How often the status is written.
+const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+
+const LAG: &str = "longhaul_standby_lag_seconds";
+
+/// The backup that a standby follows.
+pub struct Origin {
+    /// Its URL.
+    pub url: Location,
+    /// The bucket at that URL.
+    pub bucket: Bucket,
+    /// The beginning of the cluster's id, if the operator has chosen one.
+    pub cluster: Option<String>,
+}
+
+/// Returns whether a standby in this data directory has been promoted, so that it is that of a node now.
+#[must_use]
+pub fn is_promoted(dir: &Path) -> bool {
+    data_dir::has_data(dir) && dir.join(PROMOTED).exists()
+}
+
+/// Runs a standby in the configured data directory. Returns when it has been promoted.
+///
+/// # Errors
+/// The directory cannot be used, or the backup needs a later release.
+pub async fn run(origin: Origin, config: &Config, machine: &Machine) -> anyhow::Result<()> {
+    check_release(longhaul_backup::manifest::ROWS_FORMAT, config)?;
+    let data = &config.node.data_dir;
+    let restoring = Restoring::begin(data)?;
+    let control = Control::of(data);
+    control.begin()?;
+    let status = Arc::new(Mutex::new(Status {
+        url: origin.url.to_string(),
+        ..Status::default()
+    }));
+    let showing = show(status.clone(), control.clone(), machine.clone());
+    let showing = AbortOnDropHandle::new(tokio::spawn(showing));
+    let mut follower = Follower::open(origin, status, config, machine)?;
+    let (contents, id, promotion) = loop {
+        let request = tokio::select! {
+            request = control.next_request() => request,
+            error = follower.run() => return Err(error),
+        };
+        match promotion::decide(&mut follower, request.is_forced, machine).await {
+            Ok(decided) => break decided,
+            Err(refusal) => control.refuse(&request, format!("{refusal:#}"))?,
+        }
+    };
+    let predecessor = follower
+        .following
+        .as_ref()
+        .map(|it| it.replay.source().id.clone());
+    let new = NewCluster {
+        id,
+        contents: &contents,
+        rows: RowsAt::Store(follower.close()?),
+        partitions: None,
+        predecessor: predecessor.as_deref().filter(|_| !promotion.is_announced),
+    };
+    showing.abort();
+    drop(showing.await);
+    std::fs::write(data.join(PROMOTED), "").context("cannot write in the data directory")?;
+    let created = new.create(restoring, config, machine).await;
+    let outcome = created.as_ref().map(|()| promotion.clone());
+    control.end(outcome.map_err(|error| format!("{error:#}")))?;
+    created?;
+    let Promotion {
+        cluster_id,
+        as_of_ms,
+        is_complete,
+        ..
+    } = promotion;
+    tracing::info!(cluster = cluster_id, as_of = %as_of_ms, is_complete, "an operator has promoted this standby");
+    Ok(())
+}
+
+/// Keeps the status file and the metric up to date, also while the replay is busy. Never returns.
+async fn show(status: Arc<Mutex<Status>>, control: Control, machine: Machine) {
+    let began = Millis::from(machine.clock.now());
+    loop {
+        let (mut shown, now) = (status.lock().clone(), Millis::from(machine.clock.now()));
+        shown.lag_seconds = shown
+            .replayed_until_ms
+            .map(|it| now.since(it).as_secs_f64());
+        // A standby that never gets anywhere has to raise the alert, too.
+        gauge!(LAG).set(shown.lag_seconds.unwrap_or(now.since(began).as_secs_f64()));
+        if let Err(error) = control.write_status(&shown) {
+            tracing::debug!(%error, "cannot write the status");
+        }
+        tokio::time::sleep(STATUS_INTERVAL).await;
+    }
+}

@@ -1,0 +1,349 @@
+//! Replays a backup up to its safe time, again and again.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use longhaul_backup::in_bucket::{
+    Catalog, Dated, Description, Millis, Promoted, Source, choose, find_all,
+};
+use longhaul_bucket::Bucket;
+use longhaul_cluster::durable_file::{DurableFile, Sync};
+use longhaul_config::Config;
+use longhaul_engine::TableFault;
+use longhaul_engine::seal::Seal;
+use longhaul_replay::{Cut, Replay, ReplayError};
+use longhaul_storage::Store;
+use parking_lot::Mutex;
+use prost::Message;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::Origin;
+use super::cached::Cached;
+use super::control::Status;
+use crate::data_dir::{self, STANDBY, hex};
+use crate::machine::Machine;
+use crate::restore::{catalog_at, open_store};
+
+const PROBE: &str = "probe-standby/object";
+
+/// Time between two checkpoints. A standby that starts again reads the segments since the last one.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Bounds of the time between two looks into the bucket, which is half of the cluster's interval.
+const POLL_MIN: Duration = Duration::from_millis(250);
+const POLL_MAX: Duration = Duration::from_secs(5);
+
+/// The state that a standby needs besides its rows to go on, or to be promoted while the bucket is gone.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    id: String,
+    description: Description,
+    resume_from: Millis,
+    /// The rows have everything that was acknowledged before this time.
+    pub(super) replayed: Option<Millis>,
+    /// The encoded catalog of that time.
+    catalog: Vec<u8>,
+    /// The cluster that this standby has named in `promoted.json`.
+    pub(super) successor: Option<[u8; 16]>,
+}
+
+/// The replay of the backup that was found.
+pub(super) struct Following {
+    pub(super) replay: Replay,
+    pub(super) state: Checkpoint,
+    /// The segments that the last step has found. Without a further one, the safe time is the same.
+    seen: Option<BTreeSet<Dated>>,
+    /// The catalogs that segments had named when the catalog was read, and when that was.
+    catalog_read: Option<(usize, Instant)>,
+}
+
+pub(super) struct Follower {
+    origin: Origin,
+    status: Arc<Mutex<Status>>,
+    store_dir: PathBuf,
+    store: Arc<dyn Store>,
+    file: DurableFile,
+    saved_at: Instant,
+    can_write: bool,
+    pub(super) following: Option<Following>,
+}
+
+impl Follower {
+    /// Opens the rows, and goes on from the last checkpoint if there is one. Needs no bucket.
+    pub(super) fn open(
+        origin: Origin,
+        status: Arc<Mutex<Status>>,
+        config: &Config,
+        machine: &Machine,
+    ) -> anyhow::Result<Self> {
+        let dir = config.node.data_dir.join(STANDBY);
+        let (store_dir, file) = (
+            dir.join("state"),
+            DurableFile::real(dir.join("checkpoint.json"), Sync::Always),
+        );
+        let advice = || format!("empty {} to begin anew", config.node.data_dir.display());
+        let state = file
+            .read()?
+            .map(|it| serde_json::from_slice::<Checkpoint>(&it));
+        let mut state = state.transpose().with_context(advice)?;
+        if let Some(state) = &mut state {
+            let wanted = origin.cluster.as_deref().unwrap_or_default();
+            ensure!(
+                state.id.starts_with(wanted),
+                "this standby follows cluster {}; {}",
+                state.id,
+                advice()
+            );
+            // An interrupted promotion has taken the rows.
+            state.replayed.take_if(|_| !store_dir.exists());
+        }
+        if state.as_ref().is_none_or(|it| it.replayed.is_none()) {
+            // It is not known from which time the log of such rows has to be read.
+            data_dir::remove(&store_dir)?;
+        }
+        let mut follower = Self {
+            origin,
+            status,
+            store: open_store(&store_dir, config, machine)?,
+            store_dir,
+            file,
+            saved_at: Instant::now(),
+            can_write: false,
+            following: None,
+        };
+        state.map(|it| follower.begin(it)).transpose()?;
+        follower.save()?;
+        Ok(follower)
+    }
+
+    fn begin(&mut self, state: Checkpoint) -> anyhow::Result<()> {
+        let source = Source {
+            bucket: Bucket::over(Arc::new(Cached::new(self.origin.bucket.below(&state.id)))),
+            id: state.id.clone(),
+            description: state.description.clone(),
+        };
+        let cut = Cut::open(self.store.clone())?;
+        self.following = Some(Following {
+            replay: Replay::new(source, cut, state.resume_from, drop),
+            state,
+            seen: None,
+            catalog_read: None,
+        });
+        self.show(None);
+        Ok(())
+    }
+
+    /// Follows the backup. Returns an error that repeating does not mend. Can be cancelled at any time.
+    pub(super) async fn run(&mut self) -> anyhow::Error {
+        loop {
+            match self.step().await.and(self.check_promotable().await) {
+                Err(error) if is_fatal(&error) => return error,
+                outcome => self.show(outcome.err().map(|error| format!("{error:#}"))),
+            }
+            let interval = self
+                .following
+                .as_ref()
+                .map_or(0, |it| it.state.description.interval_ms);
+            tokio::time::sleep(Duration::from_millis(interval / 2).clamp(POLL_MIN, POLL_MAX)).await;
+        }
+    }
+
+    fn show(&self, error: Option<String>) {
+        let mut status = self.status.lock();
+        match (&status.error, &error) {
+            (None, Some(error)) => tracing::warn!(error, "the standby does not get on; retrying"),
+            (Some(_), None) => tracing::info!("the standby gets on again"),
+            _ => {}
+        }
+        status.error = error;
+        if let Some(following) = &self.following {
+            status.cluster_id = Some(following.state.id.clone());
+            status.replayed_until_ms = following.state.replayed;
+            status.is_sealed = following.seal().is_some();
+        }
+    }
+
+    /// Replays what is new in the bucket.
+    pub(super) async fn step(&mut self) -> anyhow::Result<()> {
+        if self.following.is_none() {
+            let source = self
+                .find()
+                .await
+                .with_context(|| self.origin.url.to_string())?;
+            tracing::info!(cluster = source.id, "following the backup of a cluster");
+            self.begin(Checkpoint {
+                id: source.id,
+                description: source.description,
+                resume_from: Millis::MAX,
+                replayed: None,
+                catalog: Vec::new(),
+                successor: None,
+            })?;
+            self.save()?;
+        }
+        let following = self.following.as_mut().expect("it has begun");
+        let is_first = following.state.replayed.is_none();
+        following.step().await?;
+        if is_first || self.saved_at.elapsed() >= CHECKPOINT_INTERVAL {
+            self.save()?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a promotion would, so that the operator learns of that before the cluster is sealed.
+    async fn check_promotable(&mut self) -> anyhow::Result<()> {
+        let Some(following) = &self.following else {
+            return Ok(());
+        };
+        if let Some(other) = following.other_successor().await? {
+            bail!("cluster {other} has taken over; empty this directory to follow it");
+        }
+        if !self.can_write {
+            let bucket = &following.replay.source().bucket;
+            let written = bucket.put(PROBE, "probe".into()).await;
+            written.context("a promotion has to write to the bucket, which fails")?;
+            // Only writing is needed.
+            drop(bucket.delete(PROBE).await);
+            self.can_write = true;
+        }
+        Ok(())
+    }
+
+    async fn find(&self) -> anyhow::Result<Source> {
+        let mut all = find_all(&self.origin.bucket).await?;
+        all.retain(|it| it.single.is_none());
+        let found = choose(&all, self.origin.cluster.as_deref(), None)?;
+        if let Some(successor) = found
+            .promoted_to
+            .as_ref()
+            .filter(|_| self.origin.cluster.is_none())
+        {
+            bail!(
+                "cluster {successor} has taken over from {}, and has no backup here yet",
+                found.id
+            );
+        }
+        Ok(Source::open(&self.origin.bucket, &found.id).await?)
+    }
+
+    /// Writes a checkpoint.
+    pub(super) fn save(&mut self) -> anyhow::Result<()> {
+        self.saved_at = Instant::now();
+        let Some(Following { replay, state, .. }) = &mut self.following else {
+            return Ok(());
+        };
+        replay.cut.flush()?;
+        state.resume_from = replay.resume_from();
+        Ok(self.file.replace(&serde_json::to_vec(state)?)?)
+    }
+
+    /// Writes a checkpoint, and closes the store. Returns its directory.
+    pub(super) fn close(mut self) -> anyhow::Result<PathBuf> {
+        self.save()?;
+        Ok(self.store_dir)
+    }
+}
+
+fn is_fatal(error: &anyhow::Error) -> bool {
+    let is_of_replay = matches!(
+        error.downcast_ref(),
+        Some(ReplayError::NewerRelease(..) | ReplayError::Store(_))
+    );
+    is_of_replay || error.is::<TableFault>()
+}
+
+impl Following {
+    pub(super) async fn step(&mut self) -> anyhow::Result<()> {
+        let source = self.replay.source().clone();
+        if self.replay.needs_bases() {
+            let (timeline, _) = source.timeline().await?;
+            while self.replay.load_after_gaps(&timeline).await? {
+                self.seen = None;
+            }
+            ensure!(
+                self.replay.cut.map().is_some(),
+                "the cluster has not uploaded a base yet"
+            );
+        }
+        let unread = self.replay.unread().await?;
+        if self
+            .seen
+            .as_ref()
+            .is_some_and(|seen| unread.iter().all(|it| seen.contains(it)))
+        {
+            return Ok(());
+        }
+        let (safe, _) = source.safe_time().await?;
+        let safe = safe.context("the backup has no restorable time yet")?;
+        let seen = BTreeSet::from_iter(unread.iter().cloned());
+        // Listed again, because the safe time may be that of newer segments.
+        let is_there = self
+            .replay
+            .advance(safe, self.replay.unread().await?)
+            .await?;
+        let damage = std::mem::take(&mut self.replay.passed).pop();
+        if !is_there {
+            let lacking = format!("the bucket does not have everything up to {safe} yet");
+            bail!(damage.map_or(lacking, |it| it.to_string()));
+        }
+        self.read_catalog(safe).await?;
+        self.state.replayed = Some(safe).max(self.state.replayed);
+        self.seen = Some(seen);
+        Ok(())
+    }
+
+    /// Reads the catalog again while it may have changed: soon after segments have named a new one.
+    async fn read_catalog(&mut self, time: Millis) -> anyhow::Result<()> {
+        let named = self.replay.catalogs().len();
+        let settling = 3 * Duration::from_millis(self.state.description.interval_ms);
+        let (known, since) = self.catalog_read.unwrap_or((usize::MAX, Instant::now()));
+        if known != named || since.elapsed() < settling {
+            self.renew_catalog(time).await?;
+            self.catalog_read = Some((
+                named,
+                if known == named {
+                    since
+                } else {
+                    Instant::now()
+                },
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn renew_catalog(&mut self, time: Millis) -> anyhow::Result<()> {
+        self.state.catalog = catalog_at(&mut self.replay, time).await?.0.encode_to_vec();
+        Ok(())
+    }
+
+    /// Returns the cluster that has taken over, unless it is the one that this standby is to become.
+    pub(super) fn other_successor(
+        &self,
+    ) -> impl Future<Output = anyhow::Result<Option<String>>> + use<> {
+        let (source, own) = (
+            self.replay.source().clone(),
+            self.state.successor.map(|id| hex(&id)),
+        );
+        async move {
+            let named = source.record::<Promoted>().await?.map(|it| it.cluster_id);
+            Ok(named.filter(|it| Some(it) != own.as_ref()))
+        }
+    }
+
+    pub(super) fn catalog(&self) -> anyhow::Result<Catalog> {
+        Ok(Catalog::decode(&self.state.catalog[..])?)
+    }
+
+    /// Returns the lowest seal of the partitions, if all refuse changes and none has another seal than [`Seal::Superseded`] or that one.
+    pub(super) fn seal(&self) -> Option<Seal> {
+        let seals = || self.replay.cut.states().map(|(state, _)| state.seal);
+        let lowest = seals().min().filter(|it| *it > Seal::Draining)?;
+        seals()
+            .all(|it| it == lowest || it == Seal::Superseded)
+            .then_some(lowest)
+    }
+}

@@ -1,0 +1,346 @@
+//! The states of all partitions in one store, and the entries that wait to be applied to them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use longhaul_backup::in_bucket::Millis;
+use longhaul_engine::command::Batch;
+use longhaul_engine::tables::PartitionState;
+use longhaul_engine::{Command, TableFault, Tables, apply, split};
+use longhaul_storage::records::{PartitionRow, Position, decode_batch, decode_partition_row};
+use longhaul_storage::rows::RowBatch;
+use longhaul_storage::{Division, PartitionTables, Rows, Store, keys};
+use longhaul_types::{PartitionId, PartitionMap};
+
+use crate::rules::{self, Partitions, Rules};
+
+/// Memory for the instances of all partitions together.
+const RESIDENT_BYTES: usize = 128 << 20;
+
+/// Size of the entries and changed records at which the changes of all partitions are written.
+const UNWRITTEN_BYTES: u64 = 32 << 20;
+
+/// Size of the batches in which rows are written.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// The number of instances that are read at a time.
+const PAGE: usize = 1_024;
+
+struct Entry {
+    index: u64,
+    time: Millis,
+    bytes: u64,
+    /// `None` for an entry of Raft itself.
+    batch: Option<Batch>,
+}
+
+/// The partitions of a cluster, each at some point of its log. All functions block.
+pub struct Cut {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) partitions: Partitions,
+    /// Also of partitions that do not exist yet.
+    waiting: BTreeMap<PartitionId, VecDeque<Entry>>,
+    unwritten: u64,
+    /// The rules by which entries wait for other partitions.
+    pub rules: Rules,
+}
+
+/// Writes the rows of a partition. Its own row comes last, so that incomplete rows are recognised after a crash.
+pub struct RowWriter {
+    id: PartitionId,
+    rows: Arc<dyn Rows>,
+    batch: RowBatch,
+    own: Option<Vec<u8>>,
+}
+
+impl RowWriter {
+    /// Adds a row.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), TableFault> {
+        if key == keys::PARTITION {
+            self.own = Some(value.to_vec());
+            return Ok(());
+        }
+        self.batch.put(key, value);
+        if self.batch.bytes() >= BATCH_BYTES {
+            self.rows.write(std::mem::take(&mut self.batch))?;
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn fault(id: PartitionId, reason: impl ToString) -> TableFault {
+    TableFault {
+        place: format!("partition {id}"),
+        reason: reason.to_string(),
+    }
+}
+
+impl Cut {
+    /// Opens the partitions that `store` has completely.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn open(store: Arc<dyn Store>) -> Result<Self, TableFault> {
+        let mut cut = Self {
+            store,
+            partitions: Partitions::new(),
+            waiting: BTreeMap::new(),
+            unwritten: 0,
+            rules: Rules::ALL,
+        };
+        for id in cut.store.partitions()? {
+            cut.open_partition(id)?;
+        }
+        Ok(cut)
+    }
+
+    /// Opens the tables of a partition, or removes its rows if they are incomplete.
+    fn open_partition(&mut self, id: PartitionId) -> Result<(), TableFault> {
+        let rows = self.store.partition(id)?;
+        let Some(own) = rows.get(keys::PARTITION)? else {
+            return self.store.remove(id);
+        };
+        let own = decode_partition_row(own).map_err(|corrupt| fault(id, corrupt))?;
+        self.open_tables(PartitionState::new(id, own.state.map))
+    }
+
+    /// Adds a partition with the rows that the store has, or else with this state.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn open_tables(&mut self, new: PartitionState) -> Result<(), TableFault> {
+        let (id, resident) = (new.id, RESIDENT_BYTES / usize::from(new.map.count()));
+        let tables = PartitionTables::open(self.store.partition(id)?, new, resident)?;
+        self.partitions.insert(id, tables);
+        Ok(())
+    }
+
+    /// Removes a partition with its waiting entries, and begins its new rows.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn replace(&mut self, id: PartitionId) -> Result<RowWriter, TableFault> {
+        self.partitions.remove(&id);
+        self.waiting.remove(&id);
+        self.store.remove(id)?;
+        Ok(RowWriter {
+            id,
+            rows: self.store.partition(id)?,
+            batch: RowBatch::default(),
+            own: None,
+        })
+    }
+
+    /// Adds a partition whose rows are complete.
+    ///
+    /// # Errors
+    /// The store is broken, or the rows are not those of this partition.
+    pub fn add(&mut self, mut writer: RowWriter) -> Result<(), TableFault> {
+        let missing = || fault(writer.id, "its own row is missing");
+        let own = writer.own.take().ok_or_else(missing)?;
+        writer.batch.put(keys::PARTITION, &own);
+        writer.rows.write(writer.batch)?;
+        self.open_partition(writer.id)
+    }
+
+    /// Queues the next entry of a partition. Its time is that of its leader, moved to between `earliest` and `latest`.
+    ///
+    /// # Errors
+    /// The entry cannot be decoded.
+    pub fn push(
+        &mut self,
+        (id, index): (PartitionId, u64),
+        commands: Bytes,
+        (earliest, latest): (Millis, Millis),
+    ) -> Result<(), TableFault> {
+        let bytes = commands.len() as u64;
+        let batch = (bytes > 0).then(|| decode_batch(commands)).transpose();
+        let batch = batch.map_err(|corrupt| fault(id, format!("entry {index}: {corrupt}")))?;
+        let own = batch.as_ref().map_or(earliest, |it| it.now.real().into());
+        self.waiting.entry(id).or_default().push_back(Entry {
+            index,
+            time: own.max(earliest).min(latest),
+            bytes,
+            batch,
+        });
+        Ok(())
+    }
+
+    /// Applies entries up to the time `limit`, until no partition can go on.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn run(&mut self, limit: Millis) -> Result<(), TableFault> {
+        self.run_while(|cut, state, entry| {
+            let mut commands = entry.batch.iter().flat_map(|it| &it.commands);
+            entry.time <= limit && commands.all(|it| cut.rules.allow(&cut.partitions, state, it))
+        })
+    }
+
+    /// Applies all entries, without waiting for other partitions.
+    pub(crate) fn run_all(&mut self) -> Result<(), TableFault> {
+        self.run_while(|_, _, _| true)
+    }
+
+    fn run_while(
+        &mut self,
+        may_apply: impl Fn(&Self, &PartitionState, &Entry) -> bool,
+    ) -> Result<(), TableFault> {
+        let is_ready = |cut: &Self, id: PartitionId| {
+            let next = cut.waiting.get(&id).and_then(VecDeque::front);
+            next.is_some_and(|next| may_apply(cut, cut.partitions[&id].partition(), next))
+        };
+        loop {
+            let mut is_done = true;
+            for id in Vec::from_iter(self.partitions.keys().copied()) {
+                while is_ready(self, id) {
+                    self.apply_next(id)?;
+                    is_done = false;
+                }
+            }
+            if is_done {
+                return Ok(());
+            }
+        }
+    }
+
+    fn apply_next(&mut self, id: PartitionId) -> Result<(), TableFault> {
+        let entry = self.waiting.get_mut(&id).and_then(VecDeque::pop_front);
+        let entry = entry.expect("an entry is ready");
+        let tables = self.partitions.get_mut(&id).expect("it exists");
+        let position = Position {
+            index: entry.index,
+            ..tables.applied().unwrap_or_default()
+        };
+        let changed = tables.changed_bytes();
+        if let Some(Batch { now, commands, .. }) = entry.batch {
+            if let [Command::Split { map, voters }] = &commands[..]
+                && !voters.is_empty()
+                && let Some(halves) = split::halves(tables, map)?
+            {
+                return self.divide(halves, Some(position));
+            }
+            for command in commands {
+                apply(tables, now, command)?;
+            }
+        }
+        tables.set_applied(position);
+        self.unwritten += entry.bytes + tables.changed_bytes().saturating_sub(changed);
+        if self.unwritten >= UNWRITTEN_BYTES {
+            self.write()?;
+        }
+        Ok(())
+    }
+
+    /// Splits a partition as a replica does. A child that exists already stays as it is.
+    pub(crate) fn divide(
+        &mut self,
+        [parent, child]: [PartitionState; 2],
+        applied: Option<Position>,
+    ) -> Result<(), TableFault> {
+        let (parent_id, child_id) = (parent.id, child.id);
+        let mut whole = self.partitions.remove(&parent_id).expect("it exists");
+        whole.write_through()?;
+        let mut division = Division::begin(&*self.store, whole.whole(), &parent.map)?;
+        let row = |state, applied| PartitionRow {
+            applied,
+            membership: None,
+            state,
+            indexes_version: keys::index::VERSION,
+            instance_counts: None,
+        };
+        let with_child = !self.partitions.contains_key(&child_id);
+        if with_child {
+            // The rows of a base that could not be loaded.
+            self.store.remove(child_id)?;
+        }
+        let rows = [row(parent, applied), row(child, Some(Position::default()))];
+        division.finish(rows, with_child)?;
+        drop((whole, division));
+        if with_child {
+            self.open_partition(child_id)?;
+        }
+        self.open_partition(parent_id)
+    }
+
+    fn write(&mut self) -> Result<(), TableFault> {
+        self.unwritten = 0;
+        let mut all = self.partitions.values_mut();
+        all.try_for_each(PartitionTables::write_through)
+    }
+
+    /// Makes all applied entries durable.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn flush(&mut self) -> Result<(), TableFault> {
+        self.write()?;
+        self.partitions
+            .values()
+            .try_for_each(|it| it.rows().flush())
+    }
+
+    /// Returns the state of each partition, and the index of its last applied entry.
+    pub fn states(&self) -> impl Iterator<Item = (&PartitionState, u64)> {
+        let all = self.partitions.values();
+        all.map(|it| (it.partition(), it.applied().map_or(0, |it| it.index)))
+    }
+
+    /// Returns the partitions; `None` if there is none.
+    #[must_use]
+    pub fn map(&self) -> Option<PartitionMap> {
+        rules::longest_map(&self.partitions)
+    }
+
+    /// Returns the number of entries with commands that wait.
+    #[must_use]
+    pub fn waiting(&self) -> usize {
+        let entries = self.waiting.values().flatten();
+        entries.filter(|it| it.batch.is_some()).count()
+    }
+
+    /// Returns the time of the oldest entry that waits.
+    #[must_use]
+    pub fn oldest_waiting(&self) -> Option<Millis> {
+        let first = self.waiting.values().filter_map(VecDeque::front);
+        first.map(|it| it.time).min()
+    }
+
+    /// Returns why the cluster cannot have been in this state, if it cannot.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn inconsistency(&mut self) -> Result<Option<String>, TableFault> {
+        rules::inconsistency(&mut self.partitions)
+    }
+
+    /// Returns the number of activities without a result. Reads all live instances.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn open_activities(&mut self) -> Result<usize, TableFault> {
+        let mut count = 0;
+        for tables in self.partitions.values_mut() {
+            let mut page = tables.active(None, PAGE)?;
+            while !page.is_empty() {
+                for key in &page {
+                    count += tables.instance(key)?.map_or(0, |it| it.activities.len());
+                }
+                page = tables.active(page.last(), PAGE)?;
+                // Frees the memory of the instances.
+                tables.partition_mut();
+                tables.write_through()?;
+            }
+        }
+        Ok(count)
+    }
+
+    /// Returns the tables of all partitions.
+    pub fn tables(&mut self) -> impl Iterator<Item = &mut PartitionTables> {
+        self.partitions.values_mut()
+    }
+}

@@ -1,0 +1,21 @@
+//! Applies the logs of all partitions outside of Raft, up to a state that the cluster could have been in.
+//!
+//! ```text
+//!   bucket ─► Replay: loads bases, and puts the slices of each partition in order ─► Cut: applies entries by the rules ─► store
+//!   data directories of survivors ────────────────────────────────────────────────────┘
+//! ```
+//!
+//! Restore, verify, the standby and the recovery from the last replica all use it. Applying blocks the calling thread.
+
+mod cut;
+mod lane;
+mod repair;
+mod replay;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub use cut::{Cut, RowWriter};
+pub use repair::Repaired;
+pub use replay::{Progress, Replay, ReplayError};
+pub use rules::Rules;
