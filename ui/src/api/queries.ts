@@ -295,6 +295,12 @@ export const backlog = (hub: string) =>
     refetchInterval: every(SOON),
   });
 
+export const backup = queryOptions({
+  queryKey: ["backup"],
+  queryFn: ({ signal }) => get<api.BackupStatus>("/backup", {}, signal),
+  refetchInterval: every(SOON),
+});
+
 export const cluster = queryOptions({
   queryKey: ["cluster"],
   queryFn: ({ signal }) => get<api.Cluster>("/cluster", {}, signal),

@@ -4,6 +4,7 @@ import { useState } from "react";
 import { change } from "../api/client";
 import { cluster } from "../api/queries";
 import type { Cluster, ClusterNode, ClusterPartition } from "../api/types";
+import { Backup } from "../cluster/Backup";
 import { Matrix, type Move } from "../cluster/Matrix";
 import { command } from "../logic/cli";
 import { bytes, compact } from "../logic/numbers";
@@ -74,6 +75,7 @@ function Parts({ data, isCurrent }: { data: Cluster; isCurrent: boolean }) {
           rowKey={(node) => String(node.id)}
         />
       </section>
+      <Backup />
       {asked && <ClusterDialog asked={asked} onClose={() => setAsked(undefined)} />}
     </>
   );

@@ -15,7 +15,7 @@ function needOf(method: string, path: string): Need | "any" | undefined {
   const hub = decodeURIComponent(/^hubs\/([^/]+)/.exec(path)?.[1] ?? "");
   if (path === "session") return undefined;
   if (/^(keys|sessions|lock-outs)/.test(path)) return { right: "own" };
-  if (/^(health|cluster)/.test(path)) return { right: method === "GET" ? "observe" : "operate" };
+  if (/^(health|cluster|backup)/.test(path)) return { right: method === "GET" ? "observe" : "operate" };
   if (path === "hubs" && method === "POST") return { right: "operate" };
   if (path === `hubs/${hub}` && method === "DELETE") return { right: "own" };
   if (hub === "") return "any";

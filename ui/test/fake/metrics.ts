@@ -1,5 +1,5 @@
 /** Overview, workers, backlog and cluster of the fake server, with plausible figures that change over time. */
-import type { Backlog, Cluster, Health, Overview, Values, Workers } from "../../src/api/types";
+import type { Backlog, BackupStatus, Cluster, Health, Overview, Values, Workers } from "../../src/api/types";
 import { breakdown } from "./breakdown";
 import { generator } from "./instances";
 import { iso, type Shop } from "./shop";
@@ -214,6 +214,17 @@ export function backlog(shop: Shop): Backlog {
       { kind: "orchestration", name: "OrderFlow", queued: 0, out: 6, delayed: 0, parked: 0, workers: 2 },
       { kind: "entity", name: "customer", queued: 0, out: 1, delayed: 0, parked: 0, workers: 2 },
     ],
+  };
+}
+
+export function backup(): BackupStatus {
+  return {
+    url: "s3://acme-backups/longhaul",
+    safeUntil: iso(Date.now() - 3_000),
+    restorableFrom: iso(Date.now() - 7 * 86_400_000),
+    storedBytes: 41 * 2 ** 30,
+    heldLogBytes: 0,
+    seal: "open",
   };
 }
 

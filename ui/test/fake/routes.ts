@@ -6,7 +6,7 @@ import { begin, findBatch, outcome, plan } from "./batches";
 import { breakdown } from "./breakdown";
 import { compare } from "./comparison";
 import { BadFilter } from "./filter";
-import { backlog, cluster, fakeHealth, hubSummaries, overview, workers } from "./metrics";
+import { backlog, backup, cluster, fakeHealth, hubSummaries, overview, workers } from "./metrics";
 import { rewindPlan } from "./rewind";
 import { iso, Refused, type Shop } from "./shop";
 
@@ -161,6 +161,7 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
   ["POST", "hubs/([^/]+)/(pause|resume)", ({ shop, body }, hub, verb) => shop.queues.pauseHub(hub, verb, body.reason)],
   ["GET", "hubs/[^/]+/workers", ({ shop }) => workers(shop)],
   ["GET", "hubs/[^/]+/backlog", ({ shop }) => backlog(shop)],
+  ["GET", "backup", () => backup()],
   ["GET", "cluster", () => cluster()],
   ["POST", "cluster/partitions/([^/]+)/leader", ({ body }) => ({ node: body.node })],
   [

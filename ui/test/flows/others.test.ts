@@ -64,6 +64,13 @@ test("a task hub is created, and deleted only after confirmation", async () => {
   await close();
 });
 
+test("the cluster's page shows how far the backup has got", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, "/cluster");
+  const text = await page.getByRole("region", { name: "Backup" }).innerText();
+  expect(text).toMatch(/s3:\/\/acme-backups\/longhaul.*Safe until.*Restorable from.*41/is);
+  await close();
+});
+
 test("a leadership is transferred, and an unsafe removal is refused with the reason", async () => {
   const { page, close } = await visit(world.browser, world.server.url, "/cluster");
   await page.getByText("Ranges, sizes and load").click();
