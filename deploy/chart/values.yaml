@@ -117,7 +117,8 @@ resources:
   # A node divides this memory between its parts. A limit for the CPU would only slow it down.
   limits: { memory: 2Gi }
 
-# Lets only some pods connect to the nodes. Needs a network plugin that enforces policies.
+# Lets only some pods connect to the nodes. Needs a network plugin that enforces policies. It does not restrict connections
+# from the nodes, such as those to a bucket.
 networkPolicy:
   enabled: false
   # Which pods may connect to the ports for programs and people. By default, those of all namespaces.
@@ -132,8 +133,23 @@ monitoring:
   # The label by which the side-car of Grafana finds dashboards.
   dashboard: { enabled: false, labels: { grafana_dashboard: "1" } }
 
-# Regular backups of the running cluster into a volume. Each is verified after it was written.
 backup:
+  # Continuous backup into a bucket: s3://bucket/path, az://container/path or gs://bucket/path. It does not need `enabled`.
+  url: ""
+  # A Secret whose key `credentials` has lines such as AWS_ACCESS_KEY_ID=…, as docs/operate/backups.md lists them. Nodes use a
+  # changed Secret without a restart. This and the next two values also apply to `restore.url` and `standby.url`.
+  existingSecret: ""
+  # Without a Secret: `platform` for the identity of the pod or machine, see `serviceAccount.annotations`; or `environment`, the
+  # default, for variables in `extraEnv`.
+  credentials: ""
+  # Settings of the store, such as {endpoint: "https://s3.example.org", region: eu-1}. They are visible in the pods' annotations.
+  options: {}
+  # How far back a restore can go. Defaults to 7days.
+  keepFor: ""
+  # Time between two uploads of a node, from 1s to 5m. Defaults to 5s.
+  interval: ""
+
+  # A job that takes single backups into a volume, and verifies each. The remaining values belong to it.
   enabled: false
   schedule: "0 3 * * *"
   # Number of backups that are kept.
@@ -148,14 +164,31 @@ backup:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }
 
-# Fills a new cluster from a backup in this claim. It has no effect on a cluster that exists. All nodes mount the claim, so begin
-# with `replicaCount: 1` if only one machine can do so at a time.
+# Fills a new cluster from a bucket or from a backup in a claim. It has no effect on a cluster that exists.
 restore:
+  # The `backup.url` of the old cluster.
+  url: ""
+  # The time to restore from there, such as "2026-12-25T09:14:00Z". By default, the newest safe time.
+  at: ""
+  # The id of the old cluster or its beginning, in quotes, if the URL has several.
+  cluster: ""
+  # In place of `url`. All nodes mount the claim, so begin with `replicaCount: 1` if only one machine can do so at a time.
   claimName: ""
   # The directory of one backup in the volume. By default, the newest one is restored.
   path: ""
   # Number of partitions of the restored cluster. 0 keeps that of the backup.
   partitions: 0
+  # Pauses all task hubs, until `longhaul hub resume NAME`.
+  paused: false
+
+# Makes this release a standby, which follows the bucket of a cluster at another site. It needs `replicaCount: 1`. Its pod is not
+# ready until it is promoted, so do not use `helm --wait`. docs/operate/kubernetes.md shows how to promote it.
+standby:
+  enabled: false
+  # The bucket to follow. Defaults to `backup.url`, into which the standby uploads after its promotion.
+  url: ""
+  # The id of the cluster to follow or its beginning, in quotes, if the URL has several.
+  cluster: ""
 
 # Prevents evictions of several nodes at a time, such as by `kubectl drain`.
 podDisruptionBudget:
@@ -197,6 +230,7 @@ updateStrategy:
 serviceAccount:
   # Defaults to one that the chart creates.
   name: ""
+  # Such as `eks.amazonaws.com/role-arn`, for `backup.credentials: platform`.
   annotations: {}
 
 nameOverride: ""

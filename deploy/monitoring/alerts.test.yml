@@ -605,6 +605,145 @@ tests:
               summary: The last backup was taken 2d 1h 0m 0s ago
               description: *backup
 
+  - name: the safe time of one node stands still
+    interval: 10s
+    input_series:
+      - series: longhaul_backup_safe_timestamp_seconds{instance="n1:9090"}
+        values: 0 10x20
+      - series: longhaul_backup_safe_timestamp_seconds{instance="n2:9090"}
+        values: 0+10x21
+      # Has none.
+      - series: longhaul_backup_safe_timestamp_seconds{instance="n3:9090"}
+        values: 0x21
+      - series: longhaul_backup_interval_seconds{instance="n1:9090"}
+        values: 5x21
+      # Another cluster uploads once a minute.
+      - series: longhaul_backup_safe_timestamp_seconds{cluster="staging", instance="s1:9090"}
+        values: 0 10x20
+      - series: longhaul_backup_interval_seconds{cluster="staging", instance="s1:9090"}
+        values: 60x21
+    alert_rule_test:
+      - alertname: LonghaulBackupBehind
+        eval_time: 2m
+      - alertname: LonghaulBackupBehind
+        eval_time: 2m10s
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: The safe time of the continuous backup is 2m 0s old
+              description: >-
+                Changes since then would be lost with the cluster. `longhaul backup status` shows the last error of the
+                store, and `longhaul cluster health` partitions without a leader.
+
+  - name: scrapes are more than ten intervals of the backup apart
+    interval: 2m
+    input_series:
+      - series: longhaul_backup_safe_timestamp_seconds{instance="n1:9090"}
+        values: 0 119 239 359
+      - series: longhaul_backup_interval_seconds{instance="n1:9090"}
+        values: 1x3
+    alert_rule_test:
+      - alertname: LonghaulBackupBehind
+        eval_time: 5m50s
+
+  - name: requests to the bucket fail
+    interval: 10s
+    input_series:
+      # None has ever succeeded.
+      - series: longhaul_backup_requests_total{instance="n1:9090", outcome="error"}
+        values: 0+2x40
+      # One in eleven fails.
+      - series: longhaul_backup_requests_total{instance="n2:9090", outcome="error"}
+        values: 0+1x40
+      - series: longhaul_backup_requests_total{instance="n2:9090", outcome="ok"}
+        values: 0+10x40
+    alert_rule_test:
+      - alertname: LonghaulBackupFailing
+        eval_time: 5m
+      - alertname: LonghaulBackupFailing
+        eval_time: 5m10s
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "n1:9090" }
+            exp_annotations:
+              summary: More than 10 % of the requests of n1:9090 to the bucket fail
+              description: >-
+                The cluster continues, and holds its log for the upload. `longhaul backup status` shows the error. Check
+                the credentials, the permissions and the network.
+
+  - name: a node holds half of the log that may wait for the bucket
+    interval: 10s
+    input_series:
+      - series: longhaul_backup_held_log_bytes{instance="n1:9090"}
+        values: 500x10
+      - series: longhaul_backup_held_log_max_bytes{instance="n1:9090"}
+        values: 1000x10
+      # One byte less.
+      - series: longhaul_backup_held_log_bytes{instance="n2:9090"}
+        values: 499x10
+      - series: longhaul_backup_held_log_max_bytes{instance="n2:9090"}
+        values: 1000x10
+    alert_rule_test:
+      - alertname: LonghaulBackupLogHeld
+        eval_time: 50s
+      - alertname: LonghaulBackupLogHeld
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "n1:9090" }
+            exp_annotations:
+              summary: n1:9090 holds 50% of the log that may wait for the bucket
+              description: >-
+                At `backup.log_max`, the node drops log that is not uploaded, and the backup gets a gap. Repair the
+                access to the bucket, or raise the limit.
+
+  - name: the backup gets a gap
+    interval: 1m
+    input_series:
+      - series: longhaul_backup_gaps_total{instance="n1:9090"}
+        values: 0 0 1x70
+      # Had its gaps long ago.
+      - series: longhaul_backup_gaps_total{cluster="staging", instance="s1:9090"}
+        values: 3x72
+    alert_rule_test:
+      - alertname: LonghaulBackupGap
+        eval_time: 1m50s
+      - alertname: LonghaulBackupGap
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: The continuous backup has got a gap in the last hour
+              description: >-
+                Times inside the gap cannot be restored. A new base ends it once the bucket works. `longhaul backup
+                list` shows the times that can be restored.
+      - alertname: LonghaulBackupGap
+        eval_time: 1h2m
+
+  - name: a standby stays behind for five minutes
+    interval: 10s
+    input_series:
+      - series: longhaul_standby_lag_seconds{instance="b1:9090"}
+        values: 61x36
+      # One second less.
+      - series: longhaul_standby_lag_seconds{instance="b2:9090"}
+        values: 60x36
+      # Its cluster uploads once a minute.
+      - series: longhaul_standby_lag_seconds{instance="b3:9090"}
+        values: 120x36
+      - series: longhaul_backup_interval_seconds{instance="b3:9090"}
+        values: 60x36
+    alert_rule_test:
+      - alertname: LonghaulStandbyLags
+        eval_time: 4m50s
+      - alertname: LonghaulStandbyLags
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "b1:9090" }
+            exp_annotations:
+              summary: The standby b1:9090 is 1m 1s behind
+              description: >-
+                If the safe time of the cluster is old, too, repair its backup. Otherwise `longhaul standby status` on
+                the standby shows its error.
+
   - name: ended instances stay for an hour
     interval: 10s
     input_series:

@@ -21,6 +21,7 @@ SWITCHES = {
     "a certificate of a Secret": ["tls.mode=required", "tls.secretName=public", "tls.host=longhaul.example",
                                   "tls.authorityKey=ca.crt", "backup.enabled=true"],
     "a restored backup": ["replicaCount=1", "restore.claimName=backups"],
+    "a restored bucket": ["restore.url=az://backups/longhaul", "restore.at=2026-12-25T09:14:00Z", "backup.existingSecret=bucket"],
     "existing accounts and Secrets": ["serviceAccount.name=longhaul", "credentials.secretName=nodes"],
     "both families of addresses": ["ipv6=true", "service.ipFamilyPolicy=PreferDualStack", "service.ipFamilies={IPv4}"],
 }
@@ -43,6 +44,16 @@ REFUSED = {
     "queues.orders.payments.rate=100": "/queues/orders/payments/rate",
     "queues.orders.payments.tenant_instances=2": "'tenant' required",
     "queues.orders.card_payments.concurrency=5": "card_payments",
+    "backup.url=/backups": "/backup/url",
+    "backup.keepFor=7": "/backup/keepFor",
+    "backup.credentials=/etc/s3.env": "/backup/credentials",
+    "backup.credentials=platform,backup.existingSecret=bucket": "both name a source of credentials",
+    "restore.url=s3://acme/longhaul,restore.at=yesterday": "/restore/at",
+    "restore.url=s3://acme/longhaul,restore.claimName=backups": "both name a backup",
+    "restore.claimName=backups,restore.at=2026-12-25T09:14:00Z": "need restore.url",
+    "standby.enabled=true,standby.url=s3://acme/longhaul": "set replicaCount=1",
+    "standby.enabled=true,replicaCount=1": "set standby.url or backup.url",
+    "standby.enabled=true,replicaCount=1,backup.url=s3://acme/a,restore.url=s3://acme/a": "remove restore.url",
 }
 
 # Values with which the chart has each of its objects and containers.
@@ -220,3 +231,82 @@ def test_task_queues_of_the_default_task_hub_restart_no_node():
     without = render(queues={})
     assert only("StatefulSet", render()) == only("StatefulSet", without)
     assert "longhaul-queues" not in [it["metadata"]["name"] for it in without]
+
+
+BUCKET = "s3://acme-backups/longhaul"
+
+
+def node_pod(objects: list[dict[str, Any]]) -> dict[str, Any]:
+    return only("StatefulSet", objects)["spec"]["template"]
+
+
+def settings_of(objects: list[dict[str, Any]]) -> dict[str, Any]:
+    return tomllib.loads(node_pod(objects)["metadata"]["annotations"]["longhaul/config"])
+
+
+def test_nodes_have_no_settings_for_a_bucket_by_default():
+    assert "backup" not in settings_of(render())
+
+
+def test_the_secret_of_the_bucket_is_a_file_that_follows_changes():
+    options = {"endpoint": "http://store:8333", "allow_http": True, "pool_max_idle_per_host": 1000000}
+    objects = render(backup={"enabled": True, "url": BUCKET, "existingSecret": "bucket", "options": options, "keepFor": "14days",
+                             "interval": "2s"}, config={"backup": {"log_max": "1GiB"}})
+    assert settings_of(objects)["backup"] == {
+        "url": BUCKET, "credentials": "/etc/longhaul/backup.env", "keep": "14days", "interval": "2s", "log_max": "1GiB",
+        "options": {"endpoint": "http://store:8333", "allow_http": "true", "pool_max_idle_per_host": "1000000"}}
+    pod = node_pod(objects)["spec"]
+    volume, = (it for it in pod["volumes"] if it["name"] == "settings")
+    secret = {"name": "bucket", "items": [{"key": "credentials", "path": "backup.env"}]}
+    assert {"secret": secret} in volume["projected"]["sources"]
+    # Kubernetes would not update a mount with `subPath`.
+    for container in pod["initContainers"] + pod["containers"]:
+        assert {"name": "settings", "mountPath": "/etc/longhaul", "readOnly": True} in container["volumeMounts"]
+    job, = (it for it in containers_of(objects) if it["name"] == "backup")
+    assert job["args"] == ["backup", "create", "/backups", "--keep", "14"]
+
+
+def test_nodes_reach_the_bucket_with_the_identity_of_their_account():
+    role = {"eks.amazonaws.com/role-arn": "arn:aws:iam::111122223333:role/backup"}
+    objects = render(backup={"url": BUCKET, "credentials": "platform"}, serviceAccount={"annotations": role})
+    assert settings_of(objects)["backup"] == {"url": BUCKET, "credentials": "platform"}
+    account = named(node_pod(objects)["spec"]["serviceAccountName"], "ServiceAccount", objects)
+    assert account["metadata"]["annotations"] == role
+    assert only("NetworkPolicy", objects)["spec"]["policyTypes"] == ["Ingress"]
+
+
+@pytest.mark.parametrize(("restore", "arguments"), [
+    ({"url": BUCKET}, [BUCKET, "--if-new"]),
+    ({"url": BUCKET, "at": "2026-12-25 09:14:00", "cluster": "0123", "paused": True, "partitions": 64},
+     [BUCKET, "--if-new", "--partitions=64", "--at=2026-12-25 09:14:00", "--cluster=0123", "--paused"]),
+    ({"claimName": "backups", "path": "monday", "paused": True}, ["/backups/monday", "--if-new", "--paused"]),
+])
+def test_a_new_cluster_is_restored_from_a_bucket_or_a_claim(restore: dict[str, Any], arguments: list[str]):
+    pod = node_pod(render(restore=restore))["spec"]
+    _, container = pod["initContainers"]
+    assert container["args"] == ["restore", *arguments]
+    for volumes in (pod["volumes"], container["volumeMounts"]):
+        assert ("backups" in [it["name"] for it in volumes]) == ("claimName" in restore)
+
+
+def test_a_restore_ends_with_its_url():
+    assert node_pod(render(restore={"url": "", "at": "2026-12-25T09:14:00Z", "paused": True})) == node_pod(render(restore={}))
+
+
+@pytest.mark.parametrize(("standby", "arguments"), [({}, [BUCKET]),
+                                                    ({"url": "gs://other", "cluster": "0123"}, ["gs://other", "--cluster=0123"])])
+def test_a_standby_may_stay_unready(standby: dict[str, str], arguments: list[str]):
+    objects = render(replicaCount=1, standby={"enabled": True, **standby}, backup={"enabled": True, "url": BUCKET}, restore={})
+    container, = node_pod(objects)["spec"]["containers"]
+    assert container["args"] == ["standby", "run", *arguments]
+    assert [container[probe]["httpGet"]["path"] for probe in ("startupProbe", "livenessProbe")] == ["/healthz", "/healthz"]
+    assert named("longhaul-peers", "Service", objects)["spec"]["publishNotReadyAddresses"]
+    # These would wait for a ready pod.
+    assert only("CronJob", objects)["spec"]["suspend"]
+    assert "PodDisruptionBudget" not in [it["kind"] for it in objects]
+    assert not {"longhaul-queues", "longhaul-test"} & {it["metadata"]["name"] for it in objects}
+
+
+def test_a_promoted_standby_becomes_an_ordinary_release():
+    backup = {"enabled": True, "url": BUCKET}
+    assert render(standby={"enabled": False, "url": BUCKET, "cluster": "0123"}, backup=backup) == render(backup=backup)

@@ -284,6 +284,64 @@ groups:
           description: >-
             Check whether the job that calls `longhaul backup create` still runs, and what the command prints.
 
+      - alert: LonghaulBackupBehind
+        # The age at the time of the scrape, because scrapes may be more than ten intervals apart.
+        expr: >-
+          max by (cluster, namespace, service)
+          (timestamp(longhaul_backup_safe_timestamp_seconds) - (longhaul_backup_safe_timestamp_seconds > 0))
+          > 10 * max by (cluster, namespace, service) (longhaul_backup_interval_seconds)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The safe time of the continuous backup is {{ $value | humanizeDuration }} old
+          description: >-
+            Changes since then would be lost with the cluster. `longhaul backup status` shows the last error of the
+            store, and `longhaul cluster health` partitions without a leader.
+
+      - alert: LonghaulBackupFailing
+        expr: >-
+          sum by (cluster, namespace, service, instance) (rate(longhaul_backup_requests_total{outcome="error"}[10m]))
+          > 0.1 * sum by (cluster, namespace, service, instance) (rate(longhaul_backup_requests_total[10m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 10 % of the requests of {{ $labels.instance }} to the bucket fail
+          description: >-
+            The cluster continues, and holds its log for the upload. `longhaul backup status` shows the error. Check the
+            credentials, the permissions and the network.
+
+      - alert: LonghaulBackupLogHeld
+        expr: longhaul_backup_held_log_bytes / longhaul_backup_held_log_max_bytes >= 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the log that may wait for the bucket"
+          description: >-
+            At `backup.log_max`, the node drops log that is not uploaded, and the backup gets a gap. Repair the access
+            to the bucket, or raise the limit.
+
+      - alert: LonghaulBackupGap
+        expr: sum by (cluster, namespace, service) (increase(longhaul_backup_gaps_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup has got a gap in the last hour
+          description: >-
+            Times inside the gap cannot be restored. A new base ends it once the bucket works. `longhaul backup list`
+            shows the times that can be restored.
+
+      - alert: LonghaulStandbyLags
+        # A standby that has `backup.url` knows the interval, and may be ten of them behind.
+        expr: >-
+          longhaul_standby_lag_seconds > 60
+          unless longhaul_standby_lag_seconds <= 10 * longhaul_backup_interval_seconds
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind
+          description: >-
+            If the safe time of the cluster is old, too, repair its backup. Otherwise `longhaul standby status` on the
+            standby shows its error.
+
       - alert: LonghaulRetentionLags
         expr: time() - longhaul_last_retention_timestamp_seconds > 3600
         labels: { severity: warning }

@@ -53,6 +53,7 @@
     "cluster" (dict "peers" (include "longhaul.peers" . | fromJsonArray) "tls" $nodes)
     "listen" $listen
     "auth" $auth -}}
+{{- with include "longhaul.backupSettings" . | fromJson }}{{ $_ := set $config "backup" . }}{{ end -}}
 {{- $config = mergeOverwrite $config (deepCopy .Values.config) -}}
 {{- /* Task queues need their task hubs. Names ignore case. The setting stays as it is if none is missing, so that no node restarts. */ -}}
 {{- range $hub := keys (default dict .Values.queues) | sortAlpha -}}

@@ -35,6 +35,10 @@ metadata:
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
   concurrencyPolicy: Forbid
+  {{- if include "longhaul.isStandby" . }}
+  # A standby answers no calls.
+  suspend: true
+  {{- end }}
   jobTemplate:
     spec:
       backoffLimit: 3

@@ -1,4 +1,5 @@
-{{- if .Values.podDisruptionBudget.enabled }}
+{{- /* A standby is never ready, so a budget would forbid its eviction and block `kubectl drain`. */}}
+{{- if and .Values.podDisruptionBudget.enabled (not (include "longhaul.isStandby" .)) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

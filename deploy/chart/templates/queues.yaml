@@ -1,4 +1,5 @@
-{{- if .Values.queues }}
+{{- /* A standby answers no calls, and gets its task queues from the bucket. */}}
+{{- if and .Values.queues (not (include "longhaul.isStandby" .)) }}
 {{- $name := printf "%s-queues" (include "longhaul.fullname" .) }}
 apiVersion: v1
 kind: ConfigMap

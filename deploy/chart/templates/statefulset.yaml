@@ -49,22 +49,24 @@ spec:
         - name: check
           args: [config, check]
           {{- include "longhaul.container" . | nindent 10 }}
-        {{- if .Values.restore.claimName }}
+        {{- with include "longhaul.restoreArgs" . }}
         - name: restore
-          args: [restore, {{ printf "/backups/%s" .Values.restore.path | quote }}, --if-new{{ with .Values.restore.partitions }}, --partitions={{ int . }}{{ end }}]
-          {{- include "longhaul.container" . | nindent 10 }}
+          args: {{ . }}
+          {{- include "longhaul.container" $ | nindent 10 }}
+            {{- if $.Values.restore.claimName }}
             - { name: backups, mountPath: /backups, readOnly: true }
+            {{- end }}
         {{- end }}
       containers:
         - name: longhaul
-          args: [server]
+          args: {{ include "longhaul.nodeArgs" . }}
           {{- include "longhaul.container" . | nindent 10 }}
           ports:
             - { name: grpc, containerPort: 8080 }
             - { name: peers, containerPort: 8081 }
             - { name: dashboard, containerPort: 8082 }
             - { name: metrics, containerPort: 9090 }
-          # A node may apply a long log before it answers.
+          # A node may apply a long log before it answers. A standby passes these two probes, and only that of readiness fails.
           startupProbe:
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 2
@@ -104,6 +106,12 @@ spec:
                   items:
                     - { key: tls.crt, path: clients/tls.crt }
                     - { key: tls.key, path: clients/tls.key }
+              {{- end }}
+              {{- with .Values.backup.existingSecret }}
+              # A file and not variables, so that a change of the Secret reaches the running node.
+              - secret:
+                  name: {{ . }}
+                  items: [{ key: credentials, path: backup.env }]
               {{- end }}
         - name: tmp
           emptyDir: {}

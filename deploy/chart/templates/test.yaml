@@ -1,4 +1,5 @@
 {{- $name := include "longhaul.fullname" . }}
+{{- if not (include "longhaul.isStandby" .) }}
 # `helm test` waits until the cluster is healthy, and runs orchestrations through the Service, in a task hub that it deletes
 # afterwards. The pod stays until the next test, for its logs.
 apiVersion: v1
@@ -23,6 +24,7 @@ spec:
         --endpoint=$(LONGHAUL_ENDPOINT)]
       {{- include "longhaul.testContainer" . | nindent 6 }}
   volumes: {{- include "longhaul.clientVolume" . | nindent 4 }}
+{{- end }}
 
 {{- define "longhaul.testContainer" -}}
 {{ include "longhaul.commandContainer" . }}
