@@ -92,6 +92,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).needs(PYTHON).checks(525),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(218),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17),
+    suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(44),
     suite("javascript", Waits, "the JavaScript SDK", &["tests/sdk/javascript/run.sh"]).needs(NODE).checks(256),
     suite("java", Computes, "the Java SDK", &["tests/sdk/java/run.sh"]).needs(&["javac", "mvn"]).checks(120),
     suite("dotnet", Computes, "the .NET SDK", &["tests/sdk/dotnet/run.sh"]).checks(120),
@@ -107,7 +108,7 @@ pub(super) const PHASES: &[Phase] = &[
     phase(Rest, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(short_chaos)).after(&["build", "release"]).checks(4),
     phase(Rest, "simulation", Computes, "more seeds, and planted bugs that must be caught", Call(simulation)).after(&["build"]).checks(42),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27),
-    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(74),
+    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(86),
     suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript and Go; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(9),
     phase(Rest, "rustdoc", Compiles, "the documentation of the crates, and its examples", Call(rustdoc)).after(&["build"]).checks(12),
 

@@ -1,0 +1,37 @@
+"""This version restores the buckets that released versions wrote; see tests/releases/README.md."""
+
+import json
+import tarfile
+from pathlib import Path
+
+import pytest
+from rig import Rig, longhaul
+from support import release_keys
+from support.release_program import program
+from support.stored import stored_by
+
+ARCHIVES = Path(__file__).resolve().parents[1] / "releases" / "buckets"
+
+# The data gets older with each year.
+KEEP_INSTANCES = {"retention.default_after": "never"}
+
+
+@pytest.mark.parametrize("archive", sorted(ARCHIVES.iterdir()), ids=lambda archive: archive.name)
+def test_a_bucket_of_a_released_version_is_restored_and_goes_on(rig: Rig, archive: Path):
+    with tarfile.open(archive) as packed:
+        packed.extractall(rig.directory, filter="data")
+    described = json.loads((rig.directory / "bucket.json").read_text(encoding="utf-8"))
+    longhaul("backup", "verify", rig.bucket.url)
+    for number, state in enumerate(described["states"]):
+        node = rig.restored(f"state-{number}", rig.bucket, "--at", state["at"], settings=KEEP_INSTANCES)
+        assert node.partition_count() == state["partitions"]
+        assert stored_by(node) == state["readable"]
+
+    hub, then = rig.hub(node, program=program), described["then"]
+    for instance, name, data in then["events"]:
+        hub.raise_event(instance, name, json.dumps(data))
+    assert {instance: hub.completed(instance) for instance in then["outputs"]} == then["outputs"]
+    for entity, state in then["entities"].items():
+        hub.holds(entity, state)
+    node.require_keys()
+    release_keys.check(node, described["keys"])
