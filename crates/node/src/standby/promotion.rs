@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use longhaul_backup::in_bucket::{Millis, Promoted, Record, Sealed};
 use longhaul_engine::seal::Seal;
 use tokio::time::{Instant, sleep, timeout};
