@@ -19,10 +19,27 @@ pub fn shown_status(status: wire::BackupStatus) -> BackupStatus {
         },
         url: text(status.url),
         safe_until: time(status.safe_ms),
-        // Rounded up, because it is shown in whole seconds.
-        restorable_from: time(status.restorable_from_ms.next_multiple_of(1_000)),
+        restorable_from: time(round_start_up(status.restorable_from_ms, status.safe_ms)),
         stored_bytes: (status.stored_bytes > 0).then_some(status.stored_bytes),
         held_log_bytes: status.held_log_bytes,
         error: text(status.error),
+    }
+}
+
+/// Rounds the start of a range up to a whole second, in which it is shown, unless that second is after the range.
+fn round_start_up(start_ms: u64, end_ms: u64) -> u64 {
+    let rounded = start_ms.next_multiple_of(1_000);
+    if rounded <= end_ms { rounded } else { start_ms }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::round_start_up;
+
+    #[test]
+    fn the_rounded_start_stays_in_the_range() {
+        assert_eq!(round_start_up(6_200, 9_000), 7_000);
+        assert_eq!(round_start_up(6_200, 7_000), 7_000);
+        assert_eq!(round_start_up(6_200, 6_993), 6_200);
     }
 }
