@@ -12,6 +12,7 @@ const OPTIONS: &str = "LONGHAUL_BACKUP__OPTIONS";
 
 /// How a bucket is reached.
 #[derive(Debug, Default, Args)]
+#[allow(rustdoc::bare_urls, reason = "the comments are the text of --help")]
 pub struct BucketArgs {
     /// Where the key of the bucket is: a file with variables such as AWS_ACCESS_KEY_ID, `environment`, or `platform`
     /// [default: as backup.credentials, or environment]
