@@ -55,7 +55,7 @@ def test_the_bucket_alone_makes_a_cluster_that_goes_on(rig: Rig, bucket: Bucket)
     until(lambda: node.status().get("storedBytes"), "the size in the bucket")
     status, cluster_id, stored = node.status(), node.cluster_id(), stored_by(node)
     assert (status["url"], status["seal"], status.get("error")) == (bucket.url, "open", None)
-    assert seconds(status["restorableFrom"]) <= seconds(status["safeUntil"])
+    assert seconds(status["restorableFrom"]) < seconds(status["safeUntil"])
     assert json.loads(node.get("/api/v1/backup")[1]).keys() == status.keys()
     assert node.backup_findings() == {}
     for series in ("safe_timestamp_seconds", 'uploaded_bytes_total{kind="log"}', 'requests_total{outcome="ok"}',
