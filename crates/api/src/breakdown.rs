@@ -48,6 +48,8 @@ pub struct Cause {
     pub last: Time,
     /// Id of the instance that ended last.
     pub instance_id: String,
-    /// Filter term that finds these instances.
+    /// Name of the activity or sub-orchestration whose failure has ended that instance.
+    pub step: Option<String>,
+    /// Filter that finds these instances among those of the request, and no others.
     pub q: String,
 }

@@ -7,6 +7,7 @@
 
 mod about;
 mod access;
+mod attention;
 mod backup;
 mod batches;
 mod breakdown;
@@ -33,6 +34,7 @@ pub use access::{
     HubRights, Key, KeyCreation, KeyList, KeyRotation, LockOut, LockOutList, NewKey, Session,
     SessionRequest,
 };
+pub use attention::{Attention, AttentionGroup, AttentionReason, RowAttention};
 pub use backup::{BackupStatus, SealState};
 pub use batches::{
     Batch, BatchAction, BatchFailure, BatchFailures, BatchList, BatchOutcome, BatchPlan,

@@ -7,7 +7,7 @@ use serde_json::Value;
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{ActionPermit, Failure, Payload, Status, Time, WorkerRef};
+use crate::{ActionPermit, Failure, Payload, RowAttention, Status, Time, WorkerRef};
 
 /// One page of the instances that match a filter.
 #[skip_serializing_none]
@@ -60,6 +60,16 @@ pub enum Field {
     Ended,
     /// Text in the error of a failed instance.
     Error,
+    /// Cause of a failed instance.
+    Cause,
+    /// Reason why the instance needs attention.
+    Attention,
+    /// Time from the creation to the end, or until now.
+    Duration,
+    /// Text in the custom status.
+    Custom,
+    /// Text in the input.
+    Input,
     /// Whether the instance has no parent.
     Root,
     /// Id of the parent instance.
@@ -97,6 +107,8 @@ pub struct OrchestrationRow {
     pub failure: Option<String>,
     /// Beginning of the innermost error, if the instance failed.
     pub cause: Option<String>,
+    /// Why the instance needs attention, if it does.
+    pub attention: Option<RowAttention>,
 }
 
 /// An instance with its payloads.

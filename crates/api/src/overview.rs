@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Cause, HubSummary, Time, WorkKind};
+use crate::{Attention, Cause, HubSummary, Time, WorkKind};
 
 /// Rates, latencies, queue lengths and problems.
 #[skip_serializing_none]
@@ -24,6 +24,8 @@ pub struct Overview {
     /// Causes of the failures of orchestrations in the requested period, the most frequent first, at most 10. They come from
     /// the stored instances; `failing` begins anew when a node starts.
     pub causes: Option<Vec<Cause>>,
+    /// The instances that need attention; absent if the partitions could not be asked.
+    pub attention: Option<Attention>,
     /// Start of the figures, if it is later than that of the requested period: nodes keep them in memory for six hours.
     pub known_since: Option<Time>,
     /// The work item that has been queued for the longest time.

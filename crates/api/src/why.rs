@@ -84,6 +84,8 @@ pub struct Reason {
     pub instance_id: Option<String>,
     /// Number of connected workers that the reason refers to.
     pub workers: Option<u64>,
+    /// The error with which the instance has failed, or the last attempt of a step.
+    pub error: Option<String>,
     /// Task queue that holds the work item back.
     pub queue: Option<String>,
 }
@@ -114,6 +116,8 @@ pub enum ReasonKind {
     Paused,
     /// The cluster is sealed for a change of sites.
     Sealed,
+    /// An activity or sub-orchestration has failed, and the orchestration tries it again.
+    Failing,
     /// The start is scheduled for later.
     ScheduledStart,
     /// A timer.

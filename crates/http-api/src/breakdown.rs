@@ -82,6 +82,7 @@ impl CauseCounts {
                 first: group.first,
                 last: group.last,
                 instance_id: group.instance,
+                step: None,
                 q: group.term,
             })
             .collect();

@@ -24,6 +24,7 @@ pub(crate) fn row(view: &InstanceView) -> OrchestrationRow {
         parent: view.parent.as_ref().map(|it| it.as_str().to_owned()),
         custom_status: custom_status
             .map(|text| shortened(&String::from_utf8_lossy(text), CUSTOM_STATUS_CHARS)),
+        attention: None,
         failure: view.failure.as_ref().and_then(|failure| in_short(failure)),
         cause: view
             .failure

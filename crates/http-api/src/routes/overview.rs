@@ -140,6 +140,7 @@ async fn find(
         series: series(&history.steps, last, steps, step_seconds),
         failing: failing(history.failing, &names),
         causes,
+        attention: None,
         known_since: known_since.filter(|since| *since > begin),
         oldest: oldest(&work, &names),
         hubs: summaries(dashboard, &work, ids.as_deref()).await,

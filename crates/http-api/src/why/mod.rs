@@ -331,6 +331,7 @@ fn reason(kind: ReasonKind, text: String) -> Reason {
         worker: None,
         instance_id: None,
         workers: None,
+        error: None,
         queue: None,
     }
 }

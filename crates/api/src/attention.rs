@@ -1,0 +1,107 @@
+//! Instances that have not ended and need attention, because they will probably not finish by themselves.
+
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+use utoipa::ToSchema;
+
+use crate::Time;
+
+/// The instances that need attention, in groups. Sub-orchestrations are included, and each instance is in one group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Attention {
+    /// Time at which the data was read.
+    pub as_of: Time,
+    /// Number of instances, also of those in groups that are not listed. The filter `attention:any` finds them.
+    pub total: u64,
+    /// Whether all instances were examined. It is `false` while a partition has no leader, or its new leader reads its state.
+    pub complete: bool,
+    /// The groups by reason, and the largest first, at most 100.
+    pub groups: Vec<AttentionGroup>,
+}
+
+/// Instances that need attention for the same reason.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AttentionGroup {
+    /// Task hub; absent if the request names one.
+    pub hub: Option<String>,
+    /// The reason, for programs.
+    pub reason: AttentionReason,
+    /// Name of the orchestration, activity or event that the reason refers to.
+    pub name: String,
+    /// The reason as text, such as `no worker accepts Charge`.
+    pub text: String,
+    /// How to make these instances continue.
+    pub remedy: String,
+    /// Number of instances.
+    pub count: u64,
+    /// Time since which the first of them has had this problem.
+    pub since: Time,
+    /// Id of that instance.
+    pub instance_id: String,
+    /// Filter term that finds these instances.
+    pub q: String,
+}
+
+/// Why an instance in a list needs attention.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RowAttention {
+    /// The reason, for programs.
+    pub reason: AttentionReason,
+    /// Name of the orchestration, activity or event that the reason refers to.
+    pub name: String,
+    /// The reason as text, such as `no worker accepts Charge`.
+    pub text: String,
+    /// Time since which the instance has had this problem.
+    pub since: Time,
+}
+
+/// A reason why an instance needs attention. If several hold, the first one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum AttentionReason {
+    /// It is suspended, or will be before its first step.
+    Suspended,
+    /// A work item came back from workers so often that it is offered only rarely.
+    Parked,
+    /// Workers give a work item back, as some do if the code has changed, or are lost with it.
+    Refused,
+    /// An activity or sub-orchestration fails again and again.
+    Retrying,
+    /// A worker has had a work item for a long time.
+    Hanging,
+    /// Its last external event led to no step, and it waits for nothing else than events and timers.
+    IgnoredEvent,
+    /// No connected worker accepts one of its work items.
+    NoWorker,
+}
+
+impl AttentionReason {
+    /// All reasons, in their order.
+    pub const ALL: [Self; 7] = [
+        Self::Suspended,
+        Self::Parked,
+        Self::Refused,
+        Self::Retrying,
+        Self::Hanging,
+        Self::IgnoredEvent,
+        Self::NoWorker,
+    ];
+
+    /// Returns the name in JSON and in filters.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Suspended => "suspended",
+            Self::Parked => "parked",
+            Self::Refused => "refused",
+            Self::Retrying => "retrying",
+            Self::Hanging => "hanging",
+            Self::IgnoredEvent => "ignored-event",
+            Self::NoWorker => "no-worker",
+        }
+    }
+}
