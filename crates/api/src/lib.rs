@@ -62,7 +62,8 @@ pub use orchestrations::{
     StartRequest, StatusCounts, Term, TerminateRequest,
 };
 pub use overview::{
-    FailingName, Finding, Health, OldestWork, Overview, OverviewPoint, Series, Severity,
+    FailingName, Finding, Health, NameSummary, OldestWork, Overview, OverviewPoint, Series,
+    Severity,
 };
 pub use path::encoded;
 pub use queues::{

@@ -32,6 +32,37 @@ pub struct Overview {
     pub oldest: Option<OldestWork>,
     /// Figures of the task hubs.
     pub hubs: Vec<HubSummary>,
+    /// Figures by orchestration name, for at most 100 names that have instances running or ended in the requested period,
+    /// the busiest first. Absent while a node runs a release that does not count by name.
+    pub names: Option<Vec<NameSummary>>,
+}
+
+/// Figures of the orchestrations with one name in one task hub.
+///
+/// Sub-orchestrations count, under their own names. The numbers of ended instances and the durations begin anew when a node
+/// starts: see `knownSince`. An instance that is rewound and ends again counts again.
+#[skip_serializing_none]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NameSummary {
+    /// Name of the task hub.
+    pub hub: String,
+    /// Name of the orchestration. Absent in the row that adds up the hub's names beyond `metrics.orchestration_names`.
+    pub name: Option<String>,
+    /// Number of instances that have not ended: pending, running or suspended.
+    pub running: u64,
+    /// Number of instances that completed in the period.
+    pub completed: u64,
+    /// Number of instances that failed in the period.
+    pub failed: u64,
+    /// Number of instances that were terminated or canceled in the period.
+    pub terminated: u64,
+    /// Time from creation to end of the instances that ended in the period, in milliseconds: 50th percentile.
+    #[serde(rename = "durationP50Ms")]
+    pub duration_p50_ms: Option<f64>,
+    /// The same time in milliseconds: 99th percentile.
+    #[serde(rename = "durationP99Ms")]
+    pub duration_p99_ms: Option<f64>,
 }
 
 /// Figures of one step of time.
@@ -53,10 +84,11 @@ pub struct OverviewPoint {
     /// Queue time in milliseconds: 99th percentile.
     #[serde(rename = "dispatchP99Ms")]
     pub dispatch_p99_ms: Option<f64>,
-    /// Execution time, from leased to completed by the worker, in milliseconds: 50th percentile.
+    /// Time at the worker, from leased to completed, in milliseconds: 50th percentile. It includes the time in the SDK's
+    /// own queue.
     #[serde(rename = "turnaroundP50Ms")]
     pub turnaround_p50_ms: Option<f64>,
-    /// Execution time in milliseconds: 99th percentile.
+    /// Time at the worker in milliseconds: 99th percentile.
     #[serde(rename = "turnaroundP99Ms")]
     pub turnaround_p99_ms: Option<f64>,
     /// Number of work items that wait for a worker.
@@ -91,10 +123,10 @@ pub struct Series {
     /// Queue time in milliseconds: 99th percentile.
     #[serde(rename = "dispatchP99Ms")]
     pub dispatch_p99_ms: Vec<Option<f64>>,
-    /// Execution time in milliseconds: 50th percentile.
+    /// Time at the worker in milliseconds: 50th percentile.
     #[serde(rename = "turnaroundP50Ms")]
     pub turnaround_p50_ms: Vec<Option<f64>>,
-    /// Execution time in milliseconds: 99th percentile.
+    /// Time at the worker in milliseconds: 99th percentile.
     #[serde(rename = "turnaroundP99Ms")]
     pub turnaround_p99_ms: Vec<Option<f64>>,
     /// Number of work items that wait for a worker.

@@ -144,6 +144,7 @@ async fn find(
         known_since: known_since.filter(|since| *since > begin),
         oldest: oldest(&work, &names),
         hubs: summaries(dashboard, &work, ids.as_deref()).await,
+        names: None,
     })
 }
 
