@@ -27,6 +27,12 @@ pub enum BatchAction {
 }
 
 impl BatchAction {
+    /// Returns whether the action makes ended instances run again.
+    #[must_use]
+    pub fn is_retry(self) -> bool {
+        matches!(self, Self::Restart | Self::Rewind)
+    }
+
     /// Returns the name used in JSON.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -53,8 +59,12 @@ pub struct BatchRequest {
     /// Whether the action also applies to sub-orchestrations. Default: `true` for `terminate`, `false` for `purge`.
     /// Other actions ignore it.
     pub recursive: Option<bool>,
-    /// Filter that selects the instances, in the syntax of the list. Instances created after the job are not included.
+    /// Filter that selects the instances, in the syntax of the list.
     pub q: Option<String>,
+    /// Time of the list or plan that was shown. Relative times in the filter count from it. Instances that were created
+    /// later are not changed, and `restart`, `rewind` and `purge` do not change those that ended later. Default, and
+    /// latest value: now.
+    pub as_of: Option<Time>,
     /// Whether to leave out sub-orchestrations.
     pub root: Option<bool>,
     /// Time zone of the days in the filter, such as `Europe/Berlin`. Default: UTC.
@@ -76,6 +86,9 @@ pub struct BatchRequest {
 /// Result of a dry run: the instances that a batch job would change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BatchPlan {
+    /// Time of the selection. A job with this `asOf` takes no instances that were created or ended after the plan.
+    #[serde(rename = "asOf", skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<Time>,
     /// Number of instances that match.
     pub matches: u64,
     /// Whether all matches were counted. If `false`, `matches` and `eligible` are lower bounds.
@@ -131,10 +144,27 @@ pub struct Batch {
     pub done: u64,
     /// Number of instances that were skipped because their status did not allow the action.
     pub skipped: u64,
-    /// Number of instances for which the action failed.
+    /// Number of instances that were not changed because of an error. Instances that fail after the change are in `outcome`.
     pub failed: u64,
     /// Error that made the job itself fail.
     pub error: Option<String>,
+    /// The present state of the instances, once a job that rewinds or restarts them has ended. A list has it for the newest
+    /// jobs, up to about 10,000 instances. Absent if the instances cannot be read within 2 seconds.
+    pub outcome: Option<BatchOutcomeCounts>,
+}
+
+/// The instances that a batch job has changed or started, counted by their present status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BatchOutcomeCounts {
+    /// Time at which the data was read.
+    pub as_of: Time,
+    /// Number of instances whose state is known: the first 10,000.
+    pub followed: u64,
+    /// Number of followed instances by their present status.
+    pub by_status: BTreeMap<Status, u64>,
+    /// Number of followed instances that have been purged.
+    pub gone: u64,
 }
 
 /// State of a batch job.
@@ -184,6 +214,19 @@ pub struct BatchOutcome {
     pub gone: u64,
     /// Up to 200 instances that have not completed: those that failed first.
     pub items: Vec<OrchestrationRow>,
+}
+
+impl BatchOutcome {
+    /// Returns the counts without the instances.
+    #[must_use]
+    pub fn counts(&self) -> BatchOutcomeCounts {
+        BatchOutcomeCounts {
+            as_of: self.as_of,
+            followed: self.followed,
+            by_status: self.by_status.clone(),
+            gone: self.gone,
+        }
+    }
 }
 
 /// An instance that a batch job did not change.

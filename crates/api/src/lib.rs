@@ -37,8 +37,8 @@ pub use access::{
 pub use attention::{Attention, AttentionGroup, AttentionReason, RowAttention};
 pub use backup::{BackupStatus, SealState};
 pub use batches::{
-    Batch, BatchAction, BatchFailure, BatchFailures, BatchList, BatchOutcome, BatchPlan,
-    BatchRequest, BatchState,
+    Batch, BatchAction, BatchFailure, BatchFailures, BatchList, BatchOutcome, BatchOutcomeCounts,
+    BatchPlan, BatchRequest, BatchState,
 };
 pub use breakdown::{Breakdown, Cause};
 pub use cluster::{

@@ -53,6 +53,25 @@ impl Dashboard {
         Ok(())
     }
 
+    /// Suspends an instance. Unlike the call of the SDKs, this fails if the instance has ended meanwhile.
+    pub(crate) async fn suspend_live(
+        &self,
+        hub: &str,
+        key: &InstanceKey,
+        reason: Option<String>,
+    ) -> Result<(), Refusal> {
+        self.suspend(hub, key.id.as_str().to_owned(), reason)
+            .await?;
+        // The suspension is stored, so an error of this check is ignored.
+        match self.look_up(key).await {
+            Ok(Some(view)) if view.status.is_terminal() => Err(Refusal::new(
+                ErrorCode::FailedPrecondition,
+                "it has ended before it could be suspended",
+            )),
+            _ => Ok(()),
+        }
+    }
+
     pub(crate) async fn resume(
         &self,
         hub: &str,

@@ -2,8 +2,42 @@
 //! jobs use the same rules.
 
 use longhaul_api::{ActionPermit, Actions, BatchAction, ErrorCode, Status};
+use longhaul_engine::InstanceView;
+use longhaul_partition::Inspection;
 
 use crate::refusal::Refusal;
+use crate::render;
+use crate::state::Dashboard;
+
+/// Returns the status that decides about the actions of an instance. An instance that is suspended before its first turn
+/// is `Pending` for the SDKs, but allows what a suspended one does.
+pub(crate) fn status(view: &InstanceView, inspection: Option<&Inspection>) -> Status {
+    let Some(record) = inspection.map(|it| &it.record) else {
+        return render::status(view.status);
+    };
+    match render::status(record.status.unwrap_or(view.status)) {
+        Status::Pending if record.suspension.is_some() => Status::Suspended,
+        status => status,
+    }
+}
+
+/// Returns the same as [`status`], and inspects the instance only if it is pending.
+pub(crate) async fn read_status(
+    dashboard: &Dashboard,
+    view: &InstanceView,
+) -> Result<Status, Refusal> {
+    let inspection = match render::status(view.status) {
+        Status::Pending => {
+            dashboard
+                .router()
+                .client(&view.key)
+                .inspect(&view.key)
+                .await?
+        }
+        _ => None,
+    };
+    Ok(status(view, inspection.as_ref()))
+}
 
 /// Returns the permits of all actions for an instance with this status.
 pub(crate) fn of(status: Status) -> Actions {
@@ -18,6 +52,7 @@ pub(crate) fn of(status: Status) -> Actions {
         },
         resume: match status {
             Status::Suspended => ActionPermit::yes(),
+            _ if status.is_terminal() => live.clone(),
             _ => ActionPermit::no("it is not suspended"),
         },
         terminate: live.clone(),
@@ -36,7 +71,7 @@ pub(crate) fn of(status: Status) -> Actions {
 }
 
 /// Returns whether a batch job may apply `action` to an instance with this status. Unlike a single restart, a batch
-/// restart keeps the id, so the instance must have ended.
+/// restart needs an instance that has ended.
 pub(crate) fn in_batch(action: BatchAction, status: Status) -> ActionPermit {
     let all = of(status);
     match action {

@@ -225,6 +225,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         zone,
         new_instance_ids: args.same_id.then_some(false),
         from: args.from,
+        as_of: None,
         dry_run: Some(true),
         confirm: None,
     };

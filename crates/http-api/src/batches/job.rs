@@ -105,6 +105,9 @@ pub(crate) enum Target {
         count: u64,
         /// Ids that are still to be processed.
         ids: Vec<String>,
+        /// Time of the plan that was shown, if there was one.
+        #[serde(default)]
+        before: Option<Time>,
     },
     /// Instances that match a filter.
     Found {
@@ -115,11 +118,21 @@ pub(crate) enum Target {
         /// Time zone of the days in the filter.
         #[serde(default)]
         zone: Zone,
-        /// Creation time of the job. Instances created later are not included.
+        /// Time of the plan that was shown, else of the creation of the job. Relative times count from it.
         before: Time,
         /// Position from which the search continues.
         cursor: Option<String>,
     },
+}
+
+impl Target {
+    /// Returns the time after which no instance is taken that is created or ends.
+    pub(crate) fn as_of(&self) -> Option<Time> {
+        match self {
+            Self::Listed { before, .. } => *before,
+            Self::Found { before, .. } => Some(*before),
+        }
+    }
 }
 
 impl Job {
@@ -235,16 +248,18 @@ impl Job {
             skipped: self.skipped,
             failed: self.failed,
             error: failure.map(|failure| failure.message),
+            outcome: None,
         }
     }
 }
 
 /// Parses the filter for display. It was validated when the job was created, so errors are ignored.
 fn terms(q: &str, root: bool, clock: &Clock) -> Vec<Term> {
-    let mut terms = Filter::parse(q, clock)
-        .map(|filter| filter.terms)
-        .unwrap_or_default();
-    if root {
+    let filter = Filter::parse(q, clock).unwrap_or_default();
+    // Some terms of the filter override `root`.
+    let adds_root = root && filter.clone().of_roots() != filter;
+    let mut terms = filter.terms;
+    if adds_root {
         terms.push(Term {
             field: longhaul_api::Field::Root,
             text: "root:true".to_owned(),
@@ -263,6 +278,7 @@ mod tests {
         let target = Target::Listed {
             count: 0,
             ids: Vec::new(),
+            before: None,
         };
         let mut job = Job::new("default".to_owned(), Operation::Rewind, target);
         for number in 0..20_000 {
@@ -285,5 +301,23 @@ mod tests {
         // Their restarts replace instances.
         assert_eq!(job.operation, Operation::Restart);
         assert!(matches!(job.target, Target::Found { zone, .. } if zone == Zone::default()));
+        let listed = serde_json::from_str::<Target>(r#"{"Listed":{"count":1,"ids":["a"]}}"#);
+        assert_eq!(listed.expect("valid").as_of(), None);
+    }
+
+    #[test]
+    fn sub_orchestrations_are_called_left_out_only_if_they_are() {
+        let clock = Clock {
+            now: Time::new(0, 0),
+            zone: Zone::default(),
+        };
+        for (q, count) in [
+            ("name:A", 2),
+            ("root:false", 1),
+            ("root:true", 1),
+            ("parent:a", 1),
+        ] {
+            assert_eq!(terms(q, true, &clock).len(), count, "{q}");
+        }
     }
 }

@@ -15,6 +15,8 @@
 
 mod job;
 mod orchestrator;
+pub(crate) mod outcome;
+pub(crate) mod selection;
 mod step;
 mod worker;
 

@@ -32,6 +32,7 @@ mod tests {
         let target = Target::Listed {
             count: 0,
             ids: Vec::new(),
+            before: None,
         };
         let job = Job::new("default".to_owned(), Operation::Purge, target);
         let mut hub = Hub::new(Program::new().orchestration(run_job));

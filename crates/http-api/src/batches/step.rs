@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use longhaul_api::ErrorCode;
+use longhaul_api::{ErrorCode, Time};
 use longhaul_engine::search::Direction;
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_types::InstanceId;
@@ -11,13 +11,12 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::job::{Job, Operation, Target};
+use super::selection;
 use crate::accounts::JobChange;
 use crate::actions::as_output;
 use crate::allowed_actions;
 use crate::cursor;
-use crate::filter::{Clock, Filter};
 use crate::refusal::Refusal;
-use crate::render;
 use crate::search::{self, search};
 use crate::state::{Dashboard, Hub};
 
@@ -76,6 +75,7 @@ pub(super) async fn take(
                 operation: job.operation.clone(),
                 reason: job.reason.clone(),
                 recursive: job.recursive,
+                as_of: job.target.as_of(),
             };
             async move {
                 let outcome = match view {
@@ -154,14 +154,7 @@ async fn next_lot(
             before,
             cursor,
         } => {
-            let clock = Clock {
-                now: *before,
-                zone: zone.clone(),
-            };
-            let filter = Filter::parse(q, &clock);
-            let filter = filter.map_err(|bad| Refusal::invalid(bad.reason))?;
-            let filter = if *root { filter.of_roots() } else { filter };
-            let filter = filter.existing_at(*before);
+            let filter = selection::filter(q, *root, zone, *before)?;
             let wanted = filter.wanted(hub.id);
             if filter.only().is_some() {
                 // The filter names one id, so a lookup replaces the search.
@@ -169,6 +162,7 @@ async fn next_lot(
                 let view = search::only(dashboard.router(), hub.id, &filter).await?;
                 return Ok(view
                     .into_iter()
+                    .filter(|view| selection::has_matched(&wanted, view, *before))
                     .map(|view| (view.key.id.as_str().to_owned(), Some(view)))
                     .collect());
             }
@@ -186,6 +180,7 @@ async fn next_lot(
             job.over = found.next.is_none();
             let views = found.views.into_iter();
             Ok(views
+                .filter(|view| selection::has_matched(&wanted, view, *before))
                 .map(|view| (view.key.id.as_str().to_owned(), Some(view)))
                 .collect())
         }
@@ -202,19 +197,15 @@ struct Change<'a> {
     operation: Operation,
     reason: Option<String>,
     recursive: Option<bool>,
+    as_of: Option<Time>,
 }
 
 impl Change<'_> {
     async fn apply(self, view: &InstanceView) -> Outcome {
-        let permit =
-            allowed_actions::in_batch(self.operation.action(), render::status(view.status));
-        if let Some(reason) = permit.reason {
-            return Outcome::Skipped(reason);
-        }
         match self.call(view).await {
             Ok(id) => Outcome::Done(id),
             Err(refusal) => match refusal.code() {
-                // The instance has changed since it was read.
+                // The state of the instance does not allow the action.
                 ErrorCode::FailedPrecondition | ErrorCode::NotFound | ErrorCode::AlreadyExists => {
                     Outcome::Skipped(refusal.message().to_owned())
                 }
@@ -232,11 +223,21 @@ impl Change<'_> {
             reason,
             recursive,
             job,
+            as_of,
         } = self;
+        // Suspending and resuming succeed without effect in the wrong state, so the state must be fresh.
+        let fresh = match operation {
+            Operation::Suspend | Operation::Resume => dashboard.look_up(&view.key).await?,
+            _ => None,
+        };
+        let view = fresh.as_ref().unwrap_or(view);
+        allowed_actions::check(
+            &selection::permit(dashboard, operation.action(), view, as_of).await?,
+        )?;
         let id = view.key.id.as_str().to_owned();
         let changed = id.clone();
         match operation {
-            Operation::Suspend => dashboard.suspend(hub, id, reason).await?,
+            Operation::Suspend => dashboard.suspend_live(hub, &view.key, reason).await?,
             Operation::Resume => dashboard.resume(hub, id, reason).await?,
             Operation::Rewind => dashboard.rewind(hub, id, reason, None).await?,
             Operation::RewindFrom(step) => dashboard.rewind(hub, id, reason, Some(&step)).await?,

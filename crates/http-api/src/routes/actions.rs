@@ -15,7 +15,6 @@ use crate::actions::as_output;
 use crate::allowed_actions;
 use crate::json::Body;
 use crate::refusal::Refusal;
-use crate::render;
 use crate::state::{Dashboard, Hub};
 
 /// Returns the key of an instance if it currently allows the action that `of` selects.
@@ -27,7 +26,8 @@ async fn permitted(
 ) -> Result<(Hub, InstanceKey), Refusal> {
     let (hub, key) = key(dashboard, hub, id)?;
     let view = view(dashboard, &hub, &key).await?;
-    allowed_actions::check(&of(allowed_actions::of(render::status(view.status))))?;
+    let status = allowed_actions::read_status(dashboard, &view).await?;
+    allowed_actions::check(&of(allowed_actions::of(status)))?;
     Ok((hub, key))
 }
 
@@ -72,8 +72,9 @@ pub(super) async fn suspend(
     Body(why): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
     let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.suspend).await?;
-    let id = key.id.as_str().to_owned();
-    dashboard.suspend(&hub.name, id, only_reason(why)?).await?;
+    dashboard
+        .suspend_live(&hub.name, &key, only_reason(why)?)
+        .await?;
     done(&key)
 }
 

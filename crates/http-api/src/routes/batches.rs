@@ -1,6 +1,6 @@
 //! Routes for batch jobs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -9,7 +9,6 @@ use futures::StreamExt;
 use futures::future::join_all;
 use longhaul_api::{
     Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, ErrorCode,
-    OrchestrationRow, Status,
 };
 use longhaul_engine::search::{Direction, InstanceSearch, Tag, Text};
 use longhaul_engine::{InstanceKey, InstanceView};
@@ -20,9 +19,8 @@ use longhaul_types::{HubId, InstanceId};
 
 use super::hubs::confirm;
 use super::{Answer, answer, orchestrations};
-use crate::allowed_actions;
 use crate::audit;
-use crate::batches::{self, HUB, HUB_TAG, Job, ORCHESTRATION, Operation, Target};
+use crate::batches::{self, HUB, HUB_TAG, Job, ORCHESTRATION, Operation, Target, selection};
 use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
@@ -34,10 +32,10 @@ const LISTED_MAX: usize = 1_000;
 const SAMPLE: usize = 10;
 /// Maximum number of jobs in a list.
 const JOBS_MAX: usize = 100;
-/// Maximum number of instances in the outcome of a job.
-const OUTCOMES_LISTED_MAX: usize = 200;
-/// Number of instances that are read at the same time for the outcome of a job.
-const LOOKED_UP_AT_ONCE: usize = 64;
+/// Number of instances after which a list reads the outcomes of no further jobs.
+const FOLLOWED_IN_LIST_MAX: usize = 10_000;
+/// Number of instances whose state a plan checks at the same time.
+const CHECKED_AT_ONCE: usize = 64;
 
 /// Applies an action to many instances, or returns a plan without changing anything.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/batches", tag = "batches", params(("hub" = String, Path)),
@@ -96,6 +94,9 @@ pub(super) async fn create(
 
 /// Returns the selection of instances in a request.
 fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<Target, Refusal> {
+    let now = dashboard.now();
+    let as_of = request.as_of.map_or(now, |as_of| as_of.min(now));
+    let is_planned = request.as_of.is_some() || request.dry_run == Some(true);
     match (&request.instance_ids, &request.q) {
         (Some(_), Some(_)) => Err(Refusal::invalid("instanceIds and q cannot be combined")
             .about("q")
@@ -113,18 +114,16 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<Target, Refus
             Ok(Target::Listed {
                 count: ids.len() as u64,
                 ids,
+                before: is_planned.then_some(as_of),
             })
         }
         (None, q) => {
             let q = q.clone().unwrap_or_default();
-            let root = request.root.unwrap_or(false);
-            let zone = request.zone.as_deref();
-            orchestrations::filter(dashboard, Some(&q), Some(root), zone)?;
             Ok(Target::Found {
                 q,
-                root,
-                zone: orchestrations::zone(zone)?,
-                before: dashboard.now(),
+                root: request.root.unwrap_or(false),
+                zone: orchestrations::zone(request.zone.as_deref())?,
+                before: as_of,
                 cursor: None,
             })
         }
@@ -139,6 +138,7 @@ async fn plan(
     target: &Target,
 ) -> Result<BatchPlan, Refusal> {
     let mut plan = BatchPlan {
+        as_of: target.as_of(),
         matches: 0,
         complete: true,
         eligible: 0,
@@ -146,15 +146,7 @@ async fn plan(
         terms: Vec::new(),
         not_found: Vec::new(),
     };
-    let mut count = |view: &InstanceView| {
-        let permit = allowed_actions::in_batch(request.action, render::status(view.status));
-        plan.matches += 1;
-        plan.eligible += u64::from(permit.allowed);
-        if plan.sample.len() < SAMPLE {
-            let row: OrchestrationRow = render::row(view);
-            plan.sample.push(row);
-        }
-    };
+    let mut matches = Vec::new();
     match target {
         Target::Listed { ids, .. } => {
             let views = ids.iter().map(|id| {
@@ -163,23 +155,50 @@ async fn plan(
             });
             for (id, view) in ids.iter().zip(join_all(views).await) {
                 match view? {
-                    Some(view) => count(&view),
+                    Some(view) => matches.push(for_plan(&view, matches.len())),
                     None => plan.not_found.push(id.clone()),
                 }
             }
         }
         Target::Found {
-            q, root, before, ..
+            q,
+            root,
+            zone,
+            before,
+            ..
         } => {
-            let zone = request.zone.as_deref();
-            let filter = orchestrations::filter(dashboard, Some(q), Some(*root), zone)?;
-            let filter = filter.existing_at(*before);
+            let filter = selection::filter(q, *root, zone, *before)?;
+            let wanted = filter.wanted(hub.id);
+            let count = |view: &InstanceView| {
+                if selection::has_matched(&wanted, view, *before) {
+                    matches.push(for_plan(view, matches.len()));
+                }
+            };
             let reached = search::each(dashboard, hub.id, &filter, count).await?;
             plan.complete = reached.is_none();
             plan.terms = filter.terms;
         }
     }
+    plan.matches = matches.len() as u64;
+    plan.sample = matches.iter().take(SAMPLE).map(render::row).collect();
+    let (action, as_of) = (request.action, plan.as_of);
+    let permits = matches
+        .into_iter()
+        .map(|view| async move { selection::permit(dashboard, action, &view, as_of).await });
+    let mut permits = futures::stream::iter(permits).buffer_unordered(CHECKED_AT_ONCE);
+    while let Some(permit) = permits.next().await {
+        plan.eligible += u64::from(permit?.allowed);
+    }
     Ok(plan)
+}
+
+/// Returns the match at a position without the payloads that a plan does not show.
+fn for_plan(view: &InstanceView, position: usize) -> InstanceView {
+    let mut view = view.clone().in_short();
+    if position >= SAMPLE {
+        (view.failure, view.custom_status) = (None, None);
+    }
+    view
 }
 
 /// Lists the batch jobs of a task hub, newest first.
@@ -200,7 +219,7 @@ pub(super) async fn list(
         }],
         ..InstanceSearch::all_of(client)
     };
-    let _permit = dashboard.budget().take().await?;
+    let permit = dashboard.budget().take().await?;
     let found = search(
         dashboard.router(),
         &wanted,
@@ -215,8 +234,24 @@ pub(super) async fn list(
         .into_iter()
         .map(|view| read(&dashboard, &hub, client, view.key.id));
     let jobs = join_all(jobs).await.into_iter().flatten();
+    drop(permit);
+    let mut followed = 0;
+    let items = jobs.map(|(job, batch)| {
+        let has_room = followed < FOLLOWED_IN_LIST_MAX;
+        if batches::outcome::has_counts(&batch) {
+            followed += job.changed.len();
+        }
+        let dashboard = &dashboard;
+        async move {
+            match has_room {
+                true => batches::outcome::with_counts(dashboard, hub.id, job, batch).await,
+                false => batch,
+            }
+        }
+    });
+    let items: Vec<_> = items.collect();
     answer(BatchList {
-        items: jobs.map(|(_, batch)| batch).collect(),
+        items: join_all(items).await,
     })
 }
 
@@ -263,8 +298,8 @@ pub(super) async fn get(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Batch> {
-    let (.., batch) = named(&dashboard, &hub, &id).await?;
-    answer(batch)
+    let (hub, _, _, job, batch) = named(&dashboard, &hub, &id).await?;
+    answer(batches::outcome::with_counts(&dashboard, hub.id, job, batch).await)
 }
 
 /// Lists the instances that a batch job did not change, with the reasons.
@@ -290,49 +325,8 @@ pub(super) async fn outcome(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<BatchOutcome> {
-    let (hub, _, id, job, _) = named(&dashboard, &hub, &id).await?;
-    let found = find_outcome(&dashboard, hub.id, job);
-    answer(dashboard.outcomes().get_sparingly(id, found).await?)
-}
-
-async fn find_outcome(
-    dashboard: &Dashboard,
-    hub: HubId,
-    job: Job,
-) -> Result<BatchOutcome, Refusal> {
-    let mut outcome = BatchOutcome {
-        as_of: dashboard.now(),
-        changed: job.done,
-        followed: job.changed.len() as u64,
-        by_status: BTreeMap::new(),
-        gone: 0,
-        items: Vec::new(),
-    };
-    let views = job.changed.into_iter().map(|id| {
-        let key = InstanceKey::new(hub, InstanceId::trusted(id));
-        async move { dashboard.look_up(&key).await }
-    });
-    let mut views = futures::stream::iter(views).buffered(LOOKED_UP_AT_ONCE);
-    let mut live = Vec::new();
-    while let Some(view) = views.next().await {
-        let Some(view) = view? else {
-            outcome.gone += 1;
-            continue;
-        };
-        let status = render::status(view.status);
-        *outcome.by_status.entry(status).or_default() += 1;
-        let list = match status {
-            Status::Completed => continue,
-            _ if status.is_terminal() => &mut outcome.items,
-            _ => &mut live,
-        };
-        if list.len() < OUTCOMES_LISTED_MAX {
-            list.push(render::row(&view));
-        }
-    }
-    outcome.items.extend(live);
-    outcome.items.truncate(OUTCOMES_LISTED_MAX);
-    Ok(outcome)
+    let (hub, _, _, job, batch) = named(&dashboard, &hub, &id).await?;
+    answer(batches::outcome::read(&dashboard, hub.id, job, &batch).await?)
 }
 
 /// Cancels a batch job. Changes that it has already made remain.

@@ -77,7 +77,7 @@ pub(super) async fn get(
     let view = view(&dashboard, &hub, &key).await?;
     let client = dashboard.router().client(&key);
     let (ancestors, inspection) = tokio::join!(ancestors(&dashboard, &view), client.inspect(&key));
-    // Only the number of history events comes from it, so an error is ignored.
+    // Only the number of history events and a queued suspension come from it, so an error is ignored.
     let inspection = inspection.ok().flatten();
     let path = path(&hub.name, key.id.as_str());
     let payload = |text: &Option<Bytes>, which: &str| -> Option<Payload> {
@@ -88,7 +88,7 @@ pub(super) async fn get(
         let age = dashboard.hubs().retention(hub.id).age(view.status)?;
         Some(render::time(ended + age))
     });
-    let status = render::status(view.status);
+    let status = allowed_actions::status(&view, inspection.as_ref());
     let mut actions = allowed_actions::of(status);
     caller.restrict(&mut actions, &hub.name);
     answer(Orchestration {
