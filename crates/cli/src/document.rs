@@ -1,19 +1,21 @@
 //! Results for people: tables, labelled facts and text. They are laid out when they are printed, because that depends on
 //! the terminal.
 
+mod table;
+
 use anstyle::{AnsiColor, Style};
 use unicode_width::UnicodeWidthStr;
 
+pub(crate) use self::table::Fit;
+use self::table::Table;
 use crate::terminal::Terminal;
 use crate::text::{lines, one_line};
 
 /// Columns and labels whose values have the colour of a state.
 const STATES: [&str; 4] = ["STATUS", "STATE", "status", "state"];
 
-/// The narrowest width to which a column is cut.
-const COLUMN_MIN: usize = 12;
-/// Number of spaces between two columns.
-const GAP: usize = 2;
+/// Number of spaces before a line that continues the one above.
+const INDENT: usize = 2;
 
 /// A result for people.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,9 +24,13 @@ pub struct Document(Vec<Part>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Part {
     /// Rows of cells below a heading.
-    Table(Vec<&'static str>, Vec<Vec<String>>),
+    Table(Table),
     /// Labelled facts, one per line. Those with an empty label continue the one before.
     Facts(Vec<(String, String)>),
+    /// Facts whose texts are wrapped.
+    Sentences(Vec<(String, String)>),
+    /// A line of a log and its details, which stand below it if they have no room beside it.
+    Entry(String, String),
     Text(String),
 }
 
@@ -42,8 +48,31 @@ impl From<&str> for Document {
 
 impl Document {
     /// Creates a table.
-    pub(crate) fn table(heading: &[&'static str], rows: Vec<Vec<String>>) -> Self {
-        Self(vec![Part::Table(heading.to_vec(), rows)])
+    pub(crate) fn table(heading: &[&'static str], rows: Vec<Vec<String>>, fit: Fit) -> Self {
+        Self::table_with_notes(heading, rows, Vec::new(), fit)
+    }
+
+    /// Creates a table with a line below each row, which is never cut.
+    pub(crate) fn table_with_notes(
+        heading: &[&'static str],
+        rows: Vec<Vec<String>>,
+        notes: Vec<String>,
+        fit: Fit,
+    ) -> Self {
+        Self(vec![Part::Table(Table::new(heading, rows, notes, fit))])
+    }
+
+    /// Creates a list of labelled sentences, which are wrapped at the width of the terminal. Commands stay on one line.
+    pub(crate) fn sentences<'a>(said: impl IntoIterator<Item = (&'a str, String)>) -> Self {
+        let said = said
+            .into_iter()
+            .map(|(label, said)| (label.to_owned(), said));
+        Self(vec![Part::Sentences(said.collect())])
+    }
+
+    /// Creates a line of a log.
+    pub(crate) fn entry(head: &str, details: &str) -> Self {
+        Self(vec![Part::Entry(one_line(head), one_line(details))])
     }
 
     /// Creates a list of labelled facts. Empty ones are left out.
@@ -64,8 +93,10 @@ impl Document {
         let mut text = String::new();
         for part in &self.0 {
             match part {
-                Part::Table(heading, rows) => table(heading, rows, terminal, &mut text),
-                Part::Facts(said) => facts(said, terminal, &mut text),
+                Part::Table(table) => table.lay_out(terminal, &mut text),
+                Part::Facts(said) => facts(said, None, terminal, &mut text),
+                Part::Sentences(said) => facts(said, terminal.width, terminal, &mut text),
+                Part::Entry(head, details) => entry(head, details, terminal.width, &mut text),
                 Part::Text(more) => text.push_str(&lines(more)),
             }
         }
@@ -73,101 +104,43 @@ impl Document {
     }
 }
 
-fn table(heading: &[&str], rows: &[Vec<String>], terminal: &Terminal, text: &mut String) {
-    let rows: Vec<Vec<String>> = rows
-        .iter()
-        .map(|row| row.iter().map(|cell| one_line(cell)).collect())
-        .collect();
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        let widest = cells.map(|cell| cell.width()).max().unwrap_or(0);
-        widest.max(heading[column].len())
+fn entry(head: &str, details: &str, limit: Option<usize>, text: &mut String) {
+    let line = format!("{head}  {details}");
+    let line = line.trim_end();
+    let Some(limit) = limit.filter(|limit| line.width() > *limit) else {
+        return text.push_str(&format!("{line}\n"));
     };
-    let mut widths: Vec<usize> = (0..heading.len()).map(width).collect();
-    if let Some(limit) = terminal.width {
-        fit(&mut widths, limit);
-    }
-    let cells = heading.iter().map(|cell| ((*cell).to_owned(), BOLD));
-    line(cells, &widths, terminal, text);
-    for row in &rows {
-        let cells = row.iter().zip(heading).map(|(cell, heading)| {
-            let is_state = STATES.contains(heading);
-            (
-                cell.clone(),
-                if is_state {
-                    style_of(cell)
-                } else {
-                    Style::new()
-                },
-            )
-        });
-        line(cells, &widths, terminal, text);
+    text.push_str(&format!("{}\n", head.trim_end()));
+    // Below the second column.
+    let indent = head.len() - head.trim_start().trim_start_matches(|c| c != ' ').len() + INDENT;
+    for line in wrapped(details, limit.saturating_sub(indent)) {
+        text.push_str(&format!("{:indent$}{line}\n", ""));
     }
 }
 
-fn line(
-    cells: impl Iterator<Item = (String, Style)>,
-    widths: &[usize],
-    terminal: &Terminal,
-    text: &mut String,
-) {
-    let mut spaces = 0;
-    for (column, (cell, style)) in cells.enumerate() {
-        let is_last = column + 1 == widths.len();
-        let cell = shortened(&cell, widths[column], is_last);
-        if !cell.is_empty() {
-            text.push_str(&" ".repeat(spaces));
-            text.push_str(&terminal.painted(&cell, style));
-            spaces = 0;
-        }
-        spaces += widths[column] - cell.width() + GAP;
+/// Breaks a text into lines at spaces. A command stays whole, alone or between backticks, so that it can be copied.
+fn wrapped(text: &str, room: usize) -> Vec<String> {
+    if text.starts_with("longhaul ") {
+        return vec![text.to_owned()];
     }
-    text.push('\n');
-}
-
-/// Makes the widest columns narrower until the line fits.
-fn fit(widths: &mut [usize], limit: usize) {
-    loop {
-        let line: usize = widths.iter().sum::<usize>() + GAP * (widths.len() - 1);
-        let widest = widths.iter_mut().max();
-        match widest {
-            Some(widest) if line > limit && *widest > COLUMN_MIN => {
-                *widest = widest
-                    .saturating_sub(line - limit)
-                    .max(*widest * 3 / 4)
-                    .max(COLUMN_MIN);
+    let mut is_quoted = false;
+    let words = text.split(|c| {
+        is_quoted ^= c == '`';
+        c == ' ' && !is_quoted
+    });
+    let mut lines: Vec<String> = Vec::new();
+    for word in words {
+        match lines.last_mut() {
+            Some(line) if line.width() + 1 + word.width() <= room => {
+                *line = format!("{line} {word}")
             }
-            _ => break,
+            _ => lines.push(word.to_owned()),
         }
     }
+    lines
 }
 
-/// Cuts a cell that is too wide. Ids differ at their ends, so these stay; sentences in the last column lose their ends.
-fn shortened(cell: &str, width: usize, at_end: bool) -> String {
-    if cell.width() <= width {
-        return cell.to_owned();
-    }
-    let room = width - 1;
-    let tail = if at_end { 0 } else { room / 2 };
-    let begin = beginning(cell.chars(), room - tail);
-    let end: Vec<char> = beginning(cell.chars().rev(), tail).chars().rev().collect();
-    format!("{begin}…{}", end.into_iter().collect::<String>())
-}
-
-/// Returns as many characters as have room.
-fn beginning(characters: impl Iterator<Item = char>, room: usize) -> String {
-    let mut text = String::new();
-    for character in characters {
-        text.push(character);
-        if text.width() > room {
-            text.pop();
-            break;
-        }
-    }
-    text
-}
-
-fn facts(facts: &[(String, String)], terminal: &Terminal, text: &mut String) {
+fn facts(facts: &[(String, String)], limit: Option<usize>, terminal: &Terminal, text: &mut String) {
     let width = facts
         .iter()
         .map(|(label, _)| label.len())
@@ -176,7 +149,11 @@ fn facts(facts: &[(String, String)], terminal: &Terminal, text: &mut String) {
     for (label, said) in facts {
         let is_state = STATES.contains(&label.as_str());
         let label = terminal.painted(&format!("{label:width$}"), style_of(label));
-        let said = one_line(said);
+        let mut said = one_line(said);
+        if let Some(limit) = limit {
+            let indent = width + INDENT;
+            said = wrapped(&said, limit.saturating_sub(indent)).join(&format!("\n{:indent$}", ""));
+        }
         let said = match is_state {
             true => terminal.painted(&said, style_of(&said)),
             false => said,
@@ -192,7 +169,7 @@ const BOLD: Style = Style::new().bold();
 pub(crate) fn style_of(word: &str) -> Style {
     let colour = match word.to_ascii_lowercase().as_str() {
         "completed" | "healthy" | "active" | "up" => AnsiColor::Green,
-        "failed" | "failure" | "critical" | "down" => AnsiColor::Red,
+        "failed" | "aborted" | "failure" | "critical" | "down" => AnsiColor::Red,
         "terminated" | "canceled" | "suspended" | "attention" | "warning" | "draining"
         | "leaving" => AnsiColor::Yellow,
         "running" | "started" => AnsiColor::Cyan,
@@ -212,32 +189,34 @@ mod tests {
     #[test]
     fn columns_are_aligned_by_what_a_terminal_shows() {
         let rows = vec![cells(&["東京", "a"]), cells(&["b", ""])];
-        let table = Document::table(&["CITY", "X"], rows);
+        let table = Document::table(&["CITY", "X"], rows, Fit::default());
         let plain = table.laid_out(&Terminal::default());
         assert_eq!(plain, "CITY  X\n東京  a\nb\n");
     }
 
     #[test]
-    fn lines_fit_a_narrow_terminal() {
-        let id = "order-2026-12-24-berlin-000017";
-        let why = "the card was declined by the bank of the customer";
-        let rows = vec![cells(&[id, "Failed", why])];
-        let table = Document::table(&["INSTANCE", "STATUS", "CAUSE"], rows);
+    fn sentences_are_wrapped_but_commands_are_not() {
+        let advice = "remove the cause, then run `longhaul instance rewind order-17` again";
+        let command = "longhaul instance list -q attention:any";
+        let said = Document::sentences([("do", advice.to_owned()), ("", command.to_owned())]);
         let narrow = Terminal {
-            width: Some(60),
+            width: Some(30),
             ..Terminal::default()
         };
-        let text = table.laid_out(&narrow);
-        assert!(text.lines().all(|line| line.width() <= 60), "{text}");
-        let row = text.lines().nth(1).expect("a row");
-        assert!(row.starts_with("order-2026"), "{row}");
-        assert!(row.contains("000017  Failed  the card was"), "{row}");
-        assert!(row.ends_with('…'), "{row}");
+        let expected = format!(
+            "do  remove the cause, then run\n    `longhaul instance rewind order-17`\n    again\n    {command}\n"
+        );
+        assert_eq!(said.laid_out(&narrow), expected);
+        assert_eq!(said.laid_out(&Terminal::default()).lines().count(), 2);
     }
 
     #[test]
     fn only_terminals_get_colours() {
-        let table = Document::table(&["STATUS", "NAME"], vec![cells(&["Failed", "Failed"])]);
+        let table = Document::table(
+            &["STATUS", "NAME"],
+            vec![cells(&["Failed", "Failed"])],
+            Fit::default(),
+        );
         let painted = table.laid_out(&Terminal {
             colours: true,
             ..Terminal::default()
@@ -257,7 +236,7 @@ mod tests {
     #[test]
     fn names_cannot_act_on_the_terminal() {
         let rows = vec![cells(&["a\x1b[2J\r\nb", "c"])];
-        let mut document = Document::table(&["ID", "NAME"], rows);
+        let mut document = Document::table(&["ID", "NAME"], rows, Fit::default());
         document.push("d\x1b[2J\n".to_owned());
         let text = document.laid_out(&Terminal::default());
         let expected = "ID               NAME\na\\u001b[2J\\r\\nb  c\nd\\u001b[2J\n";

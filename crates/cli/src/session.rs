@@ -31,7 +31,7 @@ pub struct Session<'a> {
     progress: Box<dyn Write + 'a>,
     /// Whether standard output is a terminal.
     is_terminal: bool,
-    terminal: Terminal,
+    pub(crate) terminal: Terminal,
     /// The time zone in which times are printed.
     zone: Zone,
     now: fn() -> Time,

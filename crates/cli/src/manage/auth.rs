@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{Api, shown};
 use crate::credentials;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::session::Session;
 use crate::target::Target;
@@ -104,7 +104,15 @@ pub(super) async fn execute(
                 .items
                 .iter()
                 .map(|it| vec![it.subject.clone(), it.issuer.clone(), since(it)]);
-            let table = Document::table(&["SUBJECT", "ISSUER", "SINCE"], rows.collect());
+            let table = Document::table(
+                &["SUBJECT", "ISSUER", "SINCE"],
+                rows.collect(),
+                Fit {
+                    optional: &["SINCE"],
+                    names: &[],
+                    sentence: None,
+                },
+            );
             session.say(target.output, shown(&list, table))?;
         }
     }

@@ -1,20 +1,23 @@
 //! `longhaul batch`: jobs in which the server applies one action to many instances.
 
+mod tables;
+mod wait;
+
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use longhaul_api::{
-    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, BatchState,
+    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest,
 };
 use serde_json::json;
 
-use super::{Api, Identified, Watched, instance, shown};
-use crate::clock::Clock;
-use crate::document::Document;
+use self::tables::{ends, list, not_found, one, planned, unchanged};
+use super::selection::{self, Levels, WITHOUT_CHILDREN};
+use super::{Api, Identified, Watched, shown};
 use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::session::Session;
 use crate::target::{InHub, WatchedHub};
-use crate::text::or_dash;
 use crate::text_file;
 
 /// Subcommands of `longhaul batch`.
@@ -22,7 +25,7 @@ use crate::text_file;
 pub enum BatchCommand {
     /// List the batch jobs, the newest first
     List(WatchedHub),
-    /// Show the progress of a batch job
+    /// Show the progress and the outcome of a batch job; the beginning of its id is enough, as for the other commands
     Get(Watched),
     /// Apply one action to many instances; without --yes, the command prints their number and asks for confirmation on
     /// a terminal
@@ -42,9 +45,10 @@ pub struct CreateArgs {
     #[arg(long, value_enum, ignore_case = true, value_name = "ACTION")]
     op: Op,
 
-    /// Select the instances that match a filter, such as `status:running name:Order*`; instances created later are
-    /// not included
-    #[arg(short, long, value_name = "FILTER", required_unless_present_any = ["ids", "ids_from", "all"])]
+    /// Select the instances that match a filter, such as `status:failed -error:declined`; instances that are created or
+    /// end after they were counted are not changed
+    #[arg(short, long, value_name = "FILTER", allow_hyphen_values = true, value_parser = selection::filter,
+        required_unless_present_any = ["ids", "ids_from", "all"])]
     query: Option<String>,
 
     /// Select the instance with this id; may be repeated, at most 1000 times
@@ -55,13 +59,12 @@ pub struct CreateArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["query", "ids"])]
     ids_from: Option<PathBuf>,
 
-    /// Select all instances that exist now
+    /// Select all instances that exist now, with sub-orchestrations unless --root is given
     #[arg(long, conflicts_with_all = ["query", "ids", "ids_from"])]
     all: bool,
 
-    /// Exclude sub-orchestrations from the selection
-    #[arg(long)]
-    root: bool,
+    #[command(flatten)]
+    levels: Levels,
 
     /// Reason, recorded in the history of each instance
     #[arg(long)]
@@ -89,10 +92,15 @@ pub struct CreateArgs {
     #[arg(short, long)]
     yes: bool,
 
-    /// Wait until the job has ended, and print its progress; exits with 7 if the action was not applied to all
-    /// instances
+    /// Wait until the job has ended, and after a rewind or restart until the instances have, and print the outcome; exits
+    /// with 7 if the action was not applied to all instances
     #[arg(long)]
     wait: bool,
+
+    /// With --wait: stop waiting after this time, such as `5m`, and exit with 6 [default: no limit for the job; for its
+    /// instances, until none has ended for 30s]
+    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = humantime::parse_duration)]
+    timeout: Option<Duration>,
 
     #[command(flatten)]
     target: InHub,
@@ -146,9 +154,9 @@ pub(super) async fn execute(
         }
         BatchCommand::Get(Watched { named, watch }) => {
             let api = Api::open_hub(&named.target)?;
-            let path = api.in_hub(&["batches", &named.id]);
+            let get = async |id: &str| api.get(&api.in_hub(&["batches", id]), &[]).await;
             let look = async |_| {
-                let job: Batch = api.get(&path, &[]).await?;
+                let job: Batch = for_job(&api, &named.id, &get).await?;
                 let table = one(&job);
                 Ok(shown(&job, table))
             };
@@ -158,9 +166,9 @@ pub(super) async fn execute(
         }
         BatchCommand::Outcome(Watched { named, watch }) => {
             let api = Api::open_hub(&named.target)?;
-            let path = api.in_hub(&["batches", &named.id, "outcome"]);
+            let get = async |id: &str| api.get(&api.in_hub(&["batches", id, "outcome"]), &[]).await;
             let look = async |clock| {
-                let outcome: BatchOutcome = api.get(&path, &[]).await?;
+                let outcome: BatchOutcome = for_job(&api, &named.id, &get).await?;
                 Ok(shown(&outcome, ends(&outcome, &clock)))
             };
             let output = named.target.target.output;
@@ -168,26 +176,21 @@ pub(super) async fn execute(
         }
         BatchCommand::Cancel(named) => {
             let api = Api::open_hub(&named.target)?;
-            let path = api.in_hub(&["batches", &named.id, "cancel"]);
-            let job: Batch = api.post(&path, &json!({})).await?;
+            let cancel = async |id: &str| {
+                api.post(&api.in_hub(&["batches", id, "cancel"]), &json!({}))
+                    .await
+            };
+            let job: Batch = for_job(&api, &named.id, cancel).await?;
             session.say(named.target.target.output, shown(&job, one(&job)))?;
         }
         BatchCommand::Failures(named) => {
             let api = Api::open_hub(&named.target)?;
-            let path = api.in_hub(&["batches", &named.id, "failures"]);
-            let found: BatchFailures = api.get(&path, &[]).await?;
-            let rows = found.items.iter().map(|failure| {
-                let how = if failure.skipped { "skipped" } else { "failed" };
-                vec![
-                    failure.instance_id.clone(),
-                    how.to_owned(),
-                    failure.reason.clone(),
-                ]
-            });
-            let mut table = Document::table(&["INSTANCE", "HOW", "WHY"], rows.collect());
-            if let Some(more) = found.more {
-                table.push(format!("and {more} more\n"));
-            }
+            let get = async |id: &str| {
+                api.get(&api.in_hub(&["batches", id, "failures"]), &[])
+                    .await
+            };
+            let found: BatchFailures = for_job(&api, &named.id, get).await?;
+            let table = unchanged(&found);
             session.say(named.target.target.output, shown(&found, table))?;
         }
     }
@@ -214,12 +217,14 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     let has_days = args.query.as_deref().is_some_and(has_days);
     let zone = Some(session.clock().zone_parameter());
     let zone = zone.filter(|zone| has_days && !zone.is_empty());
+    let has_filter = args.query.is_some();
+    let root = args.levels.root || (has_filter && !args.levels.children);
     let mut request = BatchRequest {
         action: args.op.action(),
         reason: args.reason,
         recursive: args.recursive.then_some(true),
         q: args.query.or_else(|| args.all.then(String::new)),
-        root: args.root.then_some(true),
+        root: root.then_some(true),
         instance_ids: listed.or(args.ids),
         // Servers of earlier releases refuse fields that they do not know.
         zone,
@@ -237,10 +242,13 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     }
     if !args.yes {
         let plan: BatchPlan = api.post(&path, &request).await?;
-        session.say(
-            output,
-            shown(&plan, planned(&plan, request.action, &session.clock())),
-        )?;
+        let note = match has_filter && args.levels.is_default(&plan.terms) {
+            true => Some(WITHOUT_CHILDREN),
+            false => (args.all && !root)
+                .then_some("Sub-orchestrations are included; --root leaves them out."),
+        };
+        let text = planned(&plan, &request, note, &session.clock());
+        session.say(output, shown(&plan, text))?;
         if args.dry_run {
             return Ok(Outcome::Done);
         }
@@ -248,39 +256,20 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         let what = format!(
             "{} {at_least}{} instances of task hub {}",
             request.action.name(),
-            plan.matches,
+            plan.eligible,
             api.hub
         );
         session.confirm(&what, &api.hub, output).await?;
+        request.as_of = plan.as_of;
     }
     request.dry_run = None;
     request.confirm = Some(api.hub.clone());
-    let mut job: Batch = api.post(&path, &request).await?;
+    let job: Batch = api.post(&path, &request).await?;
     if args.wait {
-        let of_job = api.in_hub(&["batches", &job.id]);
-        while job.state == BatchState::Running {
-            let tried = job.done + job.skipped + job.failed;
-            match job.expected {
-                Some(expected) => session.tell_share(tried, expected, progress(&job)),
-                None => session.tell(progress(&job)),
-            }
-            tokio::time::sleep(session.look_interval).await;
-            match api.get(&of_job, &[]).await {
-                Ok(newer) => job = newer,
-                // Retry, because another node will soon take over the job.
-                Err(failure) if failure.kind == FailureKind::Unreachable => {
-                    session.tell(failure.message);
-                }
-                Err(failure) => return Err(failure),
-            }
-        }
+        return wait::until_ended(&api, job, args.timeout, output, session).await;
     }
     session.say(output, shown(&job, one(&job)))?;
-    let whole = job.state == BatchState::Completed && job.failed + job.skipped == 0;
-    Ok(match args.wait && !whole {
-        true => Outcome::Otherwise,
-        false => Outcome::Done,
-    })
+    Ok(Outcome::Done)
 }
 
 /// Returns the ids in a file that has one on each line.
@@ -297,15 +286,26 @@ fn ids_in(file: &Path) -> Result<Vec<String>, Failure> {
     Ok(ids)
 }
 
-/// Returns lines that name the listed ids without an instance; `None` if there are none.
-fn not_found(plan: &BatchPlan) -> Option<String> {
-    let heading = match plan.not_found.len() {
-        0 => return None,
-        1 => "1 id is not found:".to_owned(),
-        count => format!("{count} ids are not found:"),
+/// Runs a request for the job that has this id, or else for the only one whose id begins with it.
+async fn for_job<T>(
+    api: &Api,
+    id: &str,
+    request: impl AsyncFn(&str) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let missing = match request(id).await {
+        Err(failure) if failure.kind == FailureKind::NotFound && !id.is_empty() => failure,
+        answered => return answered,
     };
-    let ids = plan.not_found.iter().map(|id| format!("\n  {id}"));
-    Some(heading + &ids.collect::<String>())
+    let jobs: BatchList = api.get(&api.in_hub(&["batches"]), &[]).await?;
+    let ids = jobs.items.iter().map(|job| job.id.as_str());
+    match ids.filter(|it| it.starts_with(id)).collect::<Vec<_>>()[..] {
+        [] => Err(missing),
+        [only] => request(only).await,
+        ref several => Err(Failure::mistyped(format!(
+            "the ids of several jobs begin with {id}; write one of {}",
+            several.join(", ")
+        ))),
+    }
 }
 
 /// Returns whether a filter may name days, which depend on the time zone.
@@ -314,130 +314,4 @@ fn has_days(query: &str) -> bool {
     ["created", "ended"]
         .iter()
         .any(|field| query.contains(field))
-}
-
-/// `longhaul batch outcome`.
-fn ends(outcome: &BatchOutcome, clock: &Clock) -> Document {
-    let counts = outcome.by_status.iter();
-    let mut counts: Vec<String> = counts
-        .map(|(status, count)| format!("{count} {}", status.name().to_lowercase()))
-        .collect();
-    if outcome.gone > 0 {
-        counts.push(format!("{} purged", outcome.gone));
-    }
-    let mut facts = vec![
-        ("changed", format!("{} instances", outcome.changed)),
-        ("now", counts.join(", ")),
-    ];
-    if outcome.followed < outcome.changed {
-        let followed = format!("only the first {} instances are followed", outcome.followed);
-        facts.push(("", followed));
-    }
-    let mut document = Document::facts(facts);
-    if !outcome.items.is_empty() {
-        document.push("\n");
-        document.push(instance::tables::rows(&outcome.items, false, clock));
-    }
-    document
-}
-
-fn planned(plan: &BatchPlan, action: BatchAction, clock: &Clock) -> Document {
-    let at_least = if plan.complete { "" } else { "at least " };
-    let mut text: Document = format!(
-        "{at_least}{} instances match; {} is possible for {} of them in their current state\n",
-        plan.matches,
-        action.name(),
-        plan.eligible
-    )
-    .into();
-    if let Some(missing) = not_found(plan) {
-        text.push(format!("\n{missing}\n"));
-    }
-    let rows = plan.sample.iter().map(|row| {
-        vec![
-            row.instance_id.clone(),
-            row.name.clone(),
-            row.status.name().to_owned(),
-            clock.age(row.created_at),
-        ]
-    });
-    let rows: Vec<_> = rows.collect();
-    if !rows.is_empty() {
-        text.push("\nThe newest of them:\n");
-        text.push(Document::table(
-            &["INSTANCE", "NAME", "STATUS", "AGE"],
-            rows,
-        ));
-    }
-    text
-}
-
-fn progress(job: &Batch) -> String {
-    let expected = job.expected.map(|expected| format!(" of {expected}"));
-    format!(
-        "{} done{}, {} skipped, {} failed",
-        job.done,
-        expected.unwrap_or_default(),
-        job.skipped,
-        job.failed
-    )
-}
-
-fn state(job: &Batch) -> &'static str {
-    match job.state {
-        BatchState::Running => "running",
-        BatchState::Completed => "completed",
-        BatchState::Canceled => "canceled",
-        BatchState::Failed => "failed",
-    }
-}
-
-fn which(job: &Batch) -> String {
-    match (&job.terms, job.instance_ids) {
-        (_, Some(count)) => format!("{count} listed instances"),
-        (Some(terms), None) if !terms.is_empty() => {
-            let terms: Vec<&str> = terms.iter().map(|term| term.text.as_str()).collect();
-            terms.join(" ")
-        }
-        _ => "all instances".to_owned(),
-    }
-}
-
-fn one(job: &Batch) -> Document {
-    let mut said = vec![
-        ("job", job.id.clone()),
-        ("does", format!("{} {}", job.action.name(), which(job))),
-        ("state", state(job).to_owned()),
-        ("progress", progress(job)),
-    ];
-    said.extend(job.created_by.clone().map(|by| ("created by", by)));
-    said.extend(job.error.clone().map(|error| ("error", error)));
-    if job.failed + job.skipped > 0 {
-        let command = longhaul_api::command_for("batch failures", &job.id, &job.hub);
-        said.push(("reasons", command));
-    }
-    if job.done > 0 && job.action != BatchAction::Purge {
-        let command = longhaul_api::command_for("batch outcome", &job.id, &job.hub);
-        said.push(("outcome", command));
-    }
-    Document::facts(said)
-}
-
-fn list(found: &BatchList, clock: &Clock) -> Document {
-    let rows = found.items.iter().map(|job| {
-        vec![
-            job.id.clone(),
-            job.action.name().to_owned(),
-            state(job).to_owned(),
-            job.done.to_string(),
-            job.skipped.to_string(),
-            job.failed.to_string(),
-            clock.age(job.created_at),
-            or_dash(job.reason.as_deref()),
-        ]
-    });
-    let heading = [
-        "JOB", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "AGE", "REASON",
-    ];
-    Document::table(&heading, rows.collect())
 }

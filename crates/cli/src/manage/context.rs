@@ -7,7 +7,7 @@ use longhaul_client::Endpoint;
 use serde_json::json;
 
 use crate::contexts::{Context, Contexts};
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::output::Output;
 use crate::session::Session;
@@ -72,7 +72,15 @@ pub(super) fn execute(
                     ]
                 });
                 let rows: Vec<_> = rows.collect();
-                Document::table(&["", "CONTEXT", "ENDPOINT", "HUB"], rows)
+                Document::table(
+                    &["", "CONTEXT", "ENDPOINT", "HUB"],
+                    rows,
+                    Fit {
+                        optional: &["HUB"],
+                        names: &[],
+                        sentence: None,
+                    },
+                )
             };
             let json = || {
                 let contexts = saved.contexts.iter().map(|(name, context)| {

@@ -9,7 +9,7 @@ use super::input::{Input, time};
 use super::instance::tables::payload_text;
 use super::{Api, Identified, Watched, shown};
 use crate::clock::Clock;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::target::InHub;
@@ -185,7 +185,15 @@ fn list(found: &Page<Entity>, clock: &Clock) -> Document {
         ]
     });
     let heading = ["ENTITY", "CHANGED", "WAITING", "LOCKED BY"];
-    Document::table(&heading, rows.collect())
+    Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["CHANGED", "WAITING"],
+            names: &[],
+            sentence: None,
+        },
+    )
 }
 
 fn one(entity: &Entity, clock: &Clock) -> Document {

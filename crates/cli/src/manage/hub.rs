@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Api, queue, shown};
 use crate::clock::Clock;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::target::{Target, WatchedTarget};
@@ -179,7 +179,15 @@ fn list(hubs: &HubList) -> Document {
         ]
     });
     let heading = ["HUB", "WORKERS", "QUEUED", "AT WORKERS", "PARKED"];
-    let mut text = Document::table(&heading, rows.collect());
+    let mut text = Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["PARKED", "AT WORKERS", "WORKERS"],
+            names: &[],
+            sentence: None,
+        },
+    );
     for hub in hubs.items.iter().filter(|it| it.pause.is_some()) {
         text.push(format!("Task hub {} is paused.\n", hub.summary.name));
     }
@@ -195,7 +203,7 @@ fn one(hub: &Hub, clock: &Clock) -> Document {
         .collect();
     let instances = match counts.is_empty() {
         true => "none".to_owned(),
-        false => counts.join(", "),
+        false => format!("{} (with sub-orchestrations)", counts.join(", ")),
     };
     let facts = [
         ("hub", summary.name.clone()),

@@ -8,7 +8,7 @@ use longhaul_auth::{HubPattern, Role};
 use serde_json::json;
 
 use super::{Api, shown};
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::output::Output;
 use crate::session::Session;
@@ -167,5 +167,13 @@ fn list(keys: &[Key]) -> Document {
         ]
     });
     let heading = ["KEY", "ID", "ROLE", "HUBS", "CREATED", "EXPIRES"];
-    Document::table(&heading, rows.collect())
+    Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["CREATED", "EXPIRES", "ID"],
+            names: &[],
+            sentence: Some("HUBS"),
+        },
+    )
 }

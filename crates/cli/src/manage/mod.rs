@@ -19,6 +19,7 @@ mod instance;
 mod key;
 mod queue;
 mod schedule;
+mod selection;
 mod tail;
 #[cfg(test)]
 mod tests;

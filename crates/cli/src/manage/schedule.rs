@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Api, Identified, shown};
 use crate::clock::Clock;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::target::WatchedHub;
@@ -86,5 +86,13 @@ fn table(found: &Page<Schedule>, clock: &Clock) -> Document {
         ]
     });
     let heading = ["SCHEDULE", "STARTS", "STATUS", "EVERY", "LAST", "NEXT"];
-    Document::table(&heading, rows.collect())
+    Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["LAST", "EVERY", "STARTS", "NEXT"],
+            names: &["STARTS"],
+            sentence: None,
+        },
+    )
 }

@@ -6,6 +6,7 @@ use clap::Args;
 use longhaul_api::{OrchestrationRow, Orchestrations, Time};
 use serde::Serialize;
 
+use super::selection::Selection;
 use super::{Api, shown};
 use crate::clock::Clock;
 use crate::document::Document;
@@ -25,19 +26,8 @@ const CAUSE_MAX: usize = 200;
 /// Arguments of `longhaul tail`.
 #[derive(Debug, Args)]
 pub struct TailArgs {
-    /// Print only instances that match a filter, such as `name:Order* status:failed`; see docs/reference/filters.md
-    #[arg(
-        short,
-        long,
-        value_name = "FILTER",
-        default_value = "",
-        hide_default_value = true
-    )]
-    query: String,
-
-    /// Exclude sub-orchestrations
-    #[arg(long)]
-    root: bool,
+    #[command(flatten)]
+    selection: Selection,
 
     /// Begin with what happened in this time before now, such as `10m`
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "0s")]
@@ -134,12 +124,12 @@ async fn find(
     let mut changes = BTreeMap::new();
     let mut as_of = None;
     for field in ["created", "ended"] {
-        let query = format!("{} {field}>{bound}", args.query);
+        let query = format!("{} {field}>{bound}", args.selection.query);
         let mut cursor = String::new();
         loop {
             let parameters = [
                 ("q", query.trim()),
-                ("root", if args.root { "true" } else { "" }),
+                ("root", args.selection.levels.parameter()),
                 ("zone", &zone),
                 ("sort", field),
                 ("limit", PAGE),

@@ -1,8 +1,11 @@
 //! Runs command lines against a mock of the HTTP API.
 
+mod batches;
 mod every;
+mod selecting;
 mod server;
 mod tail;
+mod widths;
 
 use clap::Parser;
 use serde_json::{Value, json};
@@ -80,12 +83,17 @@ async fn typed(api: &FakeApi, words: &[&str]) -> Ended {
 
 /// Runs a command line. `answers` replaces a user at a terminal, if there is one.
 async fn answered(api: &FakeApi, words: &[&str], answers: Option<Answers>) -> Ended {
+    run_in(api, words, |session| session.answers = answers).await
+}
+
+/// Runs a command line in a session that `change` has set up.
+async fn run_in(api: &FakeApi, words: &[&str], change: impl FnOnce(&mut Session<'_>)) -> Ended {
     let target = ["--endpoint", &api.url];
     let words = std::iter::once(&"longhaul").chain(words).chain(&target);
     let cli = Cli::try_parse_from(words).expect("valid");
     let (mut results, mut progress) = (Vec::new(), Vec::new());
     let mut session = Session::of_test(&mut results, &mut progress);
-    session.answers = answers;
+    change(&mut session);
     let ended = Command::from(cli.command).execute(&mut session).await;
     drop(session);
     let text = |bytes| String::from_utf8(bytes).expect("text");
@@ -290,8 +298,7 @@ async fn a_batch_needs_a_confirmation() {
         &format!("{}---\n{}", ended.progress, ended.results),
     );
     let asked = api.asked();
-    let request =
-        "POST /api/v1/hubs/default/batches {\"action\":\"terminate\",\"q\":\"name:Order*\"";
+    let request = "POST /api/v1/hubs/default/batches {\"action\":\"terminate\",\"q\":\"name:Order*\",\"root\":true";
     assert_eq!(asked[0], format!("{request},\"dryRun\":true}}"));
     assert_eq!(asked[1], format!("{request},\"confirm\":\"default\"}}"));
 }

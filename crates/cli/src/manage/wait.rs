@@ -40,6 +40,26 @@ fn reasons(why: &Why) -> Document {
             Concern::Attention => "attention",
         };
         said.push((label, reason.text.clone()));
+        // The text may name the step and the error already, the latter shortened.
+        let is_missing = |it: &&String| {
+            !reason
+                .text
+                .contains(&it.chars().take(40).collect::<String>())
+        };
+        if let Some(error) = &reason.error {
+            said.extend(
+                reason
+                    .name
+                    .as_ref()
+                    .filter(is_missing)
+                    .map(|name| ("step", name.clone())),
+            );
+            said.extend(
+                Some(error)
+                    .filter(is_missing)
+                    .map(|error| ("error", error.clone())),
+            );
+        }
         let advice = reason.advice.as_ref();
         said.extend(advice.map(|advice| ("", format!("→ {advice}"))));
     }
@@ -52,7 +72,7 @@ fn reasons(why: &Why) -> Document {
     }
     match said.is_empty() {
         true => one_line(&why.summary).into(),
-        false => Document::facts(said),
+        false => Document::sentences(said),
     }
 }
 

@@ -5,7 +5,7 @@ use longhaul_api::{Backlog, NameFilter, WorkKind, Worker, Workers};
 
 use super::{Api, shown};
 use crate::clock::Clock;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::output::Output;
 use crate::session::Session;
@@ -90,7 +90,15 @@ fn workers(found: &Workers, wide: bool, clock: &Clock) -> Document {
         }
         cells
     });
-    let mut text = Document::table(&heading, rows.collect());
+    let mut text = Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["SDK", "NODE", "CONNECTED", "ENTITIES"],
+            names: &["SDK", "NODE"],
+            sentence: None,
+        },
+    );
     for node in &found.unreachable_nodes {
         text.push(format!("Node {node} did not report its workers.\n"));
     }
@@ -148,7 +156,22 @@ fn waiting(found: &Backlog, clock: &Clock) -> Document {
         "PARKED",
         "TAKEN BY",
     ];
-    let mut text = Document::table(&heading, rows.collect());
+    let mut text = Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &[
+                "VERSION",
+                "DELAYED",
+                "PARKED",
+                "AT WORKERS",
+                "KIND",
+                "OLDEST",
+            ],
+            names: &["VERSION"],
+            sentence: None,
+        },
+    );
     if let held @ 1.. = found.items.iter().filter_map(|row| row.held).sum::<u64>() {
         text.push(format!(
             "Limits or pauses hold back {held} more; see `longhaul queue list`.\n"

@@ -6,7 +6,7 @@ use longhaul_proto::admin::v1 as wire;
 use longhaul_types::HashRange;
 
 use super::cluster;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::text::{self, coarse};
 
 /// `longhaul cluster status`.
@@ -98,7 +98,15 @@ pub(super) fn nodes<'a>(nodes: impl Iterator<Item = &'a wire::Node>) -> Document
             or_dash(&node.peers_address),
         ]
     });
-    Document::table(&heading, rows.collect())
+    Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["PEERS", "CLIENTS", "ZONE", "LEADS", "REPLICAS"],
+            names: &["ZONE"],
+            sentence: None,
+        },
+    )
 }
 
 /// `longhaul partition list`.
@@ -136,7 +144,15 @@ pub(super) fn partitions(cluster: &wire::Cluster) -> Document {
         "SIZE",
         "CMDS/S",
     ];
-    Document::table(&heading, rows.collect())
+    Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["RANGE", "CMDS/S", "SIZE", "WANTED", "MOVE"],
+            names: &[],
+            sentence: Some("REPLICAS"),
+        },
+    )
 }
 
 fn replicas(cluster: &wire::Cluster, partition: &wire::Partition) -> String {

@@ -106,6 +106,28 @@ async fn status_shows_the_cluster() {
     check("status-old", &ended.results);
 }
 
+#[test]
+fn nodes_and_partitions_fit_80_columns_with_whole_names() {
+    cluster().change(|cluster| {
+        for node in &mut cluster.nodes {
+            node.name = format!("longhaul-production-west-{}", node.id);
+            node.clients_address = format!("{}.longhaul.svc.cluster.local:8080", node.name);
+        }
+        let terminal = crate::terminal::Terminal {
+            width: Some(80),
+            colours: false,
+        };
+        for table in [tables::members(cluster), tables::partitions(cluster)] {
+            let text = table.laid_out(&terminal);
+            assert!(
+                text.lines().all(|line| line.chars().count() <= 80),
+                "{text}"
+            );
+            assert!(text.contains(&cluster.nodes[0].name), "{text}");
+        }
+    });
+}
+
 #[tokio::test]
 async fn members_and_partitions_are_listed() {
     let cluster = cluster();

@@ -16,6 +16,7 @@ requests for the whole cluster. Results are written to standard output, progress
 ```sh
 longhaul instance list -q 'status:failed created>-1h'     # the same filter as in the dashboard, see filters.md
 longhaul instance why order-17                            # explains what the instance waits for, and what to do about it
+longhaul instance attention                               # counts the instances that will not finish by themselves
 longhaul instance causes -q ended:yesterday               # counts yesterday's failures by cause
 longhaul batch create --op rewind -q 'ended:yesterday error:declined' --wait           # retries them
 longhaul tail -q 'name:Order*'                            # prints starts and ends as they come
@@ -34,13 +35,20 @@ The task hub is taken from the first of these that is set: `--hub`, the connecti
 line, `LONGHAUL_HUB`, any other connection string or context, and `default`. Connection strings have the syntax of the .NET
 SDK.
 
+## Sub-orchestrations
+
+`instance list`, `instance causes`, `tail` and `batch create --query` leave out sub-orchestrations, as the dashboard's list does.
+`--children` includes them, and so do the terms `root:false`, `parent:` and `attention:`. `instance attention`,
+`batch create --all` and the counts of a task hub include them.
+
 ## Output formats
 
 `-o table` is for reading and may change between releases. `-o json`, `jsonl` and `yaml` are for programs: later releases
 only add fields. `-o name` prints only names or ids, as input for other commands:
 `longhaul instance list -o name | xargs -n1 longhaul instance why`.
 
-On a terminal, tables have colours unless `NO_COLOR` is set, and columns are cut to its width; `-o wide` cuts nothing. Tables show
+On a terminal, tables have colours unless `NO_COLOR` is set, and fit its width: the least important columns are dropped, then long
+names and causes are cut, but never ids. `-o wide` and output to a pipe or file are complete. Tables show
 times in your time zone, or in that of the variable `TZ`. The other formats have UTC.
 
 Control characters in names and texts are escaped, such as `\\u001b` and `\\n`, because they come from user programs. They

@@ -1,12 +1,13 @@
 //! Explains failures: their causes, what a rewind would do, and how two runs differ.
 
 use longhaul_api::{
-    Breakdown, ComparedStep, Comparison, Difference, RewindPlan, Step, StepKind, StepOutcome,
+    Breakdown, ComparedStep, Comparison, Difference, Field, RewindPlan, Step, StepKind, StepOutcome,
 };
 
+use super::super::selection::{WITHOUT_CHILDREN, list_command};
 use super::{Api, CausesArgs, Identified, shown};
 use crate::clock::Clock;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::text::or_dash;
@@ -17,15 +18,29 @@ pub(super) async fn causes(
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&args.target)?;
     let path = api.in_hub(&["breakdown"]);
-    let query = format!("{} status:failed", args.query);
+    let levels = &args.selection.levels;
+    let query = format!("{} status:failed", args.selection.query);
     let look = async |clock: Clock| {
         let parameters = [
             ("q", query.trim()),
-            ("root", if args.root { "true" } else { "" }),
+            ("root", levels.parameter()),
             ("zone", &clock.zone_parameter()),
         ];
-        let found: Breakdown = api.get(&path, &parameters).await?;
-        let table = groups(&found, &clock);
+        let mut found: Breakdown = api.get(&path, &parameters).await?;
+        // The filter of the server finds a cause only among the instances of this request.
+        let has_root = found.terms.iter().any(|term| term.field == Field::Root);
+        let children = if levels.children && !has_root {
+            " root:false"
+        } else {
+            ""
+        };
+        for cause in &mut found.causes {
+            cause.q = format!("{}{children} {}", query.trim(), cause.q);
+        }
+        let mut table = groups(&found, api.hub(), &clock);
+        if levels.is_default(&found.terms) {
+            table.push(format!("{WITHOUT_CHILDREN}\n"));
+        }
         Ok(shown(&found, table))
     };
     let output = args.target.target.output;
@@ -33,18 +48,43 @@ pub(super) async fn causes(
     Ok(Outcome::Done)
 }
 
-fn groups(found: &Breakdown, clock: &Clock) -> Document {
+fn groups(found: &Breakdown, hub: &str, clock: &Clock) -> Document {
     let rows = found.causes.iter().map(|cause| {
         vec![
             cause.count.to_string(),
             clock.age(cause.last),
             cause.orchestrations.join(", "),
             cause.instance_id.clone(),
+            or_dash(cause.step.as_deref()),
             cause.cause.clone(),
         ]
     });
-    let heading = ["FAILED", "LAST", "ORCHESTRATIONS", "LAST INSTANCE", "CAUSE"];
-    let mut document = Document::table(&heading, rows.collect());
+    let heading = [
+        "FAILED",
+        "LAST",
+        "ORCHESTRATIONS",
+        "LAST INSTANCE",
+        "STEP",
+        "CAUSE",
+    ];
+    let commands = found.causes.iter().map(|cause| list_command(&cause.q, hub));
+    let mut document = Document::table_with_notes(
+        &heading,
+        rows.collect(),
+        commands.collect(),
+        Fit {
+            optional: &["ORCHESTRATIONS", "LAST INSTANCE", "LAST", "STEP"],
+            names: &["ORCHESTRATIONS", "STEP"],
+            sentence: Some("CAUSE"),
+        },
+    );
+    let listed: u64 = found.causes.iter().map(|cause| cause.count).sum();
+    if listed < found.total {
+        document.push(format!(
+            "and {} more failed instances\n",
+            found.total - listed
+        ));
+    }
     if let Some(time) = found.searched_to {
         document.push(format!(
             "Only the newest instances were counted, back to {}.\n",
@@ -91,7 +131,15 @@ fn planned(plan: &RewindPlan) -> Document {
         false => "These run again:\n",
     });
     if !rows.is_empty() {
-        document.push(Document::table(&["KIND", "TASK", "NAME", "FAILURE"], rows));
+        document.push(Document::table(
+            &["KIND", "TASK", "NAME", "FAILURE"],
+            rows,
+            Fit {
+                optional: &["TASK", "KIND"],
+                names: &[],
+                sentence: Some("FAILURE"),
+            },
+        ));
     }
     if let Some(more) = plan.more {
         document.push(format!("and {more} more\n"));
@@ -142,7 +190,15 @@ fn side_by_side(comparison: &Comparison) -> Document {
         ),
     ]);
     document.push("\n");
-    document.push(Document::table(&heading, rows.collect()));
+    document.push(Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["STEP"],
+            names: &["NAME"],
+            sentence: Some("DIFFERENCE"),
+        },
+    ));
     if let Some(more) = comparison.more {
         document.push(format!("and {more} more steps\n"));
     }

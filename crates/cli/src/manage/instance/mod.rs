@@ -1,5 +1,6 @@
 //! `longhaul instance`: lists, shows, starts and changes orchestration instances.
 
+mod attention;
 mod change;
 mod explain;
 mod read;
@@ -9,10 +10,11 @@ use clap::{Args, Subcommand, ValueEnum};
 use longhaul_api::Status;
 
 use super::input::{Input, tag};
+use super::selection::Selection;
 use super::{Api, Identified, Watched, shown};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
-use crate::target::InHub;
+use crate::target::{InHub, WatchedHub};
 
 /// Subcommands of `longhaul instance`.
 #[derive(Debug, Subcommand)]
@@ -21,8 +23,10 @@ pub enum InstanceCommand {
     List(ListArgs),
     /// Show an instance: its status, input and output, and why it is waiting
     Get(Watched),
-    /// Explain why an instance is waiting
+    /// Explain why an instance is waiting, or has failed
     Why(Watched),
+    /// Count the instances that will probably not finish by themselves, by reason and with the remedy
+    Attention(WatchedHub),
     /// Count failed instances by the cause of their failure
     Causes(CausesArgs),
     /// Compare two instances step by step, to find where the slow or failed one differs
@@ -106,19 +110,12 @@ pub enum InstanceCommand {
 /// Arguments of `longhaul instance list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// List only instances that match a filter, such as `status:failed name:Order* ended:yesterday`; see docs/reference/filters.md
-    #[arg(
-        short,
-        long,
-        value_name = "FILTER",
-        default_value = "",
-        hide_default_value = true
-    )]
-    query: String,
+    #[command(flatten)]
+    selection: Selection,
 
-    /// Exclude sub-orchestrations
+    /// List only instances that need attention, with sub-orchestrations; the same as the term `attention:any`
     #[arg(long)]
-    root: bool,
+    attention: bool,
 
     /// Maximum number of instances; 0 for all
     #[arg(long, value_name = "N", default_value_t = 50)]
@@ -139,19 +136,8 @@ pub struct ListArgs {
 /// Arguments of `longhaul instance causes`.
 #[derive(Debug, Args)]
 pub struct CausesArgs {
-    /// Count only instances that match a filter, such as `name:Order* ended:yesterday`; see docs/reference/filters.md
-    #[arg(
-        short,
-        long,
-        value_name = "FILTER",
-        default_value = "",
-        hide_default_value = true
-    )]
-    query: String,
-
-    /// Exclude sub-orchestrations
-    #[arg(long)]
-    root: bool,
+    #[command(flatten)]
+    selection: Selection,
 
     /// Print the result again when it changes, until Ctrl-C
     #[arg(short, long)]
@@ -292,6 +278,7 @@ pub(super) async fn execute(
         InstanceCommand::Rewind { reasoned, from, .. } => {
             change::rewind(reasoned, from, session).await
         }
+        InstanceCommand::Attention(args) => attention::show(args, session).await,
         InstanceCommand::Causes(args) => explain::causes(args, session).await,
         InstanceCommand::Compare { named, other } => explain::compare(named, &other, session).await,
         InstanceCommand::Terminate {

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use longhaul_api::{History, Orchestration, Orchestrations, Why};
 
+use super::super::selection::WITHOUT_CHILDREN;
 use super::super::wait::ended;
 use super::{Api, HistoryArgs, Identified, ListArgs, WaitArgs, Watched, shown, tables};
 use crate::clock::Clock;
@@ -19,10 +20,12 @@ const EVENTS_MAX: &str = "2000";
 pub(super) async fn list(args: ListArgs, session: &mut Session<'_>) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&args.target)?;
     let output = args.target.target.output;
-    let more = Cell::new(false);
+    let (more, may_be_children) = (Cell::new(false), Cell::new(false));
     let look = async |clock: Clock| {
         let found = find(&api, &args, &clock.zone_parameter()).await?;
         more.set(found.next.is_some());
+        may_be_children
+            .set(found.items.is_empty() && args.selection.levels.is_default(&found.terms));
         let table = tables::list(&found, output == Output::Wide, &clock);
         Ok(shown(&found, table))
     };
@@ -30,6 +33,9 @@ pub(super) async fn list(args: ListArgs, session: &mut Session<'_>) -> Result<Ou
     // Print this to standard error, so that the reader notices the incomplete list in every output format.
     if more.get() {
         session.tell("there are more: raise --limit, or narrow --query");
+    }
+    if may_be_children.get() && matches!(output, Output::Table | Output::Wide) {
+        session.tell(WITHOUT_CHILDREN);
     }
     Ok(Outcome::Done)
 }
@@ -41,6 +47,8 @@ async fn find(api: &Api, args: &ListArgs, zone: &str) -> Result<Orchestrations, 
         limit => limit,
     };
     let path = api.in_hub(&["orchestrations"]);
+    let attention = if args.attention { "attention:any" } else { "" };
+    let query = format!("{} {attention}", args.selection.query);
     let mut found: Option<Orchestrations> = None;
     loop {
         let so_far = found.as_ref().map_or(0, |found| found.items.len());
@@ -50,9 +58,9 @@ async fn find(api: &Api, args: &ListArgs, zone: &str) -> Result<Orchestrations, 
         }
         let limit = (wanted - so_far).min(PAGE_MAX).to_string();
         let parameters = [
-            ("q", args.query.as_str()),
+            ("q", query.trim()),
             ("zone", zone),
-            ("root", if args.root { "true" } else { "" }),
+            ("root", args.selection.levels.parameter()),
             ("sort", if args.oldest { "created" } else { "" }),
             ("limit", &limit),
             ("cursor", next.as_deref().unwrap_or_default()),

@@ -5,7 +5,7 @@ use longhaul_api::{
 };
 
 use crate::clock::Clock;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::text::{cut, lasted, one_line, or_dash, readable};
 
 /// The maximum number of characters in a cell with free text.
@@ -24,7 +24,9 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
     if wide {
         heading.extend(["VERSION", "PARENT", "TAGS", "CUSTOM STATUS"]);
     }
-    let has_failures = items.iter().any(|row| row.failure.is_some());
+    let has_failures = items
+        .iter()
+        .any(|row| row.failure.is_some() || row.attention.is_some());
     if has_failures {
         heading.push("CAUSE");
     }
@@ -46,11 +48,20 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
         if has_failures {
             // Servers of earlier releases report only the outermost error.
             let cause = row.cause.as_deref().or(row.failure.as_deref());
+            let cause = row.attention.as_ref().map(|it| it.text.as_str()).or(cause);
             cells.push(cause.unwrap_or_default().to_owned());
         }
         cells
     });
-    Document::table(&heading, rows.collect())
+    Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["LASTED", "AGE", "NAME"],
+            names: &["NAME"],
+            sentence: Some("CAUSE"),
+        },
+    )
 }
 
 fn tags(row: &OrchestrationRow) -> String {
@@ -114,19 +125,17 @@ pub(in super::super) fn causes(failure: Option<&Failure>) -> impl Iterator<Item 
 }
 
 /// `longhaul instance history`: one line per event.
-pub(super) fn events(events: &[HistoryEvent], clock: &Clock) -> String {
-    let mut text = String::new();
+pub(super) fn events(events: &[HistoryEvent], clock: &Clock) -> Document {
+    let mut text = Document::default();
     for event in events {
         let time = event.timestamp.map(|time| clock.moment(time));
-        let line = format!(
-            "{:>5}  {:23}  {:25}  {}",
+        let head = format!(
+            "{:>5}  {:23}  {:25}",
             event.index,
             or_dash(time.as_deref()),
-            kind(event),
-            what(event, clock)
+            kind(event)
         );
-        text.push_str(one_line(&line).trim_end());
-        text.push('\n');
+        text.push(Document::entry(&head, &what(event, clock)));
     }
     text
 }
@@ -159,7 +168,7 @@ fn what(event: &HistoryEvent, clock: &Clock) -> String {
     );
     if let (Some(started), Some(ended)) = (event.started_at, event.timestamp) {
         let took = ended.milliseconds() - started.milliseconds();
-        parts.push(format!("ran {took} ms"));
+        parts.push(format!("{took} ms at the worker"));
     }
     let payload = event.input.as_ref().or(event.result.as_ref());
     let payload = payload.or(event.reason.as_ref());

@@ -3,7 +3,7 @@
 use longhaul_api::{Pause, Queue, Queues, QueuesChanged, TenantSettings, Tenants};
 
 use crate::clock::Clock;
-use crate::document::Document;
+use crate::document::{Document, Fit};
 use crate::text::or_dash;
 
 /// Returns a number, with its limit if there is one.
@@ -79,7 +79,15 @@ pub(super) fn list(queues: &Queues, hub: &str, clock: &Clock) -> Document {
         "OLDEST",
         "HELD BY",
     ];
-    let mut text = Document::table(&heading, rows.collect());
+    let mut text = Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["INSTANCES", "RATE", "OLDEST", "HELD BY", "RUNNING"],
+            names: &[],
+            sentence: Some("HELD BY"),
+        },
+    );
     if let Some(pause) = &queues.hub_pause {
         text.push(format!(
             "Task hub {hub} has been {}\n",
@@ -190,6 +198,11 @@ pub(super) fn tenants(tenants: &Tenants) -> Document {
             "WAITING",
         ],
         rows.collect(),
+        Fit {
+            optional: &["WEIGHT", "RATE LIMIT", "INSTANCES"],
+            names: &[],
+            sentence: None,
+        },
     );
     if tenants.has_more {
         text.push("Tenants with less work are left out.\n".to_owned());

@@ -7,7 +7,7 @@ use super::{answered, instance, row, typed};
 use crate::session::Answers;
 
 /// Returns the commands that only read, each with a response of the API and the name of the item in it.
-fn looks() -> Vec<(&'static str, Value, &'static str)> {
+pub(super) fn looks() -> Vec<(&'static str, Value, &'static str)> {
     let now = "2026-12-18T12:00:00.000Z";
     let permit = json!({ "allowed": true });
     let slots = json!({ "used": 0, "total": 1 });
@@ -43,10 +43,22 @@ fn looks() -> Vec<(&'static str, Value, &'static str)> {
                 "asOf": now, "total": 2, "complete": true, "byStatus": { "Failed": 2 }, "terms": [],
                 "causes": [{
                     "cause": "card declined", "count": 2, "orchestrations": ["OrderFlow"], "first": now, "last": now,
-                    "instanceId": "order-1", "q": "error:\"card declined\"",
+                    "instanceId": "order-1", "step": "Pay", "q": "cause:17",
                 }],
             }),
             "card declined",
+        ),
+        (
+            "instance attention",
+            json!({
+                "asOf": now, "total": 2, "complete": true,
+                "groups": [{
+                    "reason": "no-worker", "name": "Pay", "text": "no worker accepts Pay", "count": 2, "since": now,
+                    "remedy": "Start a worker that has this activity, or correct the name in the code of the orchestration.",
+                    "instanceId": "order-1", "q": "attention:no-worker",
+                }],
+            }),
+            "no worker accepts Pay",
         ),
         (
             "instance compare order-1 order-2",
@@ -130,6 +142,11 @@ async fn reading_commands_have_every_format_and_their_json_keeps_its_shape() {
     }
     let json_of = |line: &str, answer: &Value| match line.contains("history") {
         true => answer["items"].clone(),
+        false if line == "instance causes" => {
+            let mut answer = answer.clone();
+            answer["causes"][0]["q"] = json!("status:failed cause:17");
+            answer
+        }
         false => answer.clone(),
     };
     for (line, mut answer, name) in looks() {

@@ -5,7 +5,7 @@ use longhaul_bucket::{Bucket, Location};
 use serde_json::json;
 
 use super::super::{Failure, Outcome, Output, Session};
-use crate::document::Document;
+use crate::document::{Document, Fit};
 
 pub(super) async fn execute(
     (url, bucket): (&Location, &Bucket),
@@ -29,6 +29,11 @@ pub(super) async fn execute(
         false => Document::table(
             &["ID", "KIND", "FROM", "TO", "NOTE"],
             all.iter().flat_map(rows).collect(),
+            Fit {
+                optional: &["KIND"],
+                names: &[],
+                sentence: Some("NOTE"),
+            },
         ),
     };
     let result = || {

@@ -1,0 +1,221 @@
+//! Formats plans, jobs and outcomes. The word "failed" is used only for instances that have this status.
+
+use longhaul_api::{
+    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchOutcomeCounts, BatchPlan,
+    BatchRequest, BatchState,
+};
+
+use super::super::instance;
+use crate::clock::Clock;
+use crate::document::{Document, Fit};
+use crate::text::{one_line, or_dash};
+
+/// Returns lines that name the listed ids without an instance; `None` if there are none.
+pub(super) fn not_found(plan: &BatchPlan) -> Option<String> {
+    let heading = match plan.not_found.len() {
+        0 => return None,
+        1 => "1 id is not found:".to_owned(),
+        count => format!("{count} ids are not found:"),
+    };
+    let ids = plan.not_found.iter().map(|id| format!("\n  {id}"));
+    Some(heading + &ids.collect::<String>())
+}
+
+/// Returns how many instances have each status, first those that have ended without completing.
+pub(super) fn counted(outcome: &BatchOutcomeCounts) -> String {
+    let mut counts: Vec<_> = outcome.by_status.iter().collect();
+    counts.sort_by_key(|(status, _)| {
+        (
+            !status.is_terminal(),
+            **status == longhaul_api::Status::Completed,
+        )
+    });
+    let counts = counts
+        .iter()
+        .map(|(status, count)| format!("{count} {}", status.name().to_lowercase()));
+    let gone = (outcome.gone > 0).then(|| format!("{} purged", outcome.gone));
+    counts.chain(gone).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the same as [`counted`], and says if the job has changed further instances.
+fn outcome_of(changed: u64, outcome: &BatchOutcomeCounts) -> String {
+    match outcome.followed < changed {
+        true => format!("{} of the first {}", counted(outcome), outcome.followed),
+        false => counted(outcome),
+    }
+}
+
+/// `longhaul batch outcome`.
+pub(super) fn ends(outcome: &BatchOutcome, clock: &Clock) -> Document {
+    let mut document = Document::facts([
+        ("changed", format!("{} instances", outcome.changed)),
+        ("now", outcome_of(outcome.changed, &outcome.counts())),
+    ]);
+    if !outcome.items.is_empty() {
+        document.push("\n");
+        document.push(instance::tables::rows(&outcome.items, false, clock));
+    }
+    document
+}
+
+/// `longhaul batch failures`.
+pub(super) fn unchanged(found: &BatchFailures) -> Document {
+    let rows = found.items.iter().map(|failure| {
+        let how = if failure.skipped { "skipped" } else { "error" };
+        vec![
+            failure.instance_id.clone(),
+            how.to_owned(),
+            failure.reason.clone(),
+        ]
+    });
+    let mut table = Document::table(
+        &["INSTANCE", "HOW", "WHY"],
+        rows.collect(),
+        Fit {
+            optional: &["HOW"],
+            names: &[],
+            sentence: Some("WHY"),
+        },
+    );
+    if let Some(more) = found.more {
+        table.push(format!("and {more} more\n"));
+    }
+    table
+}
+
+/// Formats a plan. The note says whether the selection has sub-orchestrations.
+pub(super) fn planned(
+    plan: &BatchPlan,
+    request: &BatchRequest,
+    note: Option<&str>,
+    clock: &Clock,
+) -> Document {
+    let at_least = if plan.complete { "" } else { "at least " };
+    let mut text: Document = format!(
+        "{at_least}{} instances match; {} is possible for {} of them in their current state\n",
+        plan.matches,
+        request.action.name(),
+        plan.eligible
+    )
+    .into();
+    if let Some(note) = note {
+        text.push(format!("{note}\n"));
+    }
+    match request.action {
+        BatchAction::Terminate => {
+            text.push("Terminating an instance also terminates its sub-orchestrations.\n")
+        }
+        BatchAction::Purge if request.recursive == Some(true) => {
+            text.push("Each instance is purged with its sub-orchestrations.\n")
+        }
+        _ => {}
+    }
+    if let Some(step) = &request.from {
+        text.push(format!(
+            "Those that have not called {} are skipped.\n",
+            one_line(step)
+        ));
+    }
+    if let Some(missing) = not_found(plan) {
+        text.push(format!("\n{missing}\n"));
+    }
+    if !plan.sample.is_empty() {
+        text.push(match request.instance_ids {
+            Some(_) => "\nThe first of them:\n",
+            None => "\nThe newest of them:\n",
+        });
+        text.push(instance::tables::rows(&plan.sample, false, clock));
+    }
+    text
+}
+
+pub(super) fn progress(job: &Batch) -> String {
+    let expected = job.expected.map(|expected| format!(" of {expected}"));
+    let mut text = format!("{}{} changed", job.done, expected.unwrap_or_default());
+    for (count, what) in [
+        (job.skipped, "skipped"),
+        (job.failed, "unchanged after an error"),
+    ] {
+        if count > 0 {
+            text.push_str(&format!(", {count} {what}"));
+        }
+    }
+    text
+}
+
+/// Returns the state of a job, in other words than those for the status of its instances.
+fn state(job: &Batch) -> &'static str {
+    match job.state {
+        BatchState::Running => "running",
+        BatchState::Completed => "finished",
+        BatchState::Canceled => "canceled",
+        BatchState::Failed => "aborted",
+    }
+}
+
+fn which(job: &Batch) -> String {
+    match (&job.terms, job.instance_ids) {
+        (_, Some(count)) => format!("{count} listed instances"),
+        (Some(terms), None) if !terms.is_empty() => {
+            let terms: Vec<&str> = terms.iter().map(|term| term.text.as_str()).collect();
+            terms.join(" ")
+        }
+        _ => "all instances".to_owned(),
+    }
+}
+
+/// `longhaul batch get`.
+pub(super) fn one(job: &Batch) -> Document {
+    let mut said = vec![
+        ("job", job.id.clone()),
+        ("does", format!("{} {}", job.action.name(), which(job))),
+        ("state", state(job).to_owned()),
+        ("progress", progress(job)),
+    ];
+    said.extend(
+        job.outcome
+            .as_ref()
+            .map(|it| ("outcome", outcome_of(job.done, it))),
+    );
+    said.extend(job.created_by.clone().map(|by| ("created by", by)));
+    said.extend(job.error.clone().map(|error| ("error", error)));
+    if job.failed + job.skipped > 0 {
+        let command = longhaul_api::command_for("batch failures", &job.id, &job.hub);
+        said.push(("reasons", command));
+    }
+    if job.done > 0 && job.action != BatchAction::Purge {
+        let command = longhaul_api::command_for("batch outcome", &job.id, &job.hub);
+        said.push(("details", command));
+    }
+    Document::facts(said)
+}
+
+/// `longhaul batch list`.
+pub(super) fn list(found: &BatchList, clock: &Clock) -> Document {
+    let rows = found.items.iter().map(|job| {
+        let outcome = job.outcome.as_ref().map(|it| outcome_of(job.done, it));
+        vec![
+            job.id.clone(),
+            job.action.name().to_owned(),
+            state(job).to_owned(),
+            job.done.to_string(),
+            job.skipped.to_string(),
+            job.failed.to_string(),
+            clock.age(job.created_at),
+            or_dash(outcome.as_deref()),
+            or_dash(job.reason.as_deref()),
+        ]
+    });
+    let heading = [
+        "JOB", "ACTION", "STATE", "CHANGED", "SKIPPED", "ERRORS", "AGE", "OUTCOME", "REASON",
+    ];
+    Document::table(
+        &heading,
+        rows.collect(),
+        Fit {
+            optional: &["REASON", "SKIPPED", "AGE", "CHANGED", "ERRORS"],
+            names: &["REASON"],
+            sentence: Some("OUTCOME"),
+        },
+    )
+}

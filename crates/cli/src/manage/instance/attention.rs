@@ -1,0 +1,60 @@
+//! `longhaul instance attention`: the instances that will probably not finish by themselves.
+
+use longhaul_api::Attention;
+
+use super::super::selection::list_command;
+use super::{Api, shown};
+use crate::clock::Clock;
+use crate::document::Document;
+use crate::exit_code::{Failure, Outcome};
+use crate::session::Session;
+use crate::target::WatchedHub;
+
+pub(super) async fn show(args: WatchedHub, session: &mut Session<'_>) -> Result<Outcome, Failure> {
+    let api = Api::open_hub(&args.target)?;
+    let path = api.in_hub(&["attention"]);
+    let look = async |clock| {
+        let found: Attention = api.get(&path, &[]).await?;
+        Ok(shown(&found, groups(&found, api.hub(), &clock)))
+    };
+    session
+        .show(args.target.target.output, args.watch, look)
+        .await?;
+    Ok(Outcome::Done)
+}
+
+fn groups(found: &Attention, hub: &str, clock: &Clock) -> Document {
+    let at_least = if found.complete { "" } else { "At least " };
+    let mut document = Document::from(match found.total {
+        0 if found.complete => "No instance needs attention.\n".to_owned(),
+        0 => "None of the examined instances needs attention.\n".to_owned(),
+        1 => format!("{at_least}1 instance needs attention.\n"),
+        total => {
+            format!("{at_least}{total} instances need attention, sub-orchestrations included.\n")
+        }
+    });
+    if !found.complete {
+        document.push(
+            "Not all partitions were examined; `longhaul cluster health` shows their state.\n",
+        );
+    }
+    for group in &found.groups {
+        document.push("\n");
+        document.push(Document::sentences([
+            ("reason", group.text.clone()),
+            (
+                "count",
+                format!("{}, first {}", group.count, group.instance_id),
+            ),
+            ("since", clock.time_and_age(group.since)),
+            ("remedy", group.remedy.clone()),
+            ("list", list_command(&group.q, hub)),
+        ]));
+    }
+    let listed: u64 = found.groups.iter().map(|group| group.count).sum();
+    if listed < found.total {
+        let all = list_command("attention:any", hub);
+        document.push(format!("\nand {} more: {all}\n", found.total - listed));
+    }
+    document
+}

@@ -1,0 +1,76 @@
+//! Arguments that select instances. Sub-orchestrations are left out by default, as in the dashboard.
+
+use clap::Args;
+use longhaul_api::{Field, Term, shell_word};
+
+/// The note for a result without sub-orchestrations.
+pub(super) const WITHOUT_CHILDREN: &str =
+    "Sub-orchestrations are left out; --children includes them.";
+
+/// A filter, and whether it applies to sub-orchestrations.
+#[derive(Debug, Args)]
+pub(super) struct Selection {
+    /// Only instances that match a filter, such as `status:failed -error:declined ended>23:00`, `duration>10s` or
+    /// `attention:any`; see docs/reference/filters.md
+    #[arg(short, long, value_name = "FILTER", default_value = "", hide_default_value = true,
+        allow_hyphen_values = true, value_parser = filter)]
+    pub(super) query: String,
+
+    #[command(flatten)]
+    pub(super) levels: Levels,
+}
+
+/// Whether a filter applies to sub-orchestrations.
+#[derive(Debug, Args)]
+pub(super) struct Levels {
+    /// Include sub-orchestrations
+    #[arg(long)]
+    pub(super) children: bool,
+
+    /// Exclude sub-orchestrations, as filters do by default
+    #[arg(long, conflicts_with = "children")]
+    pub(super) root: bool,
+}
+
+impl Levels {
+    /// Returns the parameter `root` of a request.
+    pub(super) fn parameter(&self) -> &'static str {
+        if self.children { "" } else { "true" }
+    }
+
+    /// Returns whether sub-orchestrations are left out although neither an option nor a term has asked for that.
+    pub(super) fn is_default(&self, terms: &[Term]) -> bool {
+        let decides = |term: &Term| match term.field {
+            Field::Root | Field::Parent => true,
+            Field::Attention => !term.text.starts_with('-'),
+            _ => false,
+        };
+        !self.children && !self.root && !terms.iter().any(decides)
+    }
+}
+
+/// Accepts a filter that begins with a negated term, but no option. After `-q $UNSET --wait`, the option would be taken for
+/// the negated beginning of an id, which every instance matches.
+pub(super) fn filter(text: &str) -> Result<String, String> {
+    let is_term = |negated: &str| {
+        let field = negated.split_once([':', '<', '>', '=']).map(|it| it.0);
+        field.is_some_and(|it| it.len() > 1 && it.chars().all(|c| c.is_ascii_alphabetic()))
+    };
+    match text.strip_prefix('-').is_none_or(is_term) {
+        true => Ok(text.to_owned()),
+        false => Err(
+            "this is an option, so the filter is missing; to leave out ids, write -id:order*"
+                .to_owned(),
+        ),
+    }
+}
+
+/// Returns the command that lists the matches of a filter.
+pub(super) fn list_command(filter: &str, hub: &str) -> String {
+    let gap = if hub.starts_with('-') { '=' } else { ' ' };
+    format!(
+        "longhaul instance list -q {} --hub{gap}{}",
+        shell_word(filter),
+        shell_word(hub)
+    )
+}

@@ -1,0 +1,129 @@
+//! Filters, sub-orchestrations, and the instances that need attention.
+
+use clap::Parser;
+use serde_json::{Value, json};
+
+use super::every::looks;
+use super::server::FakeApi;
+use super::{Cli, typed};
+
+fn answer_to(line: &str) -> Value {
+    looks()
+        .into_iter()
+        .find(|it| it.0 == line)
+        .expect("there")
+        .1
+}
+
+#[test]
+fn a_filter_may_begin_with_a_negation_but_is_no_option() {
+    for command in [
+        "instance list",
+        "instance causes",
+        "tail",
+        "batch create --op purge",
+    ] {
+        for (filter, is_valid) in [
+            ("-status:completed", true),
+            ("-duration>1s a", true),
+            ("--wait", false),
+            ("--hub=a", false),
+            ("-y", false),
+        ] {
+            let words = ["longhaul"]
+                .into_iter()
+                .chain(command.split(' '))
+                .chain(["-q", filter]);
+            assert_eq!(
+                Cli::try_parse_from(words).is_ok(),
+                is_valid,
+                "{command} -q {filter}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_filter_of_a_cause_has_the_terms_of_the_count() {
+    for (more, root, filter) in [
+        (&[][..], true, "name:A status:failed cause:17"),
+        (
+            &["--children"],
+            false,
+            "name:A status:failed root:false cause:17",
+        ),
+    ] {
+        let api = FakeApi::start().await;
+        api.answer(200, answer_to("instance causes"));
+        let text = typed(
+            &api,
+            &[&["instance", "causes", "-q", "name:A"], more].concat(),
+        )
+        .await
+        .results;
+        assert!(
+            text.contains(&format!("-q '{filter}'")) && text.contains("Pay"),
+            "{text}"
+        );
+        assert_eq!(text.contains("--children"), root, "{text}");
+        assert_eq!(api.asked()[0].contains("root=true"), root);
+    }
+}
+
+#[tokio::test]
+async fn the_list_shows_why_instances_need_attention() {
+    let api = FakeApi::start().await;
+    let mut page = answer_to("instance list");
+    page["items"][0]["attention"] = json!({ "reason": "no-worker", "name": "Pay", "text": "no worker accepts Pay", "since": page["asOf"] });
+    api.answer(200, page);
+    let text = typed(&api, &["instance", "list", "--attention"])
+        .await
+        .results;
+    assert!(text.contains("no worker accepts Pay"), "{text}");
+    assert!(api.asked()[0].contains("?q=attention%3Aany&root=true"));
+}
+
+#[tokio::test]
+async fn attention_tells_none_from_unknown() {
+    let api = FakeApi::start().await;
+    for complete in [true, false] {
+        api.answer(200, json!({ "asOf": "2026-12-18T12:00:00Z", "total": 0, "complete": complete, "groups": [] }));
+        let text = typed(&api, &["instance", "attention"]).await.results;
+        assert_eq!(text == "No instance needs attention.\n", complete, "{text}");
+    }
+    api.answer(
+        404,
+        json!({ "error": { "code": "not_found", "message": "unknown route" } }),
+    );
+    let message = typed(&api, &["instance", "attention"]).await.message;
+    assert!(
+        message.ends_with("another release; upgrade it"),
+        "{message}"
+    );
+}
+
+#[tokio::test]
+async fn why_names_step_and_error_once() {
+    for text in ["It has failed.", "Pay has failed with card declined."] {
+        let api = FakeApi::start().await;
+        let reason = json!({ "kind": "failing", "severity": "attention", "text": text, "name": "Pay", "error": "card declined" });
+        api.answer(200, json!({ "asOf": "2026-12-18T12:00:00Z", "summary": text, "waiting": true, "severity": "attention", "reasons": [reason] }));
+        let why = typed(&api, &["instance", "why", "a"]).await.results;
+        assert_eq!(
+            ["Pay", "card declined"].map(|it| why.matches(it).count()),
+            [1, 1],
+            "{why}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_time_of_an_activity_is_that_at_the_worker() {
+    let api = FakeApi::start().await;
+    let mut page = answer_to("instance history order-1");
+    page["items"][0]["startedAt"] = json!("2026-12-18T12:00:00Z");
+    page["items"][0]["timestamp"] = json!("2026-12-18T12:00:06Z");
+    api.answer(200, page);
+    let text = typed(&api, &["instance", "history", "a"]).await.results;
+    assert!(text.ends_with("Flow 6000 ms at the worker\n"), "{text}");
+}
