@@ -153,7 +153,7 @@ impl Admin {
             stats,
             node.partitions.clone(),
             node.machine.clock.clone(),
-            node.hub_names(),
+            node.labels.clone(),
         );
         let path = format!(
             "/{}/{{*method}}",

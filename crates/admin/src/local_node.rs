@@ -95,9 +95,11 @@ impl LocalNode {
             Request::Work(request) => {
                 Answer::Work(work::here(self.node, &self.partitions, request.hub_id))
             }
-            Request::Course(request) => {
-                Answer::Course(self.series.to_wire(request, self.clock.now()))
-            }
+            Request::Course(request) => Answer::Course(self.series.to_wire(
+                request,
+                self.clock.now(),
+                &self.partitions,
+            )),
             Request::AwaitWork(request) => {
                 let (hub, selected) = work::awaited(request);
                 let streams = self.partitions.worker_streams();

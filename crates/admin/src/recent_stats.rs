@@ -9,13 +9,15 @@
 
 mod failing;
 mod meters;
+mod names;
 mod ring;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_node::gauges::HubNames;
-use longhaul_partition::{Clock, DispatchStats, Partitions};
+use longhaul_node::gauges::{CountedName, MetricLabels};
+use longhaul_partition::{Clock, DispatchStats, NameStats, Partitions};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::{HubId, Timestamp};
 use parking_lot::Mutex;
@@ -23,9 +25,11 @@ use tokio::time::MissedTickBehavior;
 
 use self::failing::FailureCounts;
 use self::meters::Meters;
+use self::names::EndedCounts;
 use self::ring::Ring;
 
 pub(crate) use failing::merge as merge_failing;
+pub(crate) use names::merge as merge_names;
 pub(crate) use ring::merge;
 
 /// Length of a short step, in seconds.
@@ -45,6 +49,9 @@ struct Rings {
     short: Ring,
     long: Ring,
     failing: FailureCounts,
+    ended: EndedCounts,
+    /// The labels of the node's metrics, once it records.
+    labels: Option<MetricLabels>,
 }
 
 impl RecentStats {
@@ -54,25 +61,43 @@ impl RecentStats {
             short: Ring::new(SHORT, STEPS_MAX),
             long: Ring::new(LONG, STEPS_MAX),
             failing: FailureCounts::default(),
+            ended: EndedCounts::default(),
+            labels: None,
         })))
     }
 
-    fn record(&self, now: Timestamp, stats: DispatchStats, workers: &[(HubId, ring::Workers)]) {
+    fn record(
+        &self,
+        now: Timestamp,
+        stats: DispatchStats,
+        by_name: HashMap<CountedName, NameStats>,
+        workers: &[(HubId, ring::Workers)],
+    ) {
         let mut remembered = self.0.lock();
         let Rings {
             since,
             short,
             long,
             failing,
+            ended,
+            labels: _,
         } = &mut *remembered;
         since.get_or_insert(now);
         short.record(now, &stats, workers);
         long.record(now, &stats, workers);
         failing.record(now, stats.failing, stats.activities);
+        ended.record(now, by_name);
     }
 
-    /// Returns the requested steps and failures.
-    pub(crate) fn to_wire(&self, request: wire::GetCourseRequest, now: Timestamp) -> wire::Course {
+    /// Returns the requested steps, failures and figures by name.
+    pub(crate) fn to_wire(
+        &self,
+        request: wire::GetCourseRequest,
+        now: Timestamp,
+        partitions: &Partitions,
+    ) -> wire::Course {
+        let labels = self.0.lock().labels.clone().filter(|_| request.names);
+        let running = labels.map(|labels| labels.lock().count_running(partitions));
         let hub = (request.hub_id != 0).then_some(HubId(request.hub_id));
         let remembered = self.0.lock();
         let ring = match request.step_seconds {
@@ -84,6 +109,7 @@ impl RecentStats {
         wire::Course {
             steps: ring.newest(steps, now, hub),
             failing: remembered.failing.within(window, now, hub),
+            names: running.map(|running| remembered.ended.within(window, now, hub, running)),
             known_since_ms: remembered.since.map_or(0, |since| {
                 let oldest = now - ring.window();
                 let since = since.max(oldest).since(Timestamp::EPOCH);
@@ -98,8 +124,9 @@ pub(crate) async fn run(
     series: RecentStats,
     partitions: Partitions,
     clock: Arc<dyn Clock>,
-    hubs: HubNames,
+    labels: MetricLabels,
 ) {
+    series.0.lock().labels = Some(labels.clone());
     let mut meters = Meters::register();
     let mut interval = tokio::time::interval(Duration::from_secs(SHORT.into()));
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -112,7 +139,11 @@ pub(crate) async fn run(
             }
         }
         let workers = ring::workers(&partitions.worker_streams().streams(None));
-        meters.record(&stats, &hubs());
-        series.record(clock.now(), stats, &workers);
+        let by_name = {
+            let mut labels = labels.lock();
+            meters.record(&stats, &labels);
+            labels.record_ended(stats.ended.drain())
+        };
+        series.record(clock.now(), stats, by_name, &workers);
     }
 }

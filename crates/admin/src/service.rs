@@ -84,6 +84,7 @@ impl Service {
         let hubs = catalog.hubs.list();
         let names = hubs.map(|hub| (hub.id.0, hub.name.to_string())).collect();
         let request = wire::GetCourseRequest {
+            names: false,
             hub_id: 0,
             step_seconds: STEP_SECONDS,
             steps: u32::try_from(FAILING_WINDOW.as_secs()).unwrap_or(u32::MAX) / STEP_SECONDS,
@@ -107,13 +108,15 @@ impl Service {
             Answer::Course(series) => Some(series),
             _ => None,
         });
-        let all_series: Vec<wire::Course> = all_series.collect();
+        let mut all_series: Vec<wire::Course> = all_series.collect();
+        let names = recent_stats::merge_names(all_series.iter_mut().map(|it| it.names.take()));
         let known_since_ms = all_series.iter().map(|series| series.known_since_ms).max();
         let (steps, failing): (Vec<_>, Vec<_>) = all_series
             .into_iter()
             .map(|series| (series.steps, series.failing))
             .unzip();
         wire::Course {
+            names,
             steps: recent_stats::merge(steps),
             failing: recent_stats::merge_failing(failing),
             known_since_ms: known_since_ms.unwrap_or(0),

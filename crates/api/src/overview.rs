@@ -47,7 +47,7 @@ pub struct Overview {
 pub struct NameSummary {
     /// Name of the task hub.
     pub hub: String,
-    /// Name of the orchestration. Absent in the row that adds up the hub's names beyond `metrics.orchestration_names`.
+    /// Name of the orchestration. Absent in the row that adds up the hub's names beyond `telemetry.orchestration_names_max`.
     pub name: Option<String>,
     /// Number of instances that have not ended: pending, running or suspended.
     pub running: u64,

@@ -409,5 +409,8 @@ settings! {
         /// Percentage of the calls and work items without a trace context that are traced. Those with a trace context
         /// are traced if the trace of their SDK is sampled.
         trace_percent: u32 = 100, at_most(100);
+        /// Number of orchestration names, in all task hubs together, that have metrics and a row in the overview of their own.
+        /// Further names are counted together as `_other`. A name has up to 26 series on each node.
+        orchestration_names_max: u32 = 200, at_most(2_000);
     }
 }

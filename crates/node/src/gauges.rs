@@ -1,6 +1,8 @@
 //! Gauges of a node, updated whenever the metrics page is rendered.
 
+mod labels;
 mod memory;
+mod orchestrations;
 mod task_queues;
 mod wal;
 mod work;
@@ -13,9 +15,11 @@ use longhaul_replication::Progress;
 use longhaul_wal::Wal;
 use metrics::{Gauge, gauge};
 
+pub use self::labels::{Labels, MetricLabels, OTHERS, label_value};
 pub(crate) use self::memory::MemoryGauges;
+pub use self::orchestrations::CountedName;
 pub(crate) use self::wal::WalMeters;
-pub use self::work::{HubNames, LABELLED_HUBS_MAX, WorkGauges};
+pub use self::work::WorkGauges;
 
 /// One gauge of each partition: its name, and the function that reads its value.
 type PartitionGauge = (&'static str, fn(&Replica) -> u64);

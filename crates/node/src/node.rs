@@ -24,7 +24,7 @@ use crate::backup::ContinuousBackup;
 use crate::component_configs::{Components, RETRY_TIMEOUT};
 use crate::data_dir::DataDir;
 use crate::files::Files;
-use crate::gauges::{HubNames, MemoryGauges, NodeGauges, WorkGauges};
+use crate::gauges::{MemoryGauges, MetricLabels, NodeGauges, WorkGauges};
 use crate::hubs::{Creation, HubError, HubRegistry, payload_limits, task_queues};
 use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
@@ -68,6 +68,8 @@ pub struct Node {
     pub catalog: watch::Receiver<Arc<Catalog>>,
     /// The task hubs.
     pub hubs: Arc<HubRegistry>,
+    /// The labels of its metrics.
+    pub labels: MetricLabels,
     /// The task hubs with a limit for payloads of their own.
     pub payload_limits: PayloadLimits,
     /// Memory for the messages of all calls.
@@ -196,10 +198,14 @@ impl Node {
             let seal = seal.clone();
             move |command| seal.refusal(command)
         });
+        let hubs = Arc::new(hubs);
+        let listed = hubs.clone();
+        let names_max = config.telemetry.orchestration_names_max;
         let mut node = Self {
             id,
             seal,
-            hubs: Arc::new(hubs),
+            hubs,
+            labels: MetricLabels::new(Box::new(move || listed.list()), names_max),
             partitions,
             router,
             meta,
@@ -234,16 +240,9 @@ impl Node {
         let work = WorkGauges::register(
             self.partitions.clone(),
             self.machine.clock.clone(),
-            self.hub_names(),
+            self.labels.clone(),
         );
         NodeGauges::register(&self.partitions, &self.files.wal, data.path(), memory, work)
-    }
-
-    /// Returns a function that lists the task hubs.
-    #[must_use]
-    pub fn hub_names(&self) -> HubNames {
-        let hubs = self.hubs.clone();
-        Arc::new(move || hubs.list())
     }
 
     /// Returns the nodes of the cluster, and every change of them.

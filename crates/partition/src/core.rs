@@ -88,6 +88,8 @@ pub(crate) struct Shared {
     pub(crate) reminder: Reminder,
     /// Counts the answers to early turns that are dropped.
     pub(crate) early_turns_dropped: metrics::Counter,
+    /// Statistics of ended leaderships that have not been collected yet.
+    pub(crate) uncollected: Mutex<Option<crate::DispatchStats>>,
     pub(crate) timers_changed: Notify,
     pub(crate) outbox_changed: Notify,
     pub(crate) task_queues: TaskQueues,
@@ -173,6 +175,8 @@ impl Shared {
     /// Drops the state of a leader. The leases of its workers are kept for the next leader.
     pub(crate) fn end_leadership(&self, mut leader: Leader) {
         let leases = leader.dispatcher.release_all();
+        let stats = std::mem::take(&mut leader.dispatcher.stats);
+        self.uncollected.lock().get_or_insert_default().merge(stats);
         if let Some(worker_streams) = self.worker_streams.upgrade() {
             worker_streams.leases().add(leases);
         }

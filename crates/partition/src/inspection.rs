@@ -149,11 +149,24 @@ impl Partition {
             .with_leader(|leader, _, _| Ok(leader.dispatcher.changes(hub)))
     }
 
-    /// Returns the statistics since the last call; `None` if another replica leads.
+    /// Returns the statistics since the last call; `None` if this replica has not led since then.
     #[must_use]
     pub fn take_stats(&self) -> Option<DispatchStats> {
-        self.shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.take_stats()))
+        let mut stats = self.shared.uncollected.lock().take();
+        let current = self
+            .shared
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.take_stats()));
+        if let Some(current) = current {
+            stats.get_or_insert_default().merge(current);
+        }
+        stats
+    }
+
+    /// Returns the number of instances that have not ended, by task hub and name; `None` if another replica leads. Reads no
+    /// records.
+    #[must_use]
+    pub fn running(&self) -> Option<Vec<crate::Running>> {
+        self.shared.with_leader(|_, tables, _| Ok(tables.running()))
     }
 }
 

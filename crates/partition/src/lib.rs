@@ -56,14 +56,15 @@ pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
 pub use dispatch::{
     ANY_ENTITY, AbandonDelay, ActivityLease, Backlog, BatchLease, Capabilities, Claimed,
-    DispatchStats, EncodedItem, FailureCause, FailureSample, Filters, HeldWork, HubStats,
-    Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load,
-    NameFilter, PartialTooLarge, QueueFigures, QueueStats, RECONNECT_MAX, StreamAddress,
+    DispatchStats, DurationHistogram, EncodedItem, FailureCause, FailureSample, Filters, HeldWork,
+    HubStats, Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load,
+    NameFilter, NameStats, PartialTooLarge, QueueFigures, QueueStats, RECONNECT_MAX, StreamAddress,
     StreamLease, StreamLeases, StreamSpec, TenantFigures, TerminalCounts, TurnLease, Urgency, Wait,
     WorkKind, WorkSelector, WorkStats, WorkerName,
 };
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
+pub use longhaul_storage::Running;
 pub use outbox::OutboxTransport;
 pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};

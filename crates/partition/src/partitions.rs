@@ -401,6 +401,7 @@ impl Directory {
             on_fault: table_faults(setup.on_fault.clone()),
             checkpointing: tokio::sync::Mutex::default(),
             written: Notify::new(),
+            uncollected: Mutex::default(),
             shipping: Shipping::new(),
             calls: Calls::default(),
         })

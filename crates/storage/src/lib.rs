@@ -31,5 +31,5 @@ pub use fault::is_full;
 pub use mem::MemStore;
 pub use rocks::RocksStore;
 pub use rows::{Rows, RowsView, Store};
-pub use tables::{PartitionTables, QuerySnapshot, Reading};
+pub use tables::{PartitionTables, QuerySnapshot, Reading, Running};
 pub use transfer::{Arrived, Incoming, Outgoing};

@@ -26,6 +26,7 @@ mod outbox;
 mod query_snapshot;
 mod reading;
 mod record;
+mod running;
 #[cfg(test)]
 mod tests;
 
@@ -41,6 +42,7 @@ use longhaul_engine::{Entity, Instance};
 use longhaul_types::{ExecutionId, PartitionId};
 pub use query_snapshot::QuerySnapshot;
 pub use reading::Reading;
+pub use running::Running;
 
 use crate::division::{ChangeLog, Whole};
 use crate::fault::fault;
@@ -270,7 +272,7 @@ impl PartitionTables {
             return Ok(None);
         };
         self.changed = true;
-        self.counters.begin_change(place, &self.residents);
+        self.counters.begin_change(place, &mut self.residents);
         Ok(self.residents.get_mut(place))
     }
 
@@ -283,6 +285,9 @@ impl PartitionTables {
         let place = self.locate_replaced(&key);
         let before = place.and_then(|place| self.residents.status(place));
         self.counters.replace(key.hub, before, record.status());
+        let before = place.and_then(|place| self.counters.name_at(place, &mut self.residents));
+        let after = self.counters.names.name_of(&key, Some(&record));
+        self.counters.names.replace(key.hub, before, after);
         self.changed = true;
         self.absent.take_if(|absent| *absent == key);
         self.residents.put(place, key, record);
@@ -292,6 +297,8 @@ impl PartitionTables {
         if let Some(place) = self.locate_replaced(key) {
             let before = self.residents.status(place);
             self.counters.replace(key.hub, before, None);
+            let before = self.counters.name_at(place, &mut self.residents);
+            self.counters.names.replace(key.hub, before, None);
             self.changed = true;
             self.removed_bytes += self.residents.get(place).map_or(0, Record::stored_bytes);
             self.residents.remove(place);
@@ -372,7 +379,9 @@ impl Tables for PartitionTables {
         after: Option<&InstanceKey>,
         limit: usize,
     ) -> Result<Vec<InstanceKey>, TableFault> {
-        active::page(&*self.rows, &mut self.residents, after, limit)
+        let page = active::page(&*self.rows, &mut self.residents, after, limit)?;
+        self.count_page(after, &page, page.len() < limit)?;
+        Ok(page)
     }
 
     fn put_history(

@@ -20,6 +20,29 @@ const SECONDS_BUCKETS: [f64; 16] = [
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
     10.0, 60.0,
 ];
+/// Buckets for the durations of orchestrations, from 3 ms to 30 days.
+const DURATION_BUCKETS: [f64; 19] = [
+    0.003,
+    0.01,
+    0.03,
+    0.1,
+    0.3,
+    1.0,
+    3.0,
+    10.0,
+    30.0,
+    60.0,
+    300.0,
+    900.0,
+    3_600.0,
+    14_400.0,
+    43_200.0,
+    86_400.0,
+    259_200.0,
+    604_800.0,
+    2_592_000.0,
+];
+const DURATION: &str = "longhaul_orchestration_duration_seconds";
 const BYTES_BUCKETS: [f64; 9] = [
     256.0,
     1_024.0,
@@ -111,6 +134,9 @@ pub(super) fn recorder_with_buckets() -> metrics_exporter_prometheus::Prometheus
         .set_buckets(&COUNT_BUCKETS)
         .and_then(|builder| builder.set_buckets_for_metric(suffix("_seconds"), &SECONDS_BUCKETS))
         .and_then(|builder| builder.set_buckets_for_metric(suffix("_bytes"), &BYTES_BUCKETS))
+        .and_then(|builder| {
+            builder.set_buckets_for_metric(Matcher::Full(DURATION.to_owned()), &DURATION_BUCKETS)
+        })
         .expect("no list of buckets is empty")
         .build_recorder()
 }

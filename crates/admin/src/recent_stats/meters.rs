@@ -1,12 +1,12 @@
 //! Counters and histograms of instances and work items, by task hub.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use longhaul_node::gauges::LABELLED_HUBS_MAX;
+use longhaul_node::gauges::{Labels, OTHERS, label_value};
 use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, QueueStats, WorkKind};
 use longhaul_telemetry::hub_metrics;
-use longhaul_types::{HubId, HubName};
+use longhaul_types::HubId;
 use metrics::{counter, histogram};
 
 const CREATED: &str = "longhaul_instances_created_total";
@@ -23,35 +23,25 @@ const DISPATCH: &str = "longhaul_work_item_dispatch_latency_seconds";
 const TURNAROUND: &str = "longhaul_work_item_turnaround_seconds";
 const LATENESS: &str = "longhaul_timer_lateness_seconds";
 
-/// Common label of all hubs beyond [`LABELLED_HUBS_MAX`]. It limits the number of series, whose memory clients could
-/// otherwise fill by creating hubs.
-const OTHERS: &str = "_other";
-
 /// Maximum number of activities whose names are used as labels. Further ones have the label [`OTHERS`].
 const LABELLED_ACTIVITIES_MAX: usize = 500;
 
 /// Records the metrics, and remembers which activities have a label of their own.
 pub(super) struct Meters {
     labelled_activities: HashSet<(HubId, Arc<str>)>,
-    /// The task hubs that had a label in the last call.
-    labelled_hubs: HashMap<HubId, HubName>,
 }
 
 impl Meters {
     pub(super) fn register() -> Self {
         Self {
             labelled_activities: HashSet::new(),
-            labelled_hubs: HashMap::new(),
         }
     }
 
-    pub(super) fn record(&mut self, stats: &DispatchStats, hubs: &[(HubId, HubName)]) {
-        let names: HashMap<HubId, &HubName> = hubs
-            .iter()
-            .take(LABELLED_HUBS_MAX)
-            .map(|(id, name)| (*id, name))
-            .collect();
-        self.forget_all_but(&names);
+    pub(super) fn record(&mut self, stats: &DispatchStats, labels: &Labels) {
+        let names = labels.hubs();
+        self.labelled_activities
+            .retain(|(hub, _)| names.contains_key(hub));
         let label = |hub| {
             names
                 .get(hub)
@@ -94,20 +84,6 @@ impl Meters {
         }
     }
 
-    /// Removes the series of task hubs that were deleted.
-    fn forget_all_but(&mut self, hubs: &HashMap<HubId, &HubName>) {
-        for (_, name) in self
-            .labelled_hubs
-            .extract_if(|hub, _| !hubs.contains_key(hub))
-        {
-            hub_metrics::forget(name.as_str());
-        }
-        self.labelled_activities
-            .retain(|(hub, _)| hubs.contains_key(hub));
-        self.labelled_hubs
-            .extend(hubs.iter().map(|(hub, name)| (*hub, (*name).clone())));
-    }
-
     fn label_of_activity(&mut self, hub: HubId, name: &Arc<str>) -> String {
         let activity = (hub, name.clone());
         if self.labelled_activities.len() < LABELLED_ACTIVITIES_MAX {
@@ -115,7 +91,7 @@ impl Meters {
         } else if !self.labelled_activities.contains(&activity) {
             return OTHERS.to_owned();
         }
-        name.to_string()
+        label_value(name)
     }
 }
 

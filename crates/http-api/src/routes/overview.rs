@@ -7,10 +7,10 @@ use std::time::Duration;
 use axum::extract::State;
 use futures::future::try_join_all;
 use longhaul_api::{
-    FailingName, Finding, Health, HubSummary, OldestWork, Overview, OverviewPoint, Series,
-    Severity, StatusCounts, Time,
+    FailingName, Finding, Health, HubSummary, NameSummary, OldestWork, Overview, OverviewPoint,
+    Series, Severity, StatusCounts, Time,
 };
-use longhaul_partition::LatencyHistogram;
+use longhaul_partition::{DurationHistogram, LatencyHistogram};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::HubId;
 use serde::Deserialize;
@@ -31,6 +31,7 @@ const MINUTES_DEFAULT: u32 = 15;
 /// Longest period: a week. Figures are known for the last hours only.
 const MINUTES_MAX: u32 = 7 * 24 * 60;
 const FAILING_MAX: usize = 10;
+const NAMES_MAX: usize = 100;
 /// Maximum number of task hubs whose figures are added up for a caller who may not see all.
 const HUBS_MAX: usize = 20;
 /// Maximum age of an overview. Clients with the same parameters share one computation.
@@ -102,10 +103,11 @@ async fn find(
     let ids: Option<Vec<HubId>> = hubs.map(|hubs| hubs.iter().map(|hub| hub.id).collect());
     let histories = async {
         let Some(ids) = &ids else {
-            return history(dashboard, None, step_seconds, steps).await;
+            return history(dashboard, None, step_seconds, steps, true).await;
         };
         let histories = ids.iter();
-        let histories = histories.map(|id| history(dashboard, Some(*id), step_seconds, steps));
+        let histories =
+            histories.map(|id| history(dashboard, Some(*id), step_seconds, steps, true));
         Ok(together(try_join_all(histories).await?))
     };
     let only = match ids.as_deref() {
@@ -144,7 +146,7 @@ async fn find(
         known_since: known_since.filter(|since| *since > begin),
         oldest: oldest(&work, &names),
         hubs: summaries(dashboard, &work, ids.as_deref()).await,
-        names: None,
+        names: history.names.map(|it| by_name(it.names, &names)),
     })
 }
 
@@ -187,7 +189,7 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
 /// Returns the newest figures of all task hubs.
 pub(super) async fn newest(dashboard: &Dashboard) -> Result<OverviewPoint, Refusal> {
     let (step_seconds, _) = SHORT;
-    let history = history(dashboard, None, step_seconds, 1).await?;
+    let history = history(dashboard, None, step_seconds, 1, false).await?;
     let last = history.steps.last();
     Ok(last.map_or_else(OverviewPoint::default, |step| point(step, step_seconds)))
 }
@@ -197,11 +199,13 @@ async fn history(
     hub: Option<HubId>,
     step_seconds: u32,
     steps: u32,
+    names: bool,
 ) -> Result<admin::Course, Refusal> {
     let request = admin::GetCourseRequest {
         hub_id: hub.map_or(0, |hub| hub.0),
         step_seconds,
         steps,
+        names,
     };
     let history = dashboard.admin().get_course(request).await?;
     Ok(history.into_inner())
@@ -217,9 +221,14 @@ fn together(histories: Vec<admin::Course>) -> admin::Course {
     };
     let mut steps: BTreeMap<u64, admin::Step> = BTreeMap::new();
     let mut failing = Vec::new();
+    let mut names = Some(admin::OrchestrationNames::default());
     let known_since_ms = histories.iter().map(|history| history.known_since_ms).max();
     for history in histories {
         failing.extend(history.failing);
+        names = names.zip(history.names).map(|(mut all, more)| {
+            all.names.extend(more.names);
+            all
+        });
         for step in history.steps {
             let all = steps.entry(step.number).or_insert_with(|| admin::Step {
                 number: step.number,
@@ -241,6 +250,7 @@ fn together(histories: Vec<admin::Course>) -> admin::Course {
     admin::Course {
         steps: steps.into_values().collect(),
         failing,
+        names,
         known_since_ms: known_since_ms.unwrap_or(0),
     }
 }
@@ -363,6 +373,34 @@ fn failing(failing: Vec<admin::FailingWork>, names: &BTreeMap<u32, String>) -> V
         })
     });
     listed.take(FAILING_MAX).collect()
+}
+
+/// Returns the figures of the orchestration names with the most instances.
+fn by_name(names: Vec<admin::OrchestrationName>, hubs: &BTreeMap<u32, String>) -> Vec<NameSummary> {
+    let rows = names.into_iter().filter_map(|it| {
+        let mut durations = DurationHistogram::default();
+        for bucket in it.durations {
+            durations.record(Duration::from_micros(bucket.mean_us), bucket.count);
+        }
+        let ms = |percent| {
+            let duration = durations.percentile(percent)?;
+            Some((duration.as_secs_f64() * 10_000.0).round() / 10.0)
+        };
+        Some(NameSummary {
+            hub: hubs.get(&it.hub_id)?.clone(),
+            name: it.name,
+            running: it.running,
+            completed: it.completed,
+            failed: it.failed,
+            terminated: it.terminated,
+            duration_p50_ms: ms(50),
+            duration_p99_ms: ms(99),
+        })
+    });
+    let mut rows = Vec::from_iter(rows);
+    rows.sort_by_key(|it| std::cmp::Reverse(it.running + it.completed + it.failed + it.terminated));
+    rows.truncate(NAMES_MAX);
+    rows
 }
 
 fn oldest(work: &admin::Work, names: &BTreeMap<u32, String>) -> Option<OldestWork> {

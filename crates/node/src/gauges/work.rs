@@ -9,6 +9,7 @@ use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName, Timestamp};
 use metrics::gauge;
 
+use super::MetricLabels;
 use super::task_queues::QueueGauges;
 
 const PENDING: &str = "longhaul_work_items_pending";
@@ -17,17 +18,11 @@ const OLDEST: &str = "longhaul_work_item_oldest_age_seconds";
 const CONNECTED: &str = "longhaul_workers_connected";
 const SLOTS: &str = "longhaul_worker_slots";
 
-/// Maximum number of hubs whose names are used as labels of metrics.
-pub const LABELLED_HUBS_MAX: usize = 200;
-
-/// Returns all hubs with their names, for the labels.
-pub type HubNames = Arc<dyn Fn() -> Vec<(HubId, HubName)> + Send + Sync>;
-
 /// Gauges of the partitions that this node leads, and of the workers that are connected to this node.
 pub struct WorkGauges {
     partitions: Partitions,
     clock: Arc<dyn Clock>,
-    hubs: HubNames,
+    labels: MetricLabels,
     queues: QueueGauges,
 }
 
@@ -48,11 +43,15 @@ struct CountedOfKind {
 }
 
 impl WorkGauges {
-    pub(crate) fn register(partitions: Partitions, clock: Arc<dyn Clock>, hubs: HubNames) -> Self {
+    pub(crate) fn register(
+        partitions: Partitions,
+        clock: Arc<dyn Clock>,
+        labels: MetricLabels,
+    ) -> Self {
         Self {
             partitions,
             clock,
-            hubs,
+            labels,
             queues: QueueGauges::default(),
         }
     }
@@ -61,8 +60,9 @@ impl WorkGauges {
     pub(crate) fn refresh(&self) {
         let mut counted = self.counted();
         let now = self.clock.now();
-        let mut hubs = (self.hubs)();
-        hubs.truncate(LABELLED_HUBS_MAX);
+        let mut labels = self.labels.lock();
+        labels.set_running(&self.partitions);
+        let hubs = Vec::from_iter(labels.hubs().clone());
         self.queues.refresh(&self.partitions, &hubs);
         for (hub, name) in &hubs {
             let counted = counted.remove(hub).unwrap_or_default();

@@ -8,6 +8,7 @@ mod fingerprint;
 mod history_fetch;
 mod lease;
 mod load;
+mod name_stats;
 mod queue_age;
 mod ready_counts;
 mod redelivery_policy;
@@ -36,6 +37,7 @@ pub(crate) use lease::{ActivityOut, Parts};
 pub use load::Load;
 use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;
+pub use name_stats::{DurationHistogram, NameStats};
 pub(crate) use ready_counts::ReadyCounts;
 pub(crate) use redelivery_policy::RedeliveryPolicy;
 pub use stats::{

@@ -1,7 +1,7 @@
 //! Statistics of a partition since they were last collected: rates, latencies, and the names that fail.
 //!
 //! They are plain numbers under the partition's lock, and start from zero after each collection. Numbers that were not
-//! collected before a leadership ends are lost, which costs a few seconds of a chart.
+//! collected before a leadership ends are kept for the next collection, unless the replica stops.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +12,14 @@ use longhaul_engine::{Instance, InstanceKey, Status};
 use longhaul_limiter::QueueName;
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
-use super::{FailureCause, WorkKind};
+use super::{FailureCause, NameStats, WorkKind};
 
 /// Maximum number of names whose failures are counted between two collections.
 const FAILING_NAMES_MAX: usize = 100;
 /// Maximum number of names whose activities are counted between two collections.
 const ACTIVITY_NAMES_MAX: usize = 500;
+/// Maximum number of names whose ended instances are counted separately between two collections.
+const ENDED_NAMES_MAX: usize = 2_000;
 /// Maximum size of the failure details that are kept with a name, in bytes.
 const DETAILS_BYTES_MAX: usize = 4 << 10;
 
@@ -30,6 +32,8 @@ pub struct DispatchStats {
     pub failing: HashMap<(HubId, WorkKind, Arc<str>), FailureSample>,
     /// Activities that workers have run, by name, whether they failed or not.
     pub activities: HashMap<(HubId, Arc<str>), u64>,
+    /// Instances that have ended, by name. `None` stands for the names beyond the limit.
+    pub ended: HashMap<(HubId, Option<Arc<str>>), NameStats>,
     /// By task queue.
     pub queues: HashMap<(HubId, QueueName), QueueStats>,
 }
@@ -232,6 +236,7 @@ impl DispatchStats {
             hubs,
             failing,
             activities,
+            ended,
             queues,
         } = other;
         for (hub, more) in hubs {
@@ -242,6 +247,9 @@ impl DispatchStats {
         }
         for (name, count) in activities {
             *self.activities.entry(name).or_default() += count;
+        }
+        for ((hub, name), more) in ended {
+            self.ended_of(hub, name).merge(&more);
         }
         for (
             queue,
@@ -263,17 +271,31 @@ impl DispatchStats {
         &mut self.hubs.entry(hub).or_default().work[kind as usize]
     }
 
+    fn ended_of(&mut self, hub: HubId, name: Option<Arc<str>>) -> &mut NameStats {
+        let mut key = (hub, name);
+        if self.ended.len() >= ENDED_NAMES_MAX && !self.ended.contains_key(&key) {
+            key.1 = None;
+        }
+        self.ended.entry(key).or_default()
+    }
+
     /// Counts an instance that was created or has ended. Ignores other changes of its status.
     pub(crate) fn status_changed(&mut self, key: &InstanceKey, instance: &Instance) {
+        let at = instance.completed_at.unwrap_or(instance.updated_at);
+        if instance.status.is_terminal() {
+            let of_name = self.ended_of(key.hub, Some(instance.name.clone()));
+            of_name.record(instance.status, at.since(instance.created_at));
+        }
         let hub = self.hubs.entry(key.hub).or_default();
         match instance.status {
+            // It was suspended or resumed before its first turn.
+            Status::Pending if instance.queued_suspension().is_some() => {}
             Status::Pending => hub.created += 1,
             Status::Completed => hub.ended.completed += 1,
             Status::Terminated | Status::Canceled => hub.ended.terminated += 1,
             Status::Failed => {
                 hub.ended.failed += 1;
                 let name = (key.hub, WorkKind::Orchestration, instance.name.clone());
-                let at = instance.completed_at.unwrap_or(instance.updated_at);
                 self.fail(
                     name,
                     FailureSample::once(at, key, instance.failure.as_ref()),
@@ -382,6 +404,17 @@ mod tests {
         assert_eq!(LatencyHistogram::of_counts(latencies.counts()), latencies);
         let of_buckets: u64 = latencies.buckets().map(|(_, count)| u64::from(count)).sum();
         assert_eq!(of_buckets, 1_000);
+    }
+
+    #[test]
+    fn ended_instances_of_names_beyond_the_limit_are_counted_together() {
+        let mut stats = DispatchStats::default();
+        for number in 0..ENDED_NAMES_MAX + 7 {
+            let of_name = stats.ended_of(HubId(1), Some(number.to_string().into()));
+            of_name.record(Status::Completed, us(5));
+        }
+        assert_eq!(stats.ended.len(), ENDED_NAMES_MAX + 1);
+        assert_eq!(stats.ended[&(HubId(1), None)].count(), 7);
     }
 
     #[test]

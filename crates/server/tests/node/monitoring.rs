@@ -9,7 +9,16 @@ use http::StatusCode;
 use crate::support::{Http, check_metrics_page, dashboard_port, get, new_dir, start_in};
 
 /// Metrics that appear only after their first event, with TLS, with a bucket or on a standby, which this node does not have.
-const LATER: [&str; 21] = [
+const LATER: [&str; 30] = [
+    "longhaul_orchestrations_running",
+    "longhaul_orchestrations_ended_total",
+    "longhaul_orchestration_duration_seconds",
+    "longhaul_queue_waiting",
+    "longhaul_queue_running",
+    "longhaul_queue_dispatched_total",
+    "longhaul_queue_failed_total",
+    "longhaul_queue_wait_seconds",
+    "longhaul_partition_split_pause_seconds",
     "longhaul_backup_safe_timestamp_seconds",
     "longhaul_backup_interval_seconds",
     "longhaul_backup_held_log_bytes",

@@ -34,6 +34,14 @@ impl InstanceCounts {
         }
     }
 
+    /// Returns the number of instances that have not ended for each hub.
+    pub fn not_ended(&self) -> impl Iterator<Item = (HubId, u64)> {
+        self.0.iter().map(|(hub, of_hub)| {
+            let counts = of_hub.iter().filter(|(status, _)| !status.is_terminal());
+            (*hub, counts.map(|(_, count)| count).sum())
+        })
+    }
+
     /// Returns the counts of one hub.
     #[must_use]
     pub fn of_hub(&self, hub: HubId) -> BTreeMap<Status, u64> {

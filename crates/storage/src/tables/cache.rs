@@ -425,6 +425,11 @@ impl Residents {
         }
     }
 
+    /// Returns a record if it is decoded, as all are that have changed since the last checkpoint.
+    pub(super) fn decoded(&self, place: Place) -> Option<&Record> {
+        self.filled(place).record.as_ref()
+    }
+
     /// Returns all records in memory, in no particular order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&InstanceKey, Option<Resident>)> {
         let slots = self.slots.iter().flatten();

@@ -5,6 +5,7 @@
 //! computed from the index when the tables are opened.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use longhaul_engine::Status;
 use longhaul_engine::key::InstanceKey;
@@ -12,6 +13,7 @@ use longhaul_engine::tables::TableFault;
 use longhaul_types::HubId;
 
 use super::cache::{Place, Residents};
+use super::running::RunningNames;
 use super::{PartitionTables, indexes};
 use crate::fault::fault;
 use crate::keys::{self, Kind};
@@ -21,9 +23,10 @@ use crate::rows::Rows;
 /// The number of instances by task hub and status.
 pub(super) struct Counters {
     counts: InstanceCounts,
-    /// The instance that the engine changes at the moment, and the status as which it is counted. Its new status is
+    pub(super) names: RunningNames,
+    /// The instance that the engine changes at the moment, and the status and name as which it is counted. The new ones are
     /// known at the next access to the tables, because the engine cannot hold the reference to the instance any longer.
-    changing: Option<(Place, Status)>,
+    changing: Option<(Place, Status, Option<Arc<str>>)>,
 }
 
 impl Counters {
@@ -38,6 +41,7 @@ impl Counters {
         };
         Ok(Self {
             counts,
+            names: RunningNames::default(),
             changing: None,
         })
     }
@@ -51,20 +55,31 @@ impl Counters {
     }
 
     /// Must be called before the engine gets a record for changing it.
-    pub(super) fn begin_change(&mut self, place: Place, residents: &Residents) {
-        if self.changing.is_some_and(|(changing, _)| changing == place) {
+    pub(super) fn begin_change(&mut self, place: Place, residents: &mut Residents) {
+        if matches!(self.changing, Some((changing, ..)) if changing == place) {
             return;
         }
         self.end_change(residents);
-        self.changing = residents.status(place).map(|status| (place, status));
+        let name = self.name_at(place, residents);
+        self.changing = residents.status(place).map(|status| (place, status, name));
+    }
+
+    /// Returns the name under which a record in memory is counted as running.
+    pub(super) fn name_at(&self, place: Place, residents: &mut Residents) -> Option<Arc<str>> {
+        if residents.status(place)?.is_terminal() || !self.names.covers(residents.key(place)) {
+            return None;
+        }
+        Some(residents.get(place)?.as_instance()?.name.clone())
     }
 
     /// Counts the instance that the engine has changed last. Must be called before the counts are read, and before the
     /// record is replaced, removed or moved to another place.
     pub(super) fn end_change(&mut self, residents: &Residents) {
-        if let Some((place, before)) = self.changing.take() {
-            let hub = residents.key(place).hub;
-            self.replace(hub, Some(before), residents.status(place));
+        if let Some((place, before, name)) = self.changing.take() {
+            let key = residents.key(place);
+            self.replace(key.hub, Some(before), residents.status(place));
+            let after = self.names.name_of(key, residents.decoded(place));
+            self.names.replace(key.hub, name, after);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tests that the counts of instances agree with the records after any changes, and how they are stored.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use longhaul_engine::Status;
@@ -27,6 +28,10 @@ enum Counting {
     Compare,
     /// Writes everything as a release does that knows no counts, and opens the rows again.
     EarlierRelease,
+    /// Reads a page of active keys after a key, as a new leader does.
+    Walk(Option<u8>, usize),
+    /// Gives an instance another name.
+    Rename(u8, u8),
 }
 
 fn any_counting() -> impl Strategy<Value = Counting> {
@@ -34,6 +39,8 @@ fn any_counting() -> impl Strategy<Value = Counting> {
         12 => any_step_with(any_record_change(COUNT_KEYS)).prop_map(Counting::Step),
         2 => Just(Counting::Compare),
         1 => Just(Counting::EarlierRelease),
+        3 => (prop::option::of(0..COUNT_KEYS), 1..5_usize).prop_map(|(after, limit)| Counting::Walk(after, limit)),
+        3 => (0..COUNT_KEYS, 0..3_u8).prop_map(|(key, name)| Counting::Rename(key, name)),
     ]
 }
 
@@ -42,6 +49,18 @@ fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
     for step in steps {
         match step {
             Counting::Step(step) => step.take(&mut world),
+            Counting::Walk(after, limit) => {
+                let after = after.map(key);
+                world.tables.active(after.as_ref(), *limit).expect("read");
+            }
+            Counting::Rename(number, name) => {
+                for tables in [&mut world.tables as &mut dyn Tables, &mut world.model] {
+                    if let Some(instance) = tables.instance_mut(&key(*number)).expect("read") {
+                        instance.name = name.to_string().into();
+                    }
+                }
+                world.apply(&Change::Nothing);
+            }
             Counting::Compare => {
                 check_counts(&mut world.tables, &world.model);
                 world.tables.verify_counts().expect("equal");
@@ -56,6 +75,25 @@ fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
     }
     check_counts(&mut world.tables, &world.model);
     world.tables.verify_counts().expect("equal");
+    check_running(&mut world);
+}
+
+/// Checks that the running instances have the right sum at once, and the right names after a whole walk.
+fn check_running<S: Subject>(world: &mut World<S>) {
+    let mut expected = BTreeMap::new();
+    for (key, instance) in &world.model.instances {
+        if !instance.status.is_terminal() {
+            *expected
+                .entry((key.hub, Some(instance.name.clone())))
+                .or_insert(0) += 1;
+        }
+    }
+    let sum: u64 = world.tables.running().iter().map(|it| it.count).sum();
+    assert_eq!(sum, expected.values().sum::<u64>());
+    world.tables.active(None, 1_000).expect("read");
+    let running = world.tables.running().into_iter();
+    let found = BTreeMap::from_iter(running.map(|it| ((it.hub, it.name), it.count)));
+    assert_eq!(found, expected);
 }
 
 proptest! {
