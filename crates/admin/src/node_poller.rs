@@ -1,6 +1,7 @@
 //! Periodically asks all other nodes for their clocks, to check that of this node, and for the time of the last backup.
-//! Also counts the nodes that are down, and those that the cluster can do without.
+//! Also counts and logs the nodes that are down, and counts those that the cluster can do without.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ pub(super) fn run(
 ) -> impl Future<Output = ()> + Send {
     let (skew, down, removable) = (gauge!(SKEW), gauge!(DOWN), gauge!(REMOVABLE));
     async move {
-        let mut apart = false;
+        let (mut apart, mut silent) = (false, BTreeSet::new());
         loop {
             if let Some(catalog) = cluster.copy() {
                 let seen = preconditions::Cluster {
@@ -42,7 +43,8 @@ pub(super) fn run(
                 };
                 removable.set(u32::try_from(seen.removable()).unwrap_or(u32::MAX));
             }
-            tokio::time::sleep(match nodes.clock().is_compared() {
+            let has_started = nodes.clock().is_compared();
+            tokio::time::sleep(match has_started {
                 true => INTERVAL,
                 false => FIRST_INTERVAL,
             })
@@ -53,7 +55,18 @@ pub(super) fn run(
                 present.map(|(node, _)| node).collect()
             };
             let count = members.len();
-            let reports = nodes.reports(members).await;
+            let reports = nodes.reports(members.clone()).await;
+            // While a cluster starts, it is normal that some nodes do not answer yet.
+            for catalog in cluster.copy().iter().filter(|_| has_started) {
+                for (id, member) in catalog.members.present() {
+                    let (node, answers) = (&member.described.name, reports.contains_key(&id.0));
+                    if answers && silent.remove(&id) {
+                        tracing::info!(%node, "a node answers again");
+                    } else if !answers && members.contains(&id) && silent.insert(id) {
+                        tracing::warn!(%node, "a node does not answer; other nodes lead its partitions if they have a majority");
+                    }
+                }
+            }
             let missing = cluster
                 .copy()
                 .map_or(0, |it| missing_nodes::names(&first_nodes, &it).len());
