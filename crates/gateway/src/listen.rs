@@ -40,7 +40,7 @@ pub enum ListenError {
         cause: io::Error,
     },
     /// Another process listens on the port.
-    #[error("port {} is in use by {}; stop it, or choose another port with {hint}{}", .address.port(), known(.owner.as_ref()), suggested(*.free))]
+    #[error("port {} is in use by {}; stop it, or choose another port with {hint}{}", .address.port(), known(.owner.as_ref()), suggested(*.free, .flags))]
     InUse {
         /// The address that is in use.
         address: SocketAddr,
@@ -50,6 +50,8 @@ pub enum ListenError {
         hint: &'static str,
         /// A free port near this one.
         free: Option<u16>,
+        /// Flags with free ports for all listeners of the node whose ports are in use; may be empty.
+        flags: String,
     },
     /// Binding or listening failed for another reason.
     #[error("cannot listen on {address} ({key}): {cause}")]
@@ -177,27 +179,47 @@ impl Purpose {
             address,
             owner: PortOwner::find(address.port()),
             hint: self.hint,
-            free: next_free(address),
+            free: next_free(address, &[]),
+            flags: String::new(),
         }
     }
 }
 
-/// Returns the next port on which this process could listen.
-fn next_free(address: SocketAddr) -> Option<u16> {
+/// Returns flags that move all listeners whose ports are in use to free ports, which differ from each other and from the other
+/// listeners' ports. A listener without a flag stays where it is.
+pub(crate) fn free_flags(listeners: &[(Option<&str>, &ListenAddress)]) -> String {
+    let mut taken = Vec::from_iter(listeners.iter().map(|(_, address)| address.port));
+    let is_in_use =
+        |it: &SocketAddr| bound(*it).is_err_and(|it| it.kind() == io::ErrorKind::AddrInUse);
+    let flags = listeners.iter().filter_map(|(flag, address)| {
+        let busy = address.resolve().ok()?.into_iter().find(is_in_use)?;
+        let (flag, port) = ((*flag)?, next_free(busy, &taken)?);
+        taken.push(port);
+        Some(format!("{flag} {port}"))
+    });
+    Vec::from_iter(flags).join(" ")
+}
+
+/// Returns the next port on which this process could listen, and which is not `taken`.
+fn next_free(address: SocketAddr, taken: &[u16]) -> Option<u16> {
     let following = (address.port()..=u16::MAX).skip(1).take(PORTS_TRIED);
+    let following = following.filter(|port| !taken.contains(port));
     let mut free = following.filter(|port| bound(SocketAddr::new(address.ip(), *port)).is_ok());
     free.next()
 }
 
 /// Returns the end of an error message that names a free port.
-fn suggested(free: Option<u16>) -> String {
+fn suggested(free: Option<u16>, flags: &str) -> String {
+    if !flags.is_empty() {
+        return format!("; this would work: {flags}");
+    }
     free.map_or_else(String::new, |port| format!("; {port} is free"))
 }
 
 /// Returns the owner for an error message, also if it could not be found.
 fn known(owner: Option<&PortOwner>) -> impl fmt::Display {
     owner.map_or_else(
-        || "a process of another user".to_owned(),
+        || "a process that is still ending or cannot be inspected".to_owned(),
         PortOwner::to_string,
     )
 }
@@ -244,6 +266,27 @@ mod tests {
         Listeners::bind(&ListenAddress::localhost(port), PURPOSE)
             .await
             .expect("the suggested port is free");
+    }
+
+    #[tokio::test]
+    async fn the_suggested_flags_work_together() {
+        let any = ListenAddress::localhost(0);
+        let first = Listeners::bind(&any, PURPOSE).await.expect("free");
+        let second = Listeners::bind(&any, PURPOSE).await.expect("free");
+        let next = ListenAddress::localhost(first.address.port + 1);
+        let flags = free_flags(&[
+            (Some("--a"), &first.address),
+            (None, &next),
+            (Some("--b"), &second.address),
+            (Some("--c"), &any),
+        ]);
+        let ["--a", a, "--b", b] = Vec::from_iter(flags.split(' '))[..] else {
+            panic!("{flags}");
+        };
+        assert!(
+            a != b && ![a, b].contains(&next.port.to_string().as_str()),
+            "{flags}"
+        );
     }
 
     #[tokio::test]

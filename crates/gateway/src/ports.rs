@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::http::{self, Pages};
-use crate::listen::{ListenError, Listeners, Purpose, Reserved};
+use crate::listen::{ListenError, Listeners, Purpose, Reserved, free_flags};
 use crate::tls::ClientTls;
 use crate::wrong_port::{GrpcElsewhere, Reminder, redirect_grpc};
 
@@ -65,6 +65,24 @@ pub(crate) struct Bound {
 
 impl Bound {
     pub(crate) async fn bind(config: &Config, plain_grpc: PlainGrpc) -> Result<Self, ListenError> {
+        let mut bound = Self::bind_each(config, plain_grpc).await;
+        if let Err(ListenError::InUse { hint, flags, .. }) = &mut bound
+            && hint.starts_with("--")
+        {
+            let (listen, peers) = (&config.listen, config.peers_address());
+            let all = [
+                (Some("--port"), Some(&listen.grpc)),
+                (Some("--dashboard-port"), listen.dashboard.as_ref()),
+                (Some("--metrics-port"), listen.metrics.as_ref()),
+                (None, peers.as_ref()),
+            ];
+            let all = all.into_iter().filter_map(|(flag, it)| Some((flag, it?)));
+            *flags = free_flags(&Vec::from_iter(all));
+        }
+        bound
+    }
+
+    async fn bind_each(config: &Config, plain_grpc: PlainGrpc) -> Result<Self, ListenError> {
         let listen = &config.listen;
         let grpc = Reserved::bind(
             &listen.grpc,
