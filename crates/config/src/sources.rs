@@ -172,7 +172,14 @@ impl Loaded {
         let document = match DeTable::parse(text) {
             Ok(document) => document,
             Err(error) => {
-                let error = error.to_string();
+                let mut error_text = error.to_string();
+                // The parser's text quotes the line.
+                if may_have_secret(&error_text) {
+                    let before = error.span().and_then(|span| text.get(..span.start));
+                    let line = before.unwrap_or_default().matches('\n').count() + 1;
+                    error_text = format!("TOML parse error at line {line}: {}", error.message());
+                }
+                let error = error_text;
                 let error = error.trim_end();
                 return problems.push(Problem(format!("{}: {error}", path.display())));
             }
@@ -319,6 +326,14 @@ impl Loaded {
             Some(()) => {
                 self.origins.insert(key.path, origin);
             }
+            None if key.path.starts_with("backup.") && ["url", "options"].contains(&key.name())
+                || may_have_secret(value) =>
+            {
+                problems.push(Problem(format!(
+                    "{origin}: {}: the value (not shown, because it may have a secret) is not {}",
+                    key.path, key.expected
+                )));
+            }
             None => problems.push(Problem(format!(
                 "{origin}: {}: {value} is not {}",
                 key.path, key.expected
@@ -334,6 +349,13 @@ fn unknown(place: &Origin, name: &str, known: impl Iterator<Item = String>) -> P
     ))
 }
 
+/// Returns whether a text may have a credential: a URL with a user or a query, or an option that is named like one.
+fn may_have_secret(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    let names = ["secret", "password", "token", "_key", "sas"];
+    text.contains("://") && text.contains(['@', '?']) || names.iter().any(|it| text.contains(it))
+}
+
 /// Returns a value as it is shown in messages.
 fn shown(value: &DeValue<'_>) -> String {
     match value {
@@ -344,5 +366,35 @@ fn shown(value: &DeValue<'_>) -> String {
         DeValue::Datetime(_) => "a date".to_owned(),
         DeValue::Array(_) => "this list".to_owned(),
         DeValue::Table(_) => "a section".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_show_no_credentials() {
+        let dir = tempfile::tempdir().expect("created");
+        let file = dir.path().join("longhaul.toml");
+        let variable =
+            |name: &str, value: &str| Some((format!("LONGHAUL_{name}"), value.to_owned()));
+        for (text, variable) in [
+            ("[backup]\nurl = 's3://id:hunter2@acme/a'", None),
+            ("[backup]\nurl = 'id:hunter2'", None),
+            ("[backup]\nurl = az://acme/a?sig=hunter2", None),
+            ("[backup]\noptions = { access_key = hunter2 }", None),
+            ("", variable("BACKUP__URL", "s3://id:hunter2@acme/a")),
+            ("", variable("BACKUP__OPTIONS", "{ a = hunter2 }")),
+            (
+                "",
+                variable("TELEMETRY__OTLP_ENDPOINT", "ftp://id:hunter2@acme"),
+            ),
+        ] {
+            std::fs::write(&file, text).expect("written");
+            let read = Loaded::read(Config::dev(), Some(&file), variable.into_iter());
+            let error = read.map(drop).expect_err(text).to_string();
+            assert!(!error.contains("hunter2"), "{error}");
+        }
     }
 }
