@@ -114,3 +114,16 @@ def test_several_survivors_are_combined_and_an_interrupted_recovery_is_repeated(
     assert "LOST" not in printed(first.offline("recover", second.data, "--yes"))
     first.start()
     assert sorted(rig.hub(first).query()) == sorted(started)
+
+
+def test_restoring_from_a_url_if_new_restores_only_once(rig: Rig):
+    old = rig.backed_up("east")
+    rig.hub(old).start("any", instance_id="kept")
+    old.wait_safe()
+    old.kill()
+    new = rig.restored("west", rig.bucket, "--if-new")
+    rig.hub(new).start("any", instance_id="later")
+    new.kill()
+    assert "has data already" in new.offline("restore", *rig.bucket.arguments, "--if-new").stdout
+    new.start()
+    assert sorted(rig.hub(new).query()) == ["kept", "later"]

@@ -113,6 +113,7 @@ def test_a_promotion_without_the_bucket_tells_the_old_site_and_other_standbys_la
     directory.touch()
     assert "promoted.json could not be written" in new.standby("promote", "--force").stderr
     new.wait_finding("backup-failing")
+    new.wait_finding("promotion-unrecorded")
     assert rig.hub(new).state("kept")
 
     new.kill()
@@ -121,6 +122,7 @@ def test_a_promotion_without_the_bucket_tells_the_old_site_and_other_standbys_la
     new.start()
     old.spawn()
     old.wait_finding("superseded")
+    until(lambda: "promotion-unrecorded" not in new.findings(), "the end of the finding")
     until(lambda: "has taken over" in (other.standby_status()["error"] or ""), "an error of the other standby")
     assert "has taken over" in other.standby("promote", code=1).stderr
     assert "nothing is lost" not in printed(other.standby("promote", "--force"))

@@ -26,10 +26,10 @@ pub fn shown_status(status: wire::BackupStatus) -> BackupStatus {
     }
 }
 
-/// Rounds the start of a range up to a whole second, in which it is shown, unless that second is after the range.
+/// Rounds the start of a range up to a whole second, in which it is shown, unless the range would then not start before its end.
 fn round_start_up(start_ms: u64, end_ms: u64) -> u64 {
     let rounded = start_ms.next_multiple_of(1_000);
-    if rounded <= end_ms { rounded } else { start_ms }
+    if rounded < end_ms { rounded } else { start_ms }
 }
 
 #[cfg(test)]
@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn the_rounded_start_stays_in_the_range() {
         assert_eq!(round_start_up(6_200, 9_000), 7_000);
-        assert_eq!(round_start_up(6_200, 7_000), 7_000);
+        assert_eq!(round_start_up(6_200, 7_000), 6_200);
         assert_eq!(round_start_up(6_200, 6_993), 6_200);
     }
 }

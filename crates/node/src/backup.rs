@@ -72,6 +72,8 @@ struct Shared {
     uploaded: Notify,
     /// Whether the description and the catalog are to be written with the next segment.
     must_describe: AtomicBool,
+    /// Whether `promoted.json` waits to be written for the cluster that this one has taken over from.
+    owes_promotion: AtomicBool,
     /// When all nodes were seen to run this release.
     began: Mutex<Option<Instant>>,
     /// Size of the log that is kept only for the backup, and its present limit.
@@ -116,6 +118,7 @@ impl ContinuousBackup {
             progress: Mutex::default(),
             uploaded: Notify::new(),
             must_describe: AtomicBool::new(true),
+            owes_promotion: AtomicBool::new(false),
             began: Mutex::default(),
             held_bytes: AtomicU64::new(0),
             held_bytes_max: AtomicU64::new(config.backup.log_max.0),

@@ -2,6 +2,7 @@
 //! site comes back. It is no lock: a site that cannot read the bucket goes on.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -61,12 +62,20 @@ pub(super) async fn tell_predecessor(
     let predecessor = String::from_utf8_lossy(&predecessor).into_owned();
     let (folder, at_ms) = (root.below(&predecessor), shared.now());
     let promoted = Promoted { cluster_id, at_ms }.encode();
-    // If the old cluster had another URL, its description never appears here.
-    while !matches!(folder.get(Description::NAME).await, Ok(Some(_)))
-        || folder.put(Promoted::NAME, promoted.clone()).await.is_err()
-    {
+    let owe = |is_owed| shared.owes_promotion.store(is_owed, Ordering::Relaxed);
+    owe(true);
+    loop {
+        let description = folder.get(Description::NAME).await;
+        // If the old cluster had another URL, its description never appears here, and no repair of this bucket helps.
+        owe(!matches!(description, Ok(None)));
+        if matches!(description, Ok(Some(_)))
+            && folder.put(Promoted::NAME, promoted.clone()).await.is_ok()
+        {
+            break;
+        }
         sleep(shared.settings.interval).await;
     }
+    owe(false);
     tracing::info!(
         predecessor,
         "told the old cluster through the bucket that this one has taken over"

@@ -107,6 +107,15 @@ impl ContinuousBackup {
                 "check the store, backup.credentials and backup.options; the cluster goes on, and uploads later",
             );
         }
+        if shared.owes_promotion.load(Ordering::Relaxed) {
+            warn(
+                "promotion-unrecorded",
+                format!(
+                    "promoted.json is not in {url} yet, so the old cluster would accept changes if it came back"
+                ),
+                "keep the old cluster stopped, and repair the bucket; this node then writes the file",
+            );
+        }
         let (safe, late) = (
             safe_time(shared),
             shared.settings.interval * BEHIND_INTERVALS,
