@@ -12,6 +12,7 @@
 pub mod apply;
 pub mod batch;
 pub mod blobs;
+pub mod cause;
 pub mod client_messages;
 pub mod command;
 mod commands;

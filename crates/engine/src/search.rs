@@ -3,7 +3,11 @@
 //! A search skips instances that do not match, and stops after a limited effort. Its result therefore says how far it
 //! came.
 
+mod condition;
+
 use longhaul_types::{HubId, InstanceId, Timestamp};
+
+pub use condition::Condition;
 
 use crate::history::failure;
 use crate::instance::{Instance, Status, Tags};
@@ -35,6 +39,8 @@ pub struct InstanceSearch {
     pub tags: Vec<Tag>,
     /// The parent.
     pub parent: Parent,
+    /// All of these conditions. Nodes of release 0.2 ignore them.
+    pub conditions: Vec<Condition>,
 }
 
 /// Matches texts.
@@ -112,6 +118,16 @@ impl Tag {
     }
 }
 
+impl Parent {
+    fn matches(&self, parent: Option<&InstanceId>) -> bool {
+        match self {
+            Self::Any => true,
+            Self::None => parent.is_none(),
+            Self::Is(wanted) => parent == Some(wanted),
+        }
+    }
+}
+
 impl InstanceSearch {
     /// Creates a search for every instance of a hub.
     #[must_use]
@@ -128,6 +144,7 @@ impl InstanceSearch {
             version: None,
             tags: Vec::new(),
             parent: Parent::Any,
+            conditions: Vec::new(),
         }
     }
 
@@ -135,7 +152,7 @@ impl InstanceSearch {
     #[must_use]
     pub fn admits(&self, id: &InstanceId, instance: &Instance) -> bool {
         let parent = instance.parent.as_ref();
-        self.admits_all(&Traits {
+        let traits = Traits {
             id,
             status: instance.effective_status(),
             created_at: instance.created_at,
@@ -145,23 +162,26 @@ impl InstanceSearch {
             version: instance.version.as_deref(),
             tags: instance.tags.as_deref(),
             parent: parent.map(|parent| &parent.instance),
-        })
+            custom_status: instance.custom_status.as_deref(),
+            input: instance.input.as_deref(),
+        };
+        self.admits_all(&traits) && self.conditions.iter().all(|it| it.holds(&traits))
     }
 
-    /// Returns whether the search selects an instance of which only the view is at hand.
+    /// Returns whether the search selects an instance of which only the view is at hand. The view must have its input.
     #[must_use]
     pub fn admits_view(&self, view: &InstanceView) -> bool {
-        self.admits_all(&Traits {
-            id: &view.key.id,
-            status: view.status,
-            created_at: view.created_at,
-            ended_at: view.completed_at,
-            failure: view.failure.as_deref(),
-            name: &view.name,
-            version: view.version.as_deref(),
-            tags: view.tags.as_deref(),
-            parent: view.parent.as_ref(),
-        })
+        let traits = Traits::of(view);
+        self.admits_all(&traits) && self.conditions.iter().all(|it| it.holds(&traits))
+    }
+
+    /// Returns whether the search selects a view from a [`SearchPage`]. Conditions that [need the
+    /// partition](Condition::needs_partition) count as met.
+    #[must_use]
+    pub fn admits_found(&self, view: &InstanceView) -> bool {
+        let traits = Traits::of(view);
+        let is_met = |it: &Condition| it.needs_partition() || it.holds(&traits);
+        self.admits_all(&traits) && self.conditions.iter().all(is_met)
     }
 
     fn admits_all(&self, traits: &Traits<'_>) -> bool {
@@ -178,18 +198,14 @@ impl InstanceSearch {
                 let failure = traits.failure;
                 failure.is_some_and(|failure| failure::mentions(failure, text))
             })
-            && match &self.parent {
-                Parent::Any => true,
-                Parent::None => traits.parent.is_none(),
-                Parent::Is(wanted) => traits.parent == Some(wanted),
-            }
+            && self.parent.matches(traits.parent)
     }
 }
 
 impl InstanceSearch {
     fn admits_end(&self, traits: &Traits<'_>) -> bool {
         let needs_end = self.ended != Span::default() || self.order == Order::Ended;
-        match traits.ended_at.filter(|_| traits.status.is_terminal()) {
+        match traits.end() {
             Some(ended_at) => self.ended.contains(ended_at),
             None => !needs_end,
         }
@@ -208,6 +224,31 @@ struct Traits<'a> {
     version: Option<&'a str>,
     tags: Option<&'a Tags>,
     parent: Option<&'a InstanceId>,
+    custom_status: Option<&'a [u8]>,
+    input: Option<&'a [u8]>,
+}
+
+impl<'a> Traits<'a> {
+    fn of(view: &'a InstanceView) -> Self {
+        Self {
+            id: &view.key.id,
+            status: view.status,
+            created_at: view.created_at,
+            ended_at: view.completed_at,
+            failure: view.failure.as_deref(),
+            name: &view.name,
+            version: view.version.as_deref(),
+            tags: view.tags.as_deref(),
+            parent: view.parent.as_ref(),
+            custom_status: view.custom_status.as_deref(),
+            input: view.input.as_deref(),
+        }
+    }
+
+    /// Returns the time of the end, if the instance has ended.
+    fn end(&self) -> Option<Timestamp> {
+        self.ended_at.filter(|_| self.status.is_terminal())
+    }
 }
 
 #[cfg(test)]
@@ -219,6 +260,7 @@ mod tests {
 
     use super::*;
     use crate::InstanceKey;
+    use crate::cause::{Cause, Kept};
     use crate::history::History;
     use crate::instance::{Dialect, ParentLink};
 
@@ -375,6 +417,76 @@ mod tests {
             let id = InstanceId::trusted("i");
             let suits = (wanted.admits(&id, &failed), wanted.admits(&id, &order()));
             assert_eq!(suits, (failed_suits, running_suits), "{wanted:?}");
+        }
+    }
+
+    #[test]
+    fn further_conditions_and_their_negations_divide_the_instances() {
+        let at = |seconds| Timestamp { seconds, nanos: 0 };
+        let details = longhaul_proto::sidecar::TaskFailureDetails {
+            error_message: "card 17 declined".to_owned(),
+            ..Default::default()
+        };
+        let failed = Instance {
+            status: Status::Failed,
+            completed_at: Some(at(5)),
+            failure: Some(prost::Message::encode_to_vec(&details).into()),
+            input: Some(r#"{"city":"Köln"}"#.into()),
+            ..order()
+        };
+        let running = Instance {
+            custom_status: Some("Packing".into()),
+            ..child()
+        };
+        let cause = |message| Condition::Cause(Cause::new("", message).pattern().id(Kept::NONE));
+        let longer = |seconds, now| Condition::LongerThan {
+            duration: std::time::Duration::from_secs(seconds),
+            now: at(now),
+        };
+        let name = |name: &str| Condition::Name(Text::Exact(name.to_owned()));
+        let since = |from| Span {
+            from: Some(at(from)),
+            to: None,
+        };
+        // Each condition, and whether it selects the failed and the running instance.
+        for (condition, expected) in [
+            (cause("card 18 declined"), [true, false]),
+            (cause("card 17 expired"), [false, false]),
+            (longer(4, 9), [true, true]),
+            (longer(6, 9), [false, true]),
+            (longer(4, 3), [false, false]),
+            (Condition::Custom("pack".to_owned()), [false, true]),
+            (Condition::Input("KÖLN".to_owned()), [true, false]),
+            (Condition::Error("declined".to_owned()), [true, false]),
+            (Condition::Id(Text::Beginning("i".to_owned())), [true, true]),
+            (Condition::Version(None), [false, true]),
+            (Condition::Parent(Parent::None), [true, false]),
+            (Condition::Created(since(1)), [false, false]),
+            (Condition::Ended(since(1)), [true, false]),
+            (
+                Condition::Any(vec![name("Ship"), name("Pay")]),
+                [false, true],
+            ),
+        ] {
+            let negated = (condition.clone().negated(), expected.map(|it| !it));
+            for (condition, expected) in [(condition, expected), negated] {
+                let wanted = InstanceSearch {
+                    conditions: vec![condition.clone()],
+                    ..InstanceSearch::all_of(HubId(1))
+                };
+                let key = InstanceKey::new(HubId(1), InstanceId::trusted("i"));
+                for (instance, suits) in [&failed, &running].into_iter().zip(expected) {
+                    let view = InstanceView::of(&key, instance);
+                    assert_eq!(wanted.admits(&key.id, instance), suits, "{condition:?}");
+                    assert_eq!(wanted.admits_view(&view), suits, "{condition:?}");
+                    let may_suit = suits || condition.needs_partition();
+                    assert_eq!(
+                        wanted.admits_found(&view.in_short()),
+                        may_suit,
+                        "{condition:?}"
+                    );
+                }
+            }
         }
     }
 

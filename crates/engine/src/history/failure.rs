@@ -30,6 +30,29 @@ pub fn mentions(encoded: &[u8], text: &str) -> bool {
     false
 }
 
+/// Returns the type and the message of the last failure in the chain of causes. Returns `None` if it is damaged.
+#[must_use]
+pub fn innermost(encoded: &[u8]) -> Option<(&str, &str)> {
+    let (mut kind, mut message) = ("", "");
+    let mut next = Some(encoded);
+    for _ in 0..CAUSES_MAX {
+        let Some(failure) = next.take() else {
+            break;
+        };
+        (kind, message) = ("", "");
+        for field in Fields::of(failure) {
+            let field = field.ok()?;
+            match field.number {
+                1 => kind = str::from_utf8(field.content()).ok()?,
+                2 => message = str::from_utf8(field.content()).ok()?,
+                4 => next = Some(field.content()),
+                _ => {}
+            }
+        }
+    }
+    Some((kind, message))
+}
+
 #[cfg(test)]
 mod tests {
     use longhaul_proto::sidecar::TaskFailureDetails;

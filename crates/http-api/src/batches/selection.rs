@@ -25,7 +25,7 @@ pub(crate) fn filter(q: &str, root: bool, zone: &Zone, as_of: Time) -> Result<Fi
 /// Returns whether an instance that matches now has also matched at the time `as_of`, as far as its end tells.
 pub(crate) fn has_matched(wanted: &InstanceSearch, view: &InstanceView, as_of: Time) -> bool {
     !has_ended_since(view, as_of)
-        || wanted.admits_view(&InstanceView {
+        || wanted.admits_found(&InstanceView {
             status: Status::Running,
             completed_at: None,
             failure: None,

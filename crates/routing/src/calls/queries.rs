@@ -2,7 +2,7 @@
 
 use longhaul_engine::InstanceView;
 use longhaul_engine::query::{EndedFilter, InstanceFilter, TimePosition};
-use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
+use longhaul_engine::search::{Condition, Direction, InstanceSearch, Order, SearchPage};
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_types::HubId;
 
@@ -13,7 +13,11 @@ use crate::codec::values::{
 };
 use crate::codec::{Malformed, search};
 use crate::errors::{Failure, ReadError};
+use crate::older_nodes::PROTOCOL_OF_0_3;
 use crate::partition_client::PartitionClient;
+
+const NEEDS_UPGRADE: &str =
+    "this filter needs release 0.3 on all nodes; finish the upgrade, or leave out the term `input`";
 
 impl PartitionClient {
     /// As [`longhaul_partition::Partition::query_instances`].
@@ -55,7 +59,7 @@ impl PartitionClient {
     /// Reads one page of the partition's instances at its leader.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// [`ReadError`]. It is unavailable, too, for a condition that only the partition can test while a node runs release 0.2.
     pub async fn search(
         &self,
         search: InstanceSearch,
@@ -63,15 +67,22 @@ impl PartitionClient {
         beyond: Option<TimePosition>,
         limit: usize,
     ) -> Result<SearchPage, ReadError> {
+        let mut sent = search.clone();
+        if !search.conditions.is_empty() && !self.router.all_speak(PROTOCOL_OF_0_3) {
+            if search.conditions.iter().any(Condition::needs_partition) {
+                return Err(ReadError::Unavailable(NEEDS_UPGRADE.into()));
+            }
+            sent.conditions.clear();
+        }
         let call = Search {
-            search: search.clone(),
+            search: sent,
             direction,
             beyond,
             limit,
         };
         let mut page = self.call(call).await?;
         // During an upgrade, the leader may be an older node that ignores conditions that it does not know.
-        page.found.retain(|view| search.admits_view(view));
+        page.found.retain(|view| search.admits_found(view));
         Ok(page)
     }
 }

@@ -1,26 +1,33 @@
 //! Encodes the conditions of a search for instances.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use longhaul_engine::cause::{CauseId, Kept};
 use longhaul_engine::query::Span;
-use longhaul_engine::search::{InstanceSearch, Order, Parent, Tag, Text};
+use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_types::HubId;
 use wire::wanted as w;
+use wire::wanted_condition::{self as c, Test};
 
 use super::Malformed;
-use super::values::{id, id_to_wire, span, span_to_wire, statuses, text, text_to_wire};
+use super::values::{
+    id, id_to_wire, required, span, span_to_wire, statuses, text, text_to_wire, timestamp,
+    timestamp_to_wire,
+};
 
 pub(crate) fn to_wire(search: &InstanceSearch) -> wire::Wanted {
-    let version = search.version.as_ref();
     wire::Wanted {
         hub: search.hub.0,
         statuses: search.statuses.bits().into(),
         created: Some(span_to_wire(search.created)),
         id_prefix: text_to_wire(&search.id_prefix),
         names: search.names.iter().map(pattern_to_wire).collect(),
-        version: version.map(|version| wire::WantedVersion {
-            version: version.as_deref().map(text_to_wire),
-        }),
+        version: search
+            .version
+            .as_ref()
+            .map(|it| version_to_wire(it.as_deref())),
         tags: search.tags.iter().map(tag_to_wire).collect(),
         parent: match &search.parent {
             Parent::Any => None,
@@ -29,14 +36,11 @@ pub(crate) fn to_wire(search: &InstanceSearch) -> wire::Wanted {
         },
         ended: (search.ended != Span::default()).then(|| span_to_wire(search.ended)),
         error_texts: search.errors.iter().map(|it| text_to_wire(it)).collect(),
+        conditions: search.conditions.iter().map(condition_to_wire).collect(),
     }
 }
 
 pub(crate) fn from_wire(search: wire::Wanted, order: Order) -> Result<InstanceSearch, Malformed> {
-    let version = |version: &wire::WantedVersion| {
-        let version = version.version.as_ref();
-        version.map(|it| owned(it, "version")).transpose()
-    };
     Ok(InstanceSearch {
         hub: HubId(search.hub),
         statuses: statuses(search.statuses)?,
@@ -60,7 +64,81 @@ pub(crate) fn from_wire(search: wire::Wanted, order: Order) -> Result<InstanceSe
             .iter()
             .map(|text| owned(text, "error text"))
             .collect::<Result<_, _>>()?,
+        conditions: conditions(search.conditions)?,
     })
+}
+
+fn condition_to_wire(condition: &Condition) -> wire::WantedCondition {
+    let test = match condition {
+        Condition::Cause(cause) => Test::Cause(c::Cause {
+            hash: cause.hash,
+            kept: cause.kept.0,
+        }),
+        Condition::LongerThan { duration, now } => Test::LongerThan(c::LongerThan {
+            limit_nanos: u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX),
+            now: Some(timestamp_to_wire(*now)),
+        }),
+        Condition::Custom(text) => Test::CustomText(text_to_wire(text)),
+        Condition::Input(text) => Test::InputText(text_to_wire(text)),
+        Condition::Error(text) => Test::ErrorText(text_to_wire(text)),
+        Condition::Id(id) => Test::Id(pattern_to_wire(id)),
+        Condition::Name(name) => Test::Name(pattern_to_wire(name)),
+        Condition::Version(version) => Test::Version(version_to_wire(version.as_deref())),
+        Condition::Tag(tag) => Test::Tag(tag_to_wire(tag)),
+        Condition::Parent(Parent::Any) => Test::AnyParent(w::Nothing {}),
+        Condition::Parent(Parent::None) => Test::NoParent(w::Nothing {}),
+        Condition::Parent(Parent::Is(parent)) => Test::ParentId(id_to_wire(parent)),
+        Condition::Created(span) => Test::Created(span_to_wire(*span)),
+        Condition::Ended(span) => Test::Ended(span_to_wire(*span)),
+        Condition::Any(any) => Test::AnyOf(c::AnyOf {
+            conditions: any.iter().map(condition_to_wire).collect(),
+        }),
+        Condition::Not(negated) => Test::Negated(Box::new(condition_to_wire(negated))),
+    };
+    wire::WantedCondition { test: Some(test) }
+}
+
+fn conditions(encoded: Vec<wire::WantedCondition>) -> Result<Vec<Condition>, Malformed> {
+    encoded.into_iter().map(condition).collect()
+}
+
+/// Decodes a condition. An unknown one is an error, because ignoring it would select too many instances.
+fn condition(encoded: wire::WantedCondition) -> Result<Condition, Malformed> {
+    Ok(match required(encoded.test, "condition")? {
+        Test::Cause(cause) => Condition::Cause(CauseId {
+            hash: cause.hash,
+            kept: Kept(cause.kept),
+        }),
+        Test::LongerThan(longer) => Condition::LongerThan {
+            duration: Duration::from_nanos(longer.limit_nanos),
+            now: timestamp(longer.now)?,
+        },
+        Test::CustomText(text) => Condition::Custom(owned(&text, "custom status text")?),
+        Test::InputText(text) => Condition::Input(owned(&text, "input text")?),
+        Test::ErrorText(text) => Condition::Error(owned(&text, "error text")?),
+        Test::Id(id) => Condition::Id(pattern(&id)?),
+        Test::Name(name) => Condition::Name(pattern(&name)?),
+        Test::Version(wanted) => Condition::Version(version(&wanted)?),
+        Test::Tag(wanted) => Condition::Tag(tag(&wanted)?),
+        Test::AnyParent(_) => Condition::Parent(Parent::Any),
+        Test::NoParent(_) => Condition::Parent(Parent::None),
+        Test::ParentId(parent) => Condition::Parent(Parent::Is(id(&parent)?)),
+        Test::Created(created) => Condition::Created(span(Some(created))?),
+        Test::Ended(ended) => Condition::Ended(span(Some(ended))?),
+        Test::AnyOf(any) => Condition::Any(conditions(any.conditions)?),
+        Test::Negated(negated) => Condition::Not(Box::new(condition(*negated)?)),
+    })
+}
+
+fn version_to_wire(version: Option<&str>) -> wire::WantedVersion {
+    wire::WantedVersion {
+        version: version.map(text_to_wire),
+    }
+}
+
+fn version(wanted: &wire::WantedVersion) -> Result<Option<String>, Malformed> {
+    let version = wanted.version.as_ref();
+    version.map(|it| owned(it, "version")).transpose()
 }
 
 fn pattern_to_wire(pattern: &Text) -> wire::TextPattern {

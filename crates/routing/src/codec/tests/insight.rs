@@ -1,6 +1,7 @@
 //! Generates searches and inspections.
 
-use longhaul_engine::search::{InstanceSearch, Order, Parent, Tag, Text};
+use longhaul_engine::cause::{CauseId, Kept};
+use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_partition::{Awaited, Inspection, ItemLocation, ItemStatus, Recorded, StreamAddress};
 
 use super::*;
@@ -12,22 +13,64 @@ fn any_pattern() -> impl Strategy<Value = Text> {
     ]
 }
 
-pub(super) fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
-    let tag = (any_text(), option::of(any_pattern())).prop_map(|(key, value)| Tag { key, value });
-    let parent = prop_oneof![
+fn any_tag() -> impl Strategy<Value = Tag> {
+    (any_text(), option::of(any_pattern())).prop_map(|(key, value)| Tag { key, value })
+}
+
+fn any_parent() -> impl Strategy<Value = Parent> {
+    prop_oneof![
         Just(Parent::Any),
         Just(Parent::None),
         any_id().prop_map(Parent::Is)
+    ]
+}
+
+fn any_condition() -> impl Strategy<Value = Condition> {
+    let cause = any::<(u64, u32)>().prop_map(|(hash, kept)| CauseId {
+        hash,
+        kept: Kept(kept),
+    });
+    let longer = (any::<u64>(), any_timestamp()).prop_map(|(nanos, now)| Condition::LongerThan {
+        duration: std::time::Duration::from_nanos(nanos),
+        now,
+    });
+    let simple = prop_oneof![
+        cause.prop_map(Condition::Cause),
+        longer,
+        any_text().prop_map(Condition::Custom),
+        any_text().prop_map(Condition::Input),
+        any_text().prop_map(Condition::Error),
+        any_pattern().prop_map(Condition::Id),
+        any_pattern().prop_map(Condition::Name),
+        option::of(any_text()).prop_map(Condition::Version),
+        any_tag().prop_map(Condition::Tag),
+        any_parent().prop_map(Condition::Parent),
+        any_span().prop_map(Condition::Created),
+        any_span().prop_map(Condition::Ended),
     ];
+    simple.prop_recursive(2, 6, 3, |inner| {
+        prop_oneof![
+            vec(inner.clone(), 0..3).prop_map(Condition::Any),
+            inner.prop_map(|it| Condition::Not(Box::new(it))),
+        ]
+    })
+}
+
+pub(super) fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
     let index = (any::<u32>(), any_statuses(), any_span(), any_text());
     let rest = (
         vec(any_pattern(), 0..3),
         option::of(option::of(any_text())),
-        vec(tag, 0..3),
-        parent,
+        vec(any_tag(), 0..3),
+        any_parent(),
     );
     let order = sample::select(vec![Order::Created, Order::Ended]);
-    let end = (any_span(), order, vec(any_text(), 0..3));
+    let end = (
+        any_span(),
+        order,
+        vec(any_text(), 0..3),
+        vec(any_condition(), 0..3),
+    );
     (index, rest, end).prop_map(|(index, rest, end)| InstanceSearch {
         hub: HubId(index.0),
         statuses: index.1,
@@ -40,6 +83,7 @@ pub(super) fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
         ended: end.0,
         order: end.1,
         errors: end.2,
+        conditions: end.3,
     })
 }
 

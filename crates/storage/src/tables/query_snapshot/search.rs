@@ -23,6 +23,9 @@ pub(in crate::tables) const EFFORT_MAX: usize = 32_768;
 /// The cost of reading a record, in index entries.
 const RECORD_EFFORT: usize = 8;
 
+/// Number of bytes of a record that cost as much as one index entry, if conditions may scan its payloads.
+const SCANNED_BYTES_PER_EFFORT: usize = 1 << 10;
+
 impl QuerySnapshot {
     /// Returns up to `limit` matching instances beyond a position, by time and id in one direction. Ends early
     /// if their payloads have [`limits::SEARCH_BYTES_MAX`] bytes, or after a limited effort.
@@ -65,7 +68,7 @@ impl QuerySnapshot {
                     let named = InstanceKey::new(entry.hub, entry.id.clone());
                     let view = if is_near {
                         effort += RECORD_EFFORT;
-                        self.read_wanted(&named, wanted)?
+                        self.read_wanted(&named, wanted, &mut effort)?
                     } else {
                         None
                     };
@@ -108,10 +111,14 @@ impl QuerySnapshot {
         &self,
         key: &InstanceKey,
         wanted: &InstanceSearch,
+        effort: &mut usize,
     ) -> Result<Option<InstanceView>, TableFault> {
         let record = self.rows.get(&keys::instance::record(key))?;
         let record: Bytes = record
             .ok_or_else(|| fault(format!("index entry of {key:?}"), "the record is missing"))?;
+        if !wanted.conditions.is_empty() {
+            *effort += record.len() / SCANNED_BYTES_PER_EFFORT;
+        }
         let record = Record::decode(key, record)?;
         Ok(record
             .as_instance()
