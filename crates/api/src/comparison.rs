@@ -19,7 +19,8 @@ pub struct Comparison {
     pub right: OrchestrationRow,
     /// The steps of both, in their order.
     pub steps: Vec<ComparedStep>,
-    /// Position in `steps` of the first step that has a difference.
+    /// Position in `steps` of the first step that has another outcome, or that only one instance has taken. Without such
+    /// a step, that of the first one with another duration.
     pub first_difference: Option<u64>,
     /// Number of further steps that are not listed.
     pub more: Option<u64>,

@@ -43,15 +43,15 @@ pub(crate) fn compare(
 }
 
 /// Returns the position of the first step that explains why two runs end differently. Payloads differ in most runs, so
-/// they do not count.
+/// they do not count. Durations count only if both runs took the same steps with the same outcomes.
 pub(crate) fn first_difference(steps: &[ComparedStep]) -> Option<u64> {
-    let explains = |step: &ComparedStep| {
-        step.difference
-            .is_some_and(|it| !matches!(it, Difference::Input | Difference::Result))
+    use Difference::{Duration, OnlyLeft, OnlyRight, Outcome};
+    let first = |wanted: &[Difference]| {
+        let has_one = |step: &ComparedStep| step.difference.is_some_and(|it| wanted.contains(&it));
+        steps.iter().position(has_one)
     };
-    steps
-        .iter()
-        .position(explains)
+    first(&[Outcome, OnlyLeft, OnlyRight])
+        .or_else(|| first(&[Duration]))
         .map(|position| position as u64)
 }
 

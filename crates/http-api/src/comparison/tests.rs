@@ -95,6 +95,22 @@ fn a_failed_run_differs_where_it_failed() {
 }
 
 #[test]
+fn a_different_outcome_comes_before_an_earlier_slow_step() {
+    let other = vec![
+        scheduled(0, 0, "Reserve", "17"),
+        completed(426, 0),
+        scheduled(426, 1, "Pay", "17"),
+        failed(450, 1),
+    ];
+    let described = expected(&[
+        ("Reserve", Some(Difference::Duration)),
+        ("Pay", Some(Difference::Outcome)),
+        ("Ship", Some(Difference::OnlyLeft)),
+    ]);
+    assert_eq!(differences(other), (described, Some(1)));
+}
+
+#[test]
 fn a_slow_run_differs_in_the_step_that_took_longer() {
     let other = vec![
         scheduled(0, 0, "Reserve", "17"),
