@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::state::Dashboard;
 
 /// Example programs: language, title, install commands and code, in which [`fill`] replaces the names in braces.
-const SNIPPETS: [(&str, &str, Option<&str>, &str); 7] = [
+const SNIPPETS: [(&str, &str, Option<&str>, &str); 8] = [
     (
         "dotnet",
         ".NET",
@@ -50,6 +50,17 @@ const SNIPPETS: [(&str, &str, Option<&str>, &str); 7] = [
              go get github.com/microsoft/durabletask-go/client@v0.6.0",
         ),
         include_str!("connect/go.txt"),
+    ),
+    (
+        "rust",
+        "Rust",
+        Some(
+            "cargo init --name greet\n\
+             # LONGHAUL is the directory of your checkout of Longhaul.\n\
+             cargo add longhaul --path \"$LONGHAUL/crates/sdk\"\n\
+             cargo add tokio --features macros,rt-multi-thread",
+        ),
+        include_str!("connect/rust.txt"),
     ),
     (
         "functions",
