@@ -12,7 +12,7 @@ import { chromium } from "playwright-core";
 /** Time for the charts to fill, in milliseconds. */
 const DEMO_MS = 240_000;
 const PICTURES = [
-  ["overview", "/?hub=demo", "Top failures"],
+  ["overview", "/", "Top failures"],
   ["list", "/hubs/demo/orchestrations", "order-"],
   ["instance", "/hubs/demo/orchestrations/order-1", "approval"],
 ];

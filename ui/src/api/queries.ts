@@ -10,6 +10,7 @@ import {
   QueryClient,
   queryOptions,
 } from "@tanstack/react-query";
+import { rememberCauses } from "../logic/causes";
 import { ApiError, get, path } from "./client";
 import type * as api from "./types";
 
@@ -33,8 +34,8 @@ export const queryClient: QueryClient = new QueryClient({
 });
 
 /** Polling intervals of pages without live events, in milliseconds. Hidden tabs do not poll. */
-const SOON = 3_000;
-const LATER = 10_000;
+export const SOON = 3_000;
+export const LATER = 10_000;
 /** The interval after the caller had no right to see something. */
 const MUCH_LATER = 60_000;
 
@@ -42,7 +43,7 @@ function isRefused(error: Error | null): boolean {
   return error instanceof ApiError && (error.status === 401 || error.code === "permission_denied");
 }
 
-const every = (interval: number) => (query: { state: { error: Error | null } }) =>
+export const every = (interval: number) => (query: { state: { error: Error | null } }) =>
   isRefused(query.state.error) ? MUCH_LATER : interval;
 
 export const session = queryOptions({
@@ -86,7 +87,11 @@ export const connect = (hub: string) =>
 export const overview = (period: string, minutes: () => number) =>
   queryOptions({
     queryKey: ["overview", period],
-    queryFn: ({ signal }) => get<api.Overview>("/overview", { minutes: minutes() }, signal),
+    queryFn: async ({ signal }) => {
+      const asked = { period, minutes: minutes() };
+      const data = await get<api.Overview>("/overview", { minutes: asked.minutes }, signal);
+      return { ...rememberCauses(data), ...asked };
+    },
     refetchInterval: every(5_000),
     placeholderData: keepPreviousData,
   });
@@ -129,14 +134,21 @@ export const orchestrations = (hub: string, filter: ListFilter, limit = 50) =>
 export const breakdown = (hub: string, selection: Selection) =>
   queryOptions({
     queryKey: [hub, "breakdown", selection],
-    queryFn: ({ signal }) =>
+    queryFn: ({ signal }): Promise<api.Breakdown> =>
       get<api.Breakdown>(
         `${path("hubs", hub)}/breakdown`,
         { ...selection, root: selection.root || undefined, age: LIST_AGE },
         signal,
-      ),
+      ).then(rememberCauses),
     placeholderData: keepPreviousData,
     refetchInterval: (query) => every(query.state.data?.complete === false ? LATER : SOON)(query),
+  });
+
+export const attention = (hub: string) =>
+  queryOptions({
+    queryKey: [hub, "attention"],
+    queryFn: ({ signal }) => get<api.Attention>(`${path("hubs", hub)}/attention`, {}, signal),
+    refetchInterval: every(SOON),
   });
 
 export const names = (hub: string) =>
@@ -202,7 +214,13 @@ export const batches = (hub: string) =>
     queryKey: [hub, "batches"],
     queryFn: ({ signal }) => get<{ items: api.Batch[] }>(`${path("hubs", hub)}/batches`, {}, signal),
     refetchInterval: (query) =>
-      every(query.state.data?.items.some((batch) => batch.state === "running") ? 1_000 : LATER)(query),
+      every(
+        query.state.data?.items.some((batch) => batch.state === "running")
+          ? 1_000
+          : query.state.data?.items.some((batch) => isLive(batch.outcome))
+            ? SOON
+            : LATER,
+      )(query),
   });
 
 export const batch = (hub: string, id: string) =>
@@ -212,15 +230,15 @@ export const batch = (hub: string, id: string) =>
     refetchInterval: (query) => every(query.state.data?.state === "running" ? 1_000 : LATER)(query),
   });
 
-/** Follows the instances of a bulk action until all have ended. */
+/** Follows the instances of a bulk action until all have ended. The end of the job discards earlier answers. */
 export const batchOutcome = (hub: string, id: string, isRunning: boolean) =>
   queryOptions({
-    queryKey: [hub, "batch-outcome", id],
+    queryKey: [hub, "batch-outcome", id, isRunning],
     queryFn: ({ signal }) => get<api.BatchOutcome>(`${path("hubs", hub, "batches", id)}/outcome`, {}, signal),
     refetchInterval: (query) => every(isRunning || isLive(query.state.data) ? SOON : LATER)(query),
   });
 
-const isLive = (outcome: api.BatchOutcome | undefined): boolean =>
+const isLive = (outcome: api.BatchOutcomeCounts | undefined): boolean =>
   outcome !== undefined && ["Pending", "Running"].some((status) => outcome.byStatus[status as api.Status]);
 
 export const batchFailures = (batch: api.Batch) =>

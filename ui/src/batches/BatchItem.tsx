@@ -7,6 +7,7 @@ import { batchFailures } from "../api/queries";
 import type { Batch } from "../api/types";
 import { BULK_ACTIONS, selectionOf } from "../list/bulkActions";
 import { count } from "../logic/numbers";
+import { outcomeText } from "../logic/outcome";
 import { ChangeButton } from "../parts/Button";
 import { ErrorNote, Loaded } from "../parts/ErrorNote";
 import { Lasted, Time } from "../parts/Time";
@@ -16,11 +17,11 @@ const STATES: Record<Batch["state"], [word: string, colour: string]> = {
   running: ["running", "running"],
   completed: ["finished", "soft"],
   canceled: ["canceled", "terminated"],
-  failed: ["failed", "failed"],
+  failed: ["stopped by an error", "failed"],
 };
 
-/** `title` is the heading: the name of the action, or a link to its page. */
-export function BatchItem({ batch, title }: { batch: Batch; title: ReactNode }) {
+/** `title` is the heading: the name of the action, or a link to its page. The page has its own, longer outcome. */
+export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: ReactNode; withOutcome?: boolean }) {
   const client = useQueryClient();
   const [open, setOpen] = useState(false);
   const cancel = useMutation({
@@ -31,6 +32,7 @@ export function BatchItem({ batch, title }: { batch: Batch; title: ReactNode }) 
   const total = Math.max(seen, batch.expected ?? 0);
   const odd = batch.skipped + batch.failed;
   const [word, colour] = STATES[batch.state];
+  const outcome = withOutcome && batch.outcome && outcomeText(batch, { ...batch.outcome, changed: batch.done });
   return (
     <>
       <div className="line">
@@ -64,7 +66,7 @@ export function BatchItem({ batch, title }: { batch: Batch; title: ReactNode }) 
         {batch.from !== undefined && <span className="wrap">from step {batch.from}</span>}
         {odd > 0 && (
           <button type="button" className="quiet" aria-expanded={open} onClick={() => setOpen(!open)}>
-            {batch.failed > 0 && `${count(batch.failed)} failed, `}
+            {batch.failed > 0 && `${count(batch.failed)} could not be changed, `}
             {count(batch.skipped)} skipped: {open ? "hide reasons" : "show reasons"}
           </button>
         )}
@@ -75,6 +77,7 @@ export function BatchItem({ batch, title }: { batch: Batch; title: ReactNode }) 
         {batch.createdBy && <span className="wrap">by {batch.createdBy}</span>}
         {batch.reason && <span className="wrap">“{batch.reason}”</span>}
       </div>
+      {outcome && <p className={outcome.tone === "warning" ? "failed" : undefined}>{outcome.text}</p>}
       {(batch.error || cancel.error) && <ErrorNote error={cancel.error ?? new Error(batch.error)} />}
       {open && <Failures batch={batch} />}
     </>

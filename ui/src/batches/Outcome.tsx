@@ -9,7 +9,7 @@ import { count } from "../logic/numbers";
 import { outcomeText } from "../logic/outcome";
 import { type Column, DataTable } from "../parts/DataTable";
 import { Loaded } from "../parts/ErrorNote";
-import { Status } from "../parts/Status";
+import { RowStatus } from "../parts/Status";
 import { Time } from "../parts/Time";
 
 export function Outcome({ batch }: { batch: Batch }) {
@@ -51,7 +51,7 @@ export function Outcome({ batch }: { batch: Batch }) {
 
 function outcomeColumns(hub: string): Column<OrchestrationRow>[] {
   return [
-    { id: "status", title: "Status", cell: (row) => <Status status={row.status} /> },
+    { id: "status", title: "Status", cell: (row) => <RowStatus row={row} /> },
     {
       id: "id",
       title: "Instance",
@@ -63,6 +63,6 @@ function outcomeColumns(hub: string): Column<OrchestrationRow>[] {
     },
     { id: "name", title: "Name", cell: (row) => row.name },
     { id: "ended", title: "Ended", cell: (row) => row.completedAt && <Time at={row.completedAt} /> },
-    { id: "latest", title: "Cause or custom status", wide: true, cell: (row) => <Latest row={row} /> },
+    { id: "latest", title: "Problem or custom status", wide: true, cell: (row) => <Latest row={row} /> },
   ];
 }

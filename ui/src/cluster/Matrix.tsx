@@ -1,4 +1,4 @@
-/** Replicas by partition (columns) and node (rows): leader (filled), follower (outlined) or catching up (dotted). */
+/** Replicas by partition (columns) and node (rows): leader (filled), follower (outlined), catching up (dotted) or down (crossed). */
 import type { ClusterNode, ClusterPartition } from "../api/types";
 import { count } from "../logic/numbers";
 import { useObstacle } from "../parts/useObstacle";
@@ -64,6 +64,7 @@ const LEGEND = [
   ["learns", "catching up"],
   ["leaves", "being moved away"],
   ["orphaned", "no leader"],
+  ["down", "node is down"],
 ] as const;
 
 function Legend() {
@@ -91,6 +92,8 @@ function Cell({
   const obstacle = useObstacle({ right: "operate" });
   const { id, leader, voters, learners, move } = partition;
   const learner = learners.find((one) => one.node === node.id);
+  if (node.up === false && (learner || voters.includes(node.id)))
+    return <Mark kind="down" words="replica on a node that is down" />;
   if (leader === node.id) return <Mark kind="leads" words="leader" />;
   if (learner)
     return (

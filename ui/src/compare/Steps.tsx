@@ -21,6 +21,15 @@ function explains({ difference }: ComparedStep): boolean {
   return difference !== undefined && difference !== "input" && difference !== "result";
 }
 
+/** Counts the differences by kind, the most important first. */
+function summaryOf(steps: ComparedStep[]): string {
+  return (["outcome", "only-left", "only-right", "duration"] as const)
+    .map((kind) => [kind, steps.filter(({ difference }) => difference === kind).length] as const)
+    .filter(([, many]) => many > 0)
+    .map(([kind, many]) => `${count(many)} ${kind.startsWith("only") ? DIFFERENCES[kind] : `in the ${kind}`}`)
+    .join(", ");
+}
+
 export function Steps({ hub, comparison }: { hub: string; comparison: Comparison }) {
   const { steps, firstDifference, more } = comparison;
   const differing = useMemo(() => steps.flatMap((step, index) => (explains(step) ? [index] : [])), [steps]);
@@ -37,8 +46,9 @@ export function Steps({ hub, comparison }: { hub: string; comparison: Comparison
       <div className="section-head compare-head">
         <h2>Steps</h2>
         <span className="soft grow" role="status">
-          {differing.length > 0 ? `${plural(differing.length, "difference")} in ` : "No differences in "}
+          {differing.length === 0 && "No differences in "}
           {more ? `the first ${count(steps.length)} steps` : plural(steps.length, "step")}
+          {differing.length > 0 && `, with differences: ${summaryOf(steps)}`}
           {steps.some(({ difference }) => difference === "input" || difference === "result") &&
             ", without inputs and results"}
         </span>
@@ -115,5 +125,5 @@ function timeOf({ scheduledAt, startedAt, endedAt }: Step): string {
     startedAt === undefined ? undefined : Date.parse(startedAt),
     Date.parse(endedAt),
   );
-  return queued === undefined ? duration(total) : `${duration(ran!)}, ${duration(queued)} queued`;
+  return queued === undefined ? duration(total) : `${duration(ran!)} at the worker, ${duration(queued)} queued`;
 }

@@ -1,5 +1,5 @@
 /** The actions for one orchestration. The server decides which ones are allowed, and gives a reason for the others. */
-import { useNavigate } from "@tanstack/react-router";
+import { useNavigate, useSearch } from "@tanstack/react-router";
 import { useState } from "react";
 import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "react-aria-components";
 import type { ActionName, Orchestration } from "../api/types";
@@ -25,7 +25,8 @@ const WHILE_SUSPENDED: ActionName[] = ["raiseEvent", "resume", "terminate"];
 const AFTER_END: ActionName[] = ["rewind", "restart", "purge"];
 
 export function Actions({ hub, instance }: { hub: string; instance: Orchestration }) {
-  const [asked, setAsked] = useState<ActionName>();
+  const linked = useSearch({ from: "/hubs/$hub/orchestrations/$id" }).action;
+  const [clicked, setAsked] = useState<ActionName>();
   const [isComparing, setComparing] = useState(false);
   const navigate = useNavigate();
   const { actions } = instance;
@@ -34,6 +35,11 @@ export function Actions({ hub, instance }: { hub: string; instance: Orchestratio
   const reason = (action: ActionName) =>
     readOnly ??
     (actions[action].allowed ? undefined : sentence(actions[action].reason ?? "not allowed in the current state"));
+  const asked = clicked ?? (linked && !reason(linked) ? linked : undefined);
+  const close = () => {
+    setAsked(undefined);
+    if (linked) void navigate({ to: ".", search: (old) => ({ ...old, action: undefined }), replace: true });
+  };
   const open = instance.completedAt ? AFTER_END : actions.resume.allowed ? WHILE_SUSPENDED : WHILE_LIVE;
   const rest = (Object.keys(TITLES) as ActionName[]).filter((action) => !open.includes(action));
   const startLikeThis = () =>
@@ -74,7 +80,7 @@ export function Actions({ hub, instance }: { hub: string; instance: Orchestratio
           </Menu>
         </Popover>
       </MenuTrigger>
-      {asked && <ActionDialog hub={hub} instance={instance} action={asked} onClose={() => setAsked(undefined)} />}
+      {asked && <ActionDialog hub={hub} instance={instance} action={asked} onClose={close} />}
       {isComparing && <CompareDialog hub={hub} instance={instance} onClose={() => setComparing(false)} />}
     </div>
   );

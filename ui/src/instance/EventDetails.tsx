@@ -59,10 +59,10 @@ function Answered({ asked, answered }: { asked: HistoryEvent; answered: HistoryE
       {attempt.queued !== undefined ? (
         <>
           <Fact name="Queue time">{duration(attempt.queued)}</Fact>
-          <Fact name="Execution time">{duration(attempt.ran!)}</Fact>
+          <Fact name="At the worker">{duration(attempt.ran!)}</Fact>
         </>
       ) : (
-        <Fact name={isActivity ? "Queued or running" : "Duration"}>{duration(attempt.total)}</Fact>
+        <Fact name={isActivity ? "Queued or at the worker" : "Duration"}>{duration(attempt.total)}</Fact>
       )}
     </>
   );

@@ -3,7 +3,7 @@ import { Link } from "@tanstack/react-router";
 import type { Orchestration } from "../api/types";
 import { Tags } from "../list/columns";
 import { Copy } from "../parts/Copy";
-import { Status, StatusSign } from "../parts/Status";
+import { RowStatus, StatusSign } from "../parts/Status";
 import { Lasted, Time } from "../parts/Time";
 import { Actions } from "./Actions";
 
@@ -40,7 +40,7 @@ export function InstanceHead({ hub, instance }: { hub: string; instance: Orchest
         <Actions hub={hub} instance={instance} />
       </div>
       <div className="line instance-line">
-        <Status status={status} />
+        <RowStatus row={instance} />
         <span className="soft">
           {status === "Pending" && scheduledStart ? (
             <>

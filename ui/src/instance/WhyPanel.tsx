@@ -1,11 +1,11 @@
-/** Explains why an orchestration or entity is waiting, and how to make it continue. */
+/** Explains why an orchestration or entity is waiting or has failed, and how to make it continue. */
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type ReactNode, useState } from "react";
 import { why } from "../api/queries";
 import type { ChainLink, Reason } from "../api/types";
 import { plural } from "../logic/numbers";
-import { Prose } from "../parts/Prose";
+import { Advice } from "../parts/Advice";
 
 /** Number of reasons that are shown initially. */
 const FIRST = 3;
@@ -13,12 +13,12 @@ const FIRST = 3;
 export function WhyPanel({ hub, kind, id }: { hub: string; kind: "orchestrations" | "entities"; id: string }) {
   const { data } = useQuery(why(hub, kind, id));
   const [all, setAll] = useState(false);
-  if (!data || data.reasons.every((reason) => reason.kind === "ended" || reason.kind === "nothing-pending"))
-    return null;
+  if (!data || data.reasons.every(isUneventful)) return null;
+  const hasEnded = data.reasons[0]?.kind === "ended";
   const shown = all ? data.reasons : data.reasons.slice(0, FIRST);
   const hidden = data.reasons.length - shown.length;
   return (
-    <section className={`why ${data.severity}`} aria-label="Why it is waiting">
+    <section className={`why ${data.severity}`} aria-label={hasEnded ? "Why it failed" : "Why it is waiting"}>
       <p className="why-summary">
         <Said hub={hub} text={data.summary} reason={data.reasons[0]} />
       </p>
@@ -36,6 +36,11 @@ export function WhyPanel({ hub, kind, id }: { hub: string; kind: "orchestrations
       {all && data.more && <p className="faint small">and {data.more} more</p>}
     </section>
   );
+}
+
+/** Whether a reason says no more than the status does. */
+function isUneventful({ kind, severity, advice, error }: Reason): boolean {
+  return (kind === "ended" || kind === "nothing-pending") && severity === "ok" && !advice && !error;
 }
 
 /** The way from this instance to the last cause, such as `order-17 → @stock@eu → order-9 → activity Pay: no worker`. */
@@ -71,22 +76,18 @@ function Chain({ hub, links }: { hub: string; links: ChainLink[] }) {
 
 /** One reason with its advice. The text is omitted if it is already in the summary. */
 function Because({ hub, reason, said }: { hub: string; reason: Reason; said: boolean }) {
-  if (said && !reason.advice) return null;
+  const error = reason.error !== undefined && !reason.text.includes(reason.error) && reason.error;
+  if (said && !reason.advice && !error) return null;
   return (
     <li>
       {!said && <Said hub={hub} text={reason.text} reason={reason} />}
-      {reason.advice && <Advice text={reason.advice} />}
+      {error && <span>{error}</span>}
+      {reason.advice && (
+        <strong>
+          <Advice text={reason.advice} hub={hub} />
+        </strong>
+      )}
     </li>
-  );
-}
-
-/** Advice as a sentence. A command at its end is shown as code, without a full stop that would be copied with it. */
-function Advice({ text }: { text: string }) {
-  const [, lead, line] = /^([^:`]+:) (longhaul .+)$/s.exec(text) ?? [];
-  return (
-    <strong>
-      <Prose text={lead ?? text} /> {line && <code>{line}</code>}
-    </strong>
   );
 }
 

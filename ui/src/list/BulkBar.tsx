@@ -2,7 +2,8 @@
 import { Link } from "@tanstack/react-router";
 import { useState } from "react";
 import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "react-aria-components";
-import type { BatchAction } from "../api/types";
+import type { BatchAction, OrchestrationRow } from "../api/types";
+import { hasAttention } from "../logic/filter";
 import { plural } from "../logic/numbers";
 import { Button, ChangeButton } from "../parts/Button";
 import { useObstacle } from "../parts/useObstacle";
@@ -15,22 +16,27 @@ interface Props {
   root: boolean;
   /** Time zone of dates in `q`. */
   zone: string | undefined;
-  /** Whether all listed orchestrations have failed, so that a retry is the likely next step. */
-  allFailed: boolean;
+  /** Time of the list that is shown; undefined while it is still that of the previous filter. */
+  asOf: string | undefined;
+  rows: OrchestrationRow[];
   picked: ReadonlySet<string>;
   clear: () => void;
 }
 
-export function BulkBar({ hub, q, root, zone, allFailed, picked, clear }: Props) {
+export function BulkBar({ hub, q, root, zone, asOf, rows, picked, clear }: Props) {
   const [asked, setAsked] = useState<{ action: BatchAction; which: Which }>();
   const obstacle = useObstacle({ right: "manage", hub });
   const dialog = asked && <BulkDialog hub={hub} {...asked} onClose={() => setAsked(undefined)} />;
   if (picked.size === 0) {
-    if (obstacle) return null;
-    const which = { q, root, ...(zone && { zone }) };
+    if (obstacle || asOf === undefined) return null;
+    const which = { q, root, asOf, ...(zone && { zone }) };
     return (
       <div className="line small soft">
-        {allFailed && <Button onClick={() => setAsked({ action: "rewind", which })}>Retry all matches…</Button>}
+        {likelyActions(q, rows).map((action) => (
+          <Button key={action} onClick={() => setAsked({ action, which })}>
+            {BULK_ACTIONS[action].title} all matches…
+          </Button>
+        ))}
         <MenuTrigger>
           <AriaButton className="button plain tiny">
             {q === "" ? "Bulk action on all…" : "Bulk action on all matches…"}
@@ -72,6 +78,15 @@ export function BulkBar({ hub, q, root, zone, allFailed, picked, clear }: Props)
       {dialog}
     </div>
   );
+}
+
+/** Returns the actions that fit all listed orchestrations, and are the likely next step. */
+function likelyActions(q: string, rows: OrchestrationRow[]): BatchAction[] {
+  const all = (test: (row: OrchestrationRow) => boolean) => rows.length > 0 && rows.every(test);
+  if (all((row) => row.status === "Failed")) return ["rewind"];
+  if (all((row) => row.status === "Suspended" || row.attention?.reason === "suspended")) return ["resume"];
+  // With another filter, the next page may have orchestrations that are fine.
+  return hasAttention(q) && rows.length > 0 ? ["terminate"] : [];
 }
 
 function CompareLink({ hub, ids: [a = "", b = ""] }: { hub: string; ids: string[] }) {

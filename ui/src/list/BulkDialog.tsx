@@ -7,6 +7,7 @@ import { useState } from "react";
 import { change, path } from "../api/client";
 import type { Batch, BatchAction, BatchPlan, BatchRequest } from "../api/types";
 import { command, inZone } from "../logic/cli";
+import { includesChildren } from "../logic/filter";
 import { count, plural } from "../logic/numbers";
 import { FormDialog } from "../parts/Dialog";
 import { ErrorNote, Loading } from "../parts/ErrorNote";
@@ -14,7 +15,9 @@ import { Check, TextField } from "../parts/Field";
 import { StatusSign } from "../parts/Status";
 import { BULK_ACTIONS } from "./bulkActions";
 
-export type Which = { instanceIds: string[] } | { q: string; root: boolean; zone?: string };
+export type Which = { instanceIds: string[] } | { q: string; root: boolean; asOf: string; zone?: string };
+
+const TAKES_ENDED: BatchAction[] = ["rewind", "restart", "purge"];
 
 export function BulkDialog({
   hub,
@@ -49,11 +52,13 @@ export function BulkDialog({
   const plan = useQuery({
     queryKey: [hub, "batch-plan", action, which, replaces],
     queryFn: () => change<BatchPlan>("POST", url, { ...request, dryRun: true }),
-    staleTime: 0,
+    staleTime: Infinity,
+    gcTime: 0,
     refetchOnWindowFocus: false,
   });
   const begin = useMutation({
-    mutationFn: () => change<Batch>("POST", url, { ...request, ...(byFilter && { confirm }) }),
+    mutationFn: () =>
+      change<Batch>("POST", url, { ...request, ...(byFilter && { confirm, asOf: plan.data?.asOf ?? which.asOf }) }),
     onSuccess: ({ id }) => void navigate({ to: "/hubs/$hub/batches/$id", params: { hub, id } }),
   });
 
@@ -79,7 +84,12 @@ export function BulkDialog({
           hub,
           op: action,
           ...(byFilter
-            ? { query: which.q.trim(), all: which.q.trim() === "", root: which.root }
+            ? {
+                query: which.q.trim(),
+                all: which.q.trim() === "",
+                root: which.root && !includesChildren(which.q),
+                children: !which.root,
+              }
             : { ids: which.instanceIds }),
           reason,
           recursive: about.children !== undefined && recursive,
@@ -119,7 +129,7 @@ export function BulkDialog({
           label={`Type “${hub}” to confirm`}
           value={confirm}
           onChange={setConfirm}
-          hint="Orchestrations that are created later are not affected."
+          hint={`Orchestrations that ${TAKES_ENDED.includes(action) ? "end" : "are created"} after the list was shown are not affected.`}
         />
       )}
     </FormDialog>

@@ -9,12 +9,14 @@ interface Props {
   hub: string;
   numbers: Breakdown;
   narrow: (cause: Cause) => void;
+  /** Lists the failed orchestrations with other causes. */
+  exclude: (cause: Cause) => void;
 }
 
 /** Maximum number of causes that the server returns. */
 const CAUSES_MAX = 50;
 
-export function Causes({ hub, numbers, narrow }: Props) {
+export function Causes({ hub, numbers, narrow, exclude }: Props) {
   const { causes } = numbers;
   if (causes.length === 0)
     return (
@@ -29,13 +31,22 @@ export function Causes({ hub, numbers, narrow }: Props) {
       {cause.cause}
     </button>
   );
+  const others: Column<Cause> = {
+    id: "exclude",
+    title: <span className="unseen">Other causes</span>,
+    cell: (cause) => (
+      <button type="button" className="quiet small" onClick={() => exclude(cause)}>
+        All but this
+      </button>
+    ),
+  };
   return (
     <>
       <DataTable
         label="Causes of failures"
-        columns={causeColumns(() => hub, select)}
+        columns={[...causeColumns(() => hub, select), ...(causes.length > 1 ? [others] : [])]}
         rows={causes}
-        rowKey={(row) => row.cause}
+        rowKey={(row) => row.q}
       />
       {causes.length >= CAUSES_MAX && (
         <p className="faint small">Only the {CAUSES_MAX} most frequent causes are shown.</p>
@@ -52,6 +63,7 @@ export function causeColumns<Row extends Cause>(
   return [
     { id: "count", title: "Failed", number: true, value: (row) => row.count, cell: (row) => <b>{count(row.count)}</b> },
     { id: "cause", title: "Cause", wide: true, value: (row) => row.cause, cell: select },
+    { id: "step", title: "Step", value: (row) => row.step, cell: (row) => row.step },
     {
       id: "names",
       title: "Orchestrations",

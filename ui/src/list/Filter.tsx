@@ -1,11 +1,12 @@
 /** The filter of the list: a text field with filter syntax, and menus that add terms to it. */
 import { useQuery } from "@tanstack/react-query";
-import { type FormEvent, useEffect, useState } from "react";
+import { type FormEvent, useEffect, useRef, useState } from "react";
 import { names } from "../api/queries";
 import type { ListSearch } from "../logic/address";
-import { term } from "../logic/filter";
+import { includesChildren, term, withTerms } from "../logic/filter";
 import { type PeriodField, periodOf, PERIODS, withPeriod } from "../logic/periods";
 import { PeriodChoice } from "../parts/PeriodChoice";
+import { FilterHelp } from "./FilterHelp";
 import { RangeDialog } from "./RangeDialog";
 import { Views } from "./Views";
 
@@ -21,6 +22,7 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
   const [text, setText] = useState(q);
   useEffect(() => setText(q), [q]);
   const [range, setRange] = useState<PeriodField>();
+  const field = useRef<HTMLInputElement>(null);
   const known = useQuery(names(hub)).data?.orchestrations ?? [];
   const submit = (event: FormEvent) => {
     event.preventDefault();
@@ -30,6 +32,7 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
     <form className="line" role="search" onSubmit={submit}>
       <div className="filter">
         <input
+          ref={field}
           type="search"
           data-search
           aria-label="Filter"
@@ -41,6 +44,13 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
         />
         <kbd aria-hidden="true">/</kbd>
       </div>
+      <FilterHelp
+        add={(example) => {
+          setText(withTerms(text, example));
+          // The menu gives the focus back to its button when it closes.
+          setTimeout(() => field.current?.focus(), 50);
+        }}
+      />
       <Views search={search} show={show} />
       <select
         className="choice"
@@ -70,7 +80,8 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
       <label className="check">
         <input
           type="checkbox"
-          checked={children === true}
+          checked={children === true || includesChildren(q)}
+          disabled={includesChildren(q)}
           onChange={(event) => show({ children: event.target.checked ? true : undefined } as ListSearch)}
         />
         Sub-orchestrations

@@ -1,10 +1,11 @@
 /** Shown in place of an empty list, with the next steps. */
 import { useQuery } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import { useState } from "react";
-import { connect, workers } from "../api/queries";
+import { connect, hubs, workers } from "../api/queries";
 import { Examples } from "../connect/Examples";
 import type { ListSearch } from "../logic/address";
-import { fieldOf, term, unquoted, words } from "../logic/filter";
+import { ANY_ATTENTION, fieldOf, includesChildren, term, unquoted, words } from "../logic/filter";
 import { plural } from "../logic/numbers";
 import { Button } from "../parts/Button";
 
@@ -21,17 +22,19 @@ interface Props {
 
 export function NothingHere({ hub, q, filtered, withChildren, onlyEnded, show }: Props) {
   if (!filtered) return <FirstSteps hub={hub} />;
-  const id = words(q).find((word) => fieldOf(word) === undefined);
+  const id = words(q).find((word) => fieldOf(word) === undefined && !word.startsWith("-"));
   return (
     <div className="empty stack">
-      <h2>No orchestration matches</h2>
+      <h2>{q === ANY_ATTENTION ? "No orchestration needs attention" : "No orchestration matches"}</h2>
       <div className="line">
         <Button onClick={() => show({ q: "" })}>Clear the filter</Button>
         {id !== undefined && (
           <Button onClick={() => show({ q: inErrors(q, id) })}>Search for “{unquoted(id)}” in errors</Button>
         )}
         {onlyEnded && <Button onClick={() => show({ sort: "-created" })}>Include those that still run</Button>}
-        {!withChildren && <Button onClick={() => show({ children: true })}>Search sub-orchestrations too</Button>}
+        {!withChildren && !includesChildren(q) && (
+          <Button onClick={() => show({ children: true })}>Search sub-orchestrations too</Button>
+        )}
       </div>
     </div>
   );
@@ -47,6 +50,7 @@ function inErrors(q: string, id: string): string {
 export function FirstSteps({ hub }: { hub: string }) {
   const program = useQuery(connect(hub)).data;
   const connected = useQuery(workers(hub)).data?.items.length ?? 0;
+  const other = useQuery(hubs).data?.items.find(({ name, counts }) => name !== hub && counts?.total);
   const [language, choose] = useState<string>();
   return (
     <div className="empty stack connect">
@@ -57,6 +61,15 @@ export function FirstSteps({ hub }: { hub: string }) {
             ? `${plural(connected, "worker")} connected. Start an orchestration here or from your program.`
             : "Use this connection string in a program with a Durable Task SDK. Its orchestrations appear here immediately."}
         </p>
+        {other && (
+          <p className="soft">
+            There are orchestrations in the task hub{" "}
+            <Link to="/hubs/$hub/orchestrations" params={{ hub: other.name }}>
+              {other.name}
+            </Link>
+            .
+          </p>
+        )}
       </div>
       {program && <Examples program={program} language={language} choose={choose} />}
     </div>

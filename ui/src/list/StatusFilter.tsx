@@ -2,9 +2,9 @@
  * Number of matching orchestrations by status. A click filters by the status. The numbers ignore the status in the
  * filter, so that each of them is the length of the list after a click.
  */
-import type { Breakdown } from "../api/types";
+import type { Breakdown, Status } from "../api/types";
 import type { ListSearch } from "../logic/address";
-import { statusesOf, withField, withStatus } from "../logic/filter";
+import { includesChildren, statusesOf, withField, withStatus } from "../logic/filter";
 import { compact, count } from "../logic/numbers";
 import { STATUSES, StatusSign } from "../parts/Status";
 import { Time } from "../parts/Time";
@@ -19,20 +19,26 @@ interface Props {
   show: Show;
 }
 
+const ENDED: Status[] = ["Completed", "Failed", "Terminated", "Canceled"];
+
 export function StatusFilter({ search, numbers, isOld, show }: Props) {
   const { q = "" } = search;
   const chosen = statusesOf(q);
   const causes = numbers?.causes.length ?? 0;
+  // An order by the end leaves out those that have not ended, but the numbers include them.
+  const choose = (next: string) =>
+    show({ q: next, ...(search.sort?.endsWith("ended") && { sort: undefined }) } as ListSearch);
+  const statuses = numbers?.byStatus.Canceled ? [...STATUSES, "Canceled" as const] : STATUSES;
   const figure = (many: number | undefined) => (
     <b>{many === undefined ? "–" : `${compact(many)}${numbers?.complete === false ? "+" : ""}`}</b>
   );
   return (
     <div className="statuses">
       <div role="group" aria-label="Status">
-        <button type="button" aria-pressed={chosen.length === 0} onClick={() => show({ q: withField(q, "status") })}>
+        <button type="button" aria-pressed={chosen.length === 0} onClick={() => choose(withField(q, "status"))}>
           All {figure(numbers?.total)}
         </button>
-        {STATUSES.map((status) => {
+        {statuses.map((status) => {
           const many = numbers && (numbers.byStatus[status] ?? 0);
           return (
             <button
@@ -40,7 +46,11 @@ export function StatusFilter({ search, numbers, isOld, show }: Props) {
               type="button"
               aria-pressed={chosen.includes(status.toLowerCase())}
               title={many === undefined ? undefined : count(many)}
-              onClick={() => show({ q: withStatus(q, status) })}
+              onClick={() =>
+                ENDED.includes(status) && !chosen.includes(status.toLowerCase())
+                  ? show({ q: withStatus(q, status) })
+                  : choose(withStatus(q, status))
+              }
             >
               <span className={`status ${many ? status.toLowerCase() : "faint"}`}>
                 <StatusSign status={status} />
@@ -67,7 +77,7 @@ export function StatusFilter({ search, numbers, isOld, show }: Props) {
           Not up to date: counted <Time at={numbers.asOf} />
         </span>
       )}
-      {numbers && <LeftOut numbers={numbers} isWhole={search.children === true} />}
+      {numbers && <LeftOut numbers={numbers} isWhole={search.children === true || includesChildren(q)} />}
     </div>
   );
 }

@@ -5,12 +5,12 @@ import type { OrchestrationRow, Order } from "../api/types";
 import { readable } from "../logic/json";
 import { prefer, usePreference } from "../logic/preferences";
 import type { Column } from "../parts/DataTable";
-import { Status } from "../parts/Status";
+import { RowStatus } from "../parts/Status";
 import { Lasted, Time } from "../parts/Time";
 
 const OPTIONAL = [
   ["name", "Name"],
-  ["latest", "Cause or custom status"],
+  ["latest", "Problem or custom status"],
   ["version", "Version"],
   ["tags", "Tags"],
   ["updated", "Updated"],
@@ -55,7 +55,7 @@ export function listColumns({ hub, ids, picked, setPicked, order, setOrder }: Co
         />
       ),
     },
-    { id: "status", title: "Status", name: "", cell: (row) => <Status status={row.status} /> },
+    { id: "status", title: "Status", name: "", cell: (row) => <RowStatus row={row} /> },
     {
       id: "id",
       title: "Instance",
@@ -73,7 +73,7 @@ export function listColumns({ hub, ids, picked, setPicked, order, setOrder }: Co
       ),
     },
     { id: "name", title: "Name", name: "", cell: (row) => <span title={row.name}>{row.name}</span> },
-    { id: "latest", title: "Cause or custom status", name: "", wide: true, cell: (row) => <Latest row={row} /> },
+    { id: "latest", title: "Problem or custom status", name: "", wide: true, cell: (row) => <Latest row={row} /> },
     { id: "version", title: "Version", cell: (row) => row.version },
     { id: "tags", title: "Tags", className: "tags", cell: (row) => <Tags tags={row.tags} /> },
     { ...sorted("created", "Created", order, setOrder), cell: (row) => <Time at={row.createdAt} /> },
@@ -111,9 +111,15 @@ function sorted(id: "created" | "ended", name: string, order: Order, setOrder: (
   } as const;
 }
 
-/** The cause of a failure, else the custom status. */
+/** The reason for attention or the cause of a failure, else the custom status. */
 export function Latest({ row }: { row: OrchestrationRow }) {
   const { failure, cause = failure, customStatus = "" } = row;
+  if (row.attention)
+    return (
+      <span className="stuck" title={row.attention.text}>
+        {row.attention.text}
+      </span>
+    );
   if (cause)
     return (
       <span className="failed" title={failure && failure !== cause ? `${cause}\n${failure}` : cause}>

@@ -2,7 +2,7 @@
  * Query parameters of the page's URL: plain names and values, so that users can read, edit and share them.
  * All values are text. Each page reads its own parameters and ignores others.
  */
-import type { Order } from "../api/types";
+import type { ActionName, Order } from "../api/types";
 import { PERIODS } from "./periods";
 
 export function parseSearch(text: string): Record<string, string> {
@@ -53,13 +53,18 @@ export interface InstanceSearch {
   tab?: Exclude<Tab, "timeline">;
   /** Index of the history event whose details are open. */
   event?: number;
+  /** Opens the dialog of an action. */
+  action?: ActionName;
 }
+
+const ACTIONS: ActionName[] = ["raiseEvent", "suspend", "resume", "terminate", "rewind", "restart", "purge"];
 
 export function instanceSearch(raw: Record<string, unknown>): InstanceSearch {
   const event = raw.event === undefined ? NaN : Number(raw.event);
   return {
     ...(raw.tab === "history" || raw.tab === "children" ? { tab: raw.tab } : {}),
     ...(Number.isInteger(event) && event >= 0 ? { event } : {}),
+    ...(ACTIONS.includes(raw.action as ActionName) ? { action: raw.action as ActionName } : {}),
   };
 }
 

@@ -1,4 +1,4 @@
-/** Splits the time of one attempt at a work item into the time in the queue and the execution at a worker. */
+/** Splits the time of one attempt at a work item into the time in the queue and the time at a worker, whose SDK has its own queue. */
 import type { HistoryEvent, Time } from "../api/types";
 import { duration } from "./time";
 
@@ -23,6 +23,6 @@ export function split(scheduled: number, started: number | undefined, ended: num
 }
 
 export function inWords({ total, queued, ran }: Attempt): string {
-  if (queued === undefined || ran === undefined) return `${duration(total)} queued or running`;
-  return `${duration(queued)} queued, ${duration(ran)} running`;
+  if (queued === undefined || ran === undefined) return `${duration(total)} queued or at the worker`;
+  return `${duration(queued)} queued, ${duration(ran)} at the worker`;
 }

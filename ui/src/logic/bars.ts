@@ -16,6 +16,8 @@ export interface Bar {
   start: number;
   /** Time at which a worker got the work item, if known. Before that, it was queued. */
   handed?: number;
+  /** Latest time at which the worker can have got the work item, if a new leader does not know `handed`. */
+  heldSince?: number;
   /** End of the work; absent while it is pending. */
   end?: number;
   /** Time at which a pending timer fires. */
@@ -189,7 +191,6 @@ export function withPending({ all, open }: Past, pending: Pending | undefined): 
   for (const item of pending.items) {
     if (item.kind === "turn") {
       const start = Date.parse(item.since ?? pending.asOf);
-      const handed = item.state === "at-worker" ? { handed: start } : {};
       shown.push({
         index: -1,
         kind: "turn",
@@ -198,16 +199,21 @@ export function withPending({ all, open }: Past, pending: Pending | undefined): 
         start,
         attempt: item.attempt ?? 1,
         live: item,
-        ...handed,
+        ...leased(item, start),
       });
       continue;
     }
     const place = open.get(`${OPEN_KEYS[item.kind]} ${item.taskId}`);
     if (place === undefined) continue;
     const bar: Bar = { ...all[place]!, live: item };
-    if (item.state === "at-worker" && item.since) bar.handed = Date.parse(item.since);
+    if (item.since) Object.assign(bar, leased(item, Date.parse(item.since)));
     if (item.until && bar.kind === "timer") bar.until = Date.parse(item.until);
     shown[place] = bar;
   }
   return shown;
+}
+
+function leased({ state, takenOver }: PendingItem, since: number): Pick<Bar, "handed" | "heldSince"> {
+  if (state !== "at-worker") return {};
+  return takenOver ? { heldSince: since } : { handed: since };
 }

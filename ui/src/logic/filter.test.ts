@@ -1,5 +1,15 @@
 import { expect, test } from "vitest";
-import { beginning, statusesOf, term, withField, without, withStatus, withTerms } from "./filter";
+import {
+  beginning,
+  includesChildren,
+  shownBy,
+  statusesOf,
+  term,
+  withField,
+  without,
+  withStatus,
+  withTerms,
+} from "./filter";
 
 test("values with special characters are quoted", () => {
   expect(term("name", "OrderFlow")).toBe("name:OrderFlow");
@@ -36,4 +46,19 @@ test("texts in quotes are no terms", () => {
 test("a term is added once", () => {
   expect(withTerms("a", 'error:"card declined"')).toBe('a error:"card declined"');
   expect(withTerms('a error:"card declined"', 'error:"card declined"')).toBe('a error:"card declined"');
+});
+
+test("a negated term stays when its field is set", () => {
+  expect(withStatus("-status:completed", "Failed")).toBe("-status:completed status:failed");
+});
+
+test("some terms include sub-orchestrations", () => {
+  expect(["attention:any", "root:false", "parent:a"].map(includesChildren)).toEqual([true, true, true]);
+  expect(["-attention:any", "root:true", "name:a"].map(includesChildren)).toEqual([false, false, false]);
+});
+
+test("a list in the order of the ends stands only for those that have ended", () => {
+  expect(shownBy("name:A", "-ended")).toBe("name:A -status:pending,running,suspended");
+  expect(shownBy("ended:today", "-ended")).toBe("ended:today");
+  expect(shownBy("name:A", "-created")).toBe("name:A");
 });

@@ -1,14 +1,14 @@
 /** Reads and writes filter texts, such as `status:failed name:Order* created>-1h`. The server parses them. */
-import type { Term } from "../api/types";
+import type { Order, Term } from "../api/types";
 
 /** Splits a filter text at spaces outside of quotes. */
 export function words(q: string): string[] {
   return q.match(/(?:[^\s"]|"(?:[^"\\]|\\.)*"|")+/gs) ?? [];
 }
 
-/** Returns the field of a word in lower case, such as `status`; undefined for the beginning of an id. */
+/** Returns the field of a word in lower case, such as `status` or `-status`; undefined for the beginning of an id. */
 export function fieldOf(word: string): string | undefined {
-  return /^(\w+)[:=<>]/.exec(word)?.[1]!.toLowerCase();
+  return /^(-?\w+)[:=<>]/.exec(word)?.[1]!.toLowerCase();
 }
 
 /** Returns a term for an exact value, quoted if necessary. */
@@ -57,4 +57,24 @@ export function withStatus(q: string, status: string): string {
   const current = statusesOf(q);
   const isSame = current.length === 1 && current[0] === status.toLowerCase();
   return withField(q, "status", isSame ? "" : `status:${status.toLowerCase()}`);
+}
+
+/** The terms for all instances that need attention, and for those that have not ended. */
+export const ANY_ATTENTION = "attention:any";
+export const NOT_ENDED = "status:pending,running,suspended";
+
+/** Whether a filter text selects instances that need attention. */
+export function hasAttention(q: string): boolean {
+  return words(q).some((word) => fieldOf(word) === "attention");
+}
+
+/** Whether a filter text finds sub-orchestrations, also if the request asks to leave them out. */
+export function includesChildren(q: string): boolean {
+  return hasAttention(q) || words(q).some((word) => /^(parent[:=]|root[:=](false|no)$)/i.test(word));
+}
+
+/** Returns the filter for the rows of a list. An order by the end leaves out those that have not ended. */
+export function shownBy(q: string, order: Order | undefined): string {
+  const isNarrower = order?.endsWith("ended") && !words(q).some((word) => fieldOf(word) === "ended");
+  return isNarrower ? withTerms(q, `-${NOT_ENDED}`) : q;
 }

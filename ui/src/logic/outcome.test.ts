@@ -38,5 +38,5 @@ test("instances that failed again or still run are named", () => {
 
 test("a job without changes does not claim any", () => {
   expect(text({ changed: 0, followed: 0 })).toBe("Nothing was changed.");
-  expect(text({ changed: 0, followed: 0 }, { ...ended, state: "running" })).toBe("Nothing has changed yet.");
+  expect(text({ changed: 0, followed: 0 }, { ...ended, state: "running" })).toBe("No outcome is known yet.");
 });

@@ -17,10 +17,13 @@ const ENDS: [status: Status, verb: string][] = [
   ["Suspended", "suspended"],
 ];
 
-export function outcomeText({ state, action }: Pick<Batch, "state" | "action">, outcome: BatchOutcome): OutcomeText {
+export function outcomeText(
+  { state, action }: Pick<Batch, "state" | "action">,
+  outcome: Omit<BatchOutcome, "items">,
+): OutcomeText {
   const { changed, followed, byStatus, gone } = outcome;
   if (changed === 0)
-    return { text: state === "running" ? "Nothing has changed yet." : "Nothing was changed.", tone: "" };
+    return { text: state === "running" ? "No outcome is known yet." : "Nothing was changed.", tone: "" };
   const completed = byStatus.Completed ?? 0;
   if (completed === changed && state !== "running")
     return { text: changed === 1 ? "It has completed." : `All ${count(changed)} have completed.`, tone: "ok" };

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { hasDates, minutesOf, periodOf, rangeOf, withPeriod, withRange } from "./periods";
+import { endedIn, hasDates, minutesOf, periodOf, rangeOf, withPeriod, withRange } from "./periods";
 
 test("a period replaces the previous one of the same field", () => {
   const q = withPeriod("name:A created>-1h ended:today", "ended", "-24h");
@@ -40,4 +40,15 @@ test("only dates depend on the time zone", () => {
 test("today is as long as the day so far", () => {
   expect(minutesOf("today", Date.UTC(2026, 11, 24, 3, 7), "utc")).toBe(187);
   expect(minutesOf("-7d", 0, "utc")).toBe(10_080);
+});
+
+test("local times and negated dates need the time zone", () => {
+  for (const q of ["ended>23:00", "created>2026-12-25T23:00", "-ended:today"]) expect(hasDates(q)).toBe(true);
+  for (const q of ["ended>-1h", "created>2026-12-25T23:00:00Z", "duration>10s"]) expect(hasDates(q)).toBe(false);
+});
+
+test("the link of an overview has the period that was counted", () => {
+  const asOf = "2026-12-25T10:00:37.5Z";
+  expect(endedIn({ period: "-1h", minutes: 60, asOf })).toBe("ended>-1h");
+  expect(endedIn({ period: "today", minutes: 600, asOf })).toBe("ended>=2026-12-25T00:00:37Z");
 });

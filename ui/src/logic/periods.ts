@@ -1,6 +1,7 @@
 /** Periods in which orchestrations were created or ended: the choices of the pages, and their terms in filter texts. */
 import type { Term } from "../api/types";
-import { fieldOf, withField, words } from "./filter";
+import { causeLabel } from "./causes";
+import { fieldOf, unquoted, withField, words } from "./filter";
 import { absolute, offset, timeOfField, type TimeStyle } from "./time";
 
 export type PeriodField = "created" | "ended";
@@ -68,10 +69,10 @@ export function periodOf(q: string, field: PeriodField): Period | undefined {
   return { id: "", title };
 }
 
-/** Returns the label of a term from the server, but describes periods as in their menu. */
+/** Returns the label of a term from the server, but describes periods as in their menu, and causes by their text. */
 export function labelOf({ field, text, label }: Term): string {
   const period = field === "created" || field === "ended" ? periodOf(text, field) : undefined;
-  return period ? `${field} ${period.title}` : label;
+  return period ? `${field} ${period.title}` : (causeLabel(text) ?? label);
 }
 
 /** Formats `2026-12-23T22:00:00+01:00` as `2026-12-23 22:00`, and `-90m` as `90m ago`. */
@@ -102,9 +103,12 @@ export function rangeOf(q: string, field: PeriodField, style: TimeStyle): { from
   return { from: value(from), to: value(to) };
 }
 
-/** Whether the meaning of a filter text depends on the time zone, as with dates and `today`. */
+/** Whether the meaning of a filter text depends on the time zone, as with dates, local times and `today`. */
 export function hasDates(q: string): boolean {
-  return words(q).some((word) => /^(created|ended)([:=]|[<>]=?)(\d{4}-\d\d-\d\d$|today$|yesterday$)/i.test(word));
+  return words(q).some((word) => {
+    const value = /^-?(?:created|ended)(?:[:=]|[<>]=?)(.+)/i.exec(unquoted(word))?.[1];
+    return value !== undefined && !/^-|\d(Z|[+-]\d\d:\d\d)$/i.test(value);
+  });
 }
 
 /** Returns the length of a period up to now in minutes. */
@@ -112,4 +116,10 @@ export function minutesOf(id: string, now: number, style: TimeStyle): number {
   if (id !== "today") return agoInMinutes(id) ?? 15;
   const [, hours, minutes] = / (\d\d):(\d\d)/.exec(absolute(now, style))!;
   return Math.max(1, Number(hours) * 60 + Number(minutes));
+}
+
+/** Returns the term for the instances that an overview has counted. It counts whole minutes, also for today. */
+export function endedIn({ period, minutes, asOf }: { period: string; minutes: number; asOf: string }): string {
+  if (period !== "today") return termOf("ended", period);
+  return `ended>=${new Date(Date.parse(asOf) - minutes * 60_000).toISOString().replace(/\.\d+/, "")}`;
 }

@@ -6,6 +6,7 @@ import type { SavedView } from "./views";
 interface Preferences {
   theme: "system" | "light" | "dark";
   time: TimeStyle;
+  /** The task hub that was shown last; empty at the first visit. */
   hub: string;
   /** Hidden columns of the list. */
   hidden: string[];
@@ -17,7 +18,7 @@ interface Preferences {
 const DEFAULTS: Preferences = {
   theme: "system",
   time: "relative",
-  hub: "default",
+  hub: "",
   hidden: ["version", "updated"],
   live: true,
   views: [],
@@ -54,10 +55,6 @@ export function prefer<K extends keyof Preferences>(key: K, value: Preferences[K
 
 export function usePreference<K extends keyof Preferences>(key: K): Preferences[K] {
   return useSyncExternalStore(subscribe, () => read(key));
-}
-
-export function preferredHub(): string {
-  return read("hub");
 }
 
 function subscribe(listener: () => void): () => void {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { absolute, duration, exact, interval, relative } from "./time";
+import { absolute, duration, exact, interval, relative, tickLabels } from "./time";
 
 test.each([
   [-5, "<1 ms"],
@@ -37,4 +37,9 @@ test("an interval has the longest unit that fits evenly", () => {
   expect(interval(300)).toBe("every 5 minutes");
   expect(interval(90)).toBe("every 90 seconds");
   expect(interval(0.5)).toBe("every 0.5 seconds");
+});
+
+test("the labels of an axis differ also within a minute", () => {
+  expect(tickLabels([0, 15_000, 30_000], "utc")).toEqual(["00:00:00", "00:00:15", "00:00:30"]);
+  expect(tickLabels([0, 60_000], "utc")).toEqual(["00:00", "00:01"]);
 });

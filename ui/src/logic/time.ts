@@ -86,3 +86,9 @@ export function interval(seconds: number): string {
   }
   return `every ${seconds} seconds`;
 }
+
+/** Formats the ticks of a time axis, with seconds unless all are whole minutes. */
+export function tickLabels(times: number[], style: TimeStyle): string[] {
+  const end = times.every((time) => time % MINUTE === 0) ? 16 : 19;
+  return times.map((time) => absolute(time, style).slice(11, end));
+}

@@ -35,6 +35,7 @@ export function BatchesPage() {
                 <li key={batch.id}>
                   <BatchItem
                     batch={batch}
+                    withOutcome
                     title={
                       <h2>
                         <Link to="/hubs/$hub/batches/$id" params={{ hub, id: batch.id }} data-row>

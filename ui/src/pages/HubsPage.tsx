@@ -5,6 +5,7 @@ import { useMemo, useState } from "react";
 import { change, path } from "../api/client";
 import { hubs } from "../api/queries";
 import type { Hub } from "../api/types";
+import { countColumn } from "../list/hubColumns";
 import { command } from "../logic/cli";
 import { count } from "../logic/numbers";
 import { ChangeButton } from "../parts/Button";
@@ -43,6 +44,7 @@ export function HubsPage() {
         {({ items, dynamic }) => (
           <section className="stack">
             <DataTable label="Task hubs" columns={columns} rows={items} rowKey={(hub) => hub.name} />
+            <p className="soft">The numbers include sub-orchestrations.</p>
             {dynamic && <p className="soft">A task hub is created when a program first uses its name.</p>}
           </section>
         )}
@@ -79,9 +81,9 @@ function hubColumns(onDelete: (hub: Hub) => void, onPause: (pausing: Pausing) =>
       value: (hub) => (hub.pause ? 1 : 0),
       cell: (hub) => <PauseState pause={hub.pause} />,
     },
-    figure("total", "Instances", (hub) => hub.counts?.total ?? 0),
-    figure("running", "Running", (hub) => hub.counts?.byStatus.Running ?? 0),
-    figure("failed", "Failed", (hub) => hub.counts?.byStatus.Failed ?? 0),
+    countColumn(),
+    countColumn("Running"),
+    countColumn("Failed"),
     figure("queued", "Queued", (hub) => hub.queued),
     figure("workers", "Workers", (hub) => hub.workers),
     {

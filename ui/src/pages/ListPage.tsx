@@ -4,8 +4,9 @@ import { getRouteApi } from "@tanstack/react-router";
 import { useCallback, useEffect, useMemo, useState } from "react";
 import { ApiError } from "../api/client";
 import { useLive } from "../api/live";
-import { breakdown, LIST_AGE, orchestrations } from "../api/queries";
+import { attention, breakdown, every, LATER, LIST_AGE, orchestrations, SOON } from "../api/queries";
 import type { Orchestrations } from "../api/types";
+import { AttentionGroups, attentionText } from "../list/Attention";
 import { BulkBar } from "../list/BulkBar";
 import { Causes } from "../list/Causes";
 import { ColumnChoice, listColumns } from "../list/columns";
@@ -16,7 +17,8 @@ import { StartDialog } from "../list/StartDialog";
 import { StatusFilter } from "../list/StatusFilter";
 import { Terms } from "../list/Terms";
 import type { ListSearch } from "../logic/address";
-import { withField, withTerms } from "../logic/filter";
+import { ANY_ATTENTION, hasAttention, shownBy, withField, withTerms } from "../logic/filter";
+import { compact } from "../logic/numbers";
 import { prefer, usePreference } from "../logic/preferences";
 import { ChangeButton, Hint } from "../parts/Button";
 import { DataTable } from "../parts/DataTable";
@@ -31,9 +33,14 @@ export function ListPage() {
   const navigate = route.useNavigate();
   const { q = "", children, sort, cursor, group } = search;
   const zone = useZone(q);
+  const isAttention = hasAttention(q);
+  const isLive = usePreference("live") && cursor === undefined;
+  const stuck = useQuery(attention(hub)).data;
   const query = useQuery({
     ...orchestrations(hub, { q, root: !children, zone, sort, ...(cursor && { cursor }) }),
     enabled: group === undefined,
+    // An instance begins to need attention without a live event.
+    refetchInterval: isLive && every(isAttention ? SOON : LATER),
   });
   const numbers = useQuery(breakdown(hub, { q: withField(q, "status"), root: !children, zone }));
   const problem = trouble(numbers);
@@ -53,6 +60,17 @@ export function ListPage() {
     <>
       <header>
         <h1>Orchestrations</h1>
+        <button
+          type="button"
+          className={`needs ${stuck?.total ? "some" : ""}`}
+          title="In the whole task hub, with sub-orchestrations"
+          aria-pressed={isAttention}
+          onClick={() =>
+            void navigate({ search: isAttention ? { q: withField(q, "attention") } : { q: ANY_ATTENTION } })
+          }
+        >
+          Needs attention <b>{stuck ? `${compact(stuck.total)}${stuck.complete ? "" : "+"}` : "–"}</b>
+        </button>
         <span className="grow" />
         {live}
         <ColumnChoice />
@@ -60,6 +78,15 @@ export function ListPage() {
           Start…
         </ChangeButton>
       </header>
+      {isAttention && stuck && stuck.total > 0 && (
+        <section className="reasons">
+          <div className="section-head">
+            <h2>{attentionText(stuck)}</h2>
+            <span className="soft">In the whole task hub, with sub-orchestrations</span>
+          </div>
+          <AttentionGroups attention={stuck} hub={hub} q={q} />
+        </section>
+      )}
       <Filter hub={hub} search={search} show={show} />
       <StatusFilter search={search} numbers={numbers.data} isOld={isOld} show={show} />
       {group === "cause" ? (
@@ -71,7 +98,13 @@ export function ListPage() {
                 hub={hub}
                 numbers={data}
                 narrow={(cause) =>
-                  show({ q: withTerms(withField(q, "status"), cause.q), group: undefined } as ListSearch)
+                  show({ q: withField(withField(q, "status"), "cause", cause.q), group: undefined } as ListSearch)
+                }
+                exclude={(cause) =>
+                  show({
+                    q: withTerms(withField(q, "status", "status:failed"), `-${cause.q}`),
+                    group: undefined,
+                  } as ListSearch)
                 }
               />
             </>
@@ -79,7 +112,17 @@ export function ListPage() {
         </Loaded>
       ) : (
         <Loaded query={query}>
-          {(page) => <List key={`${hub} ${q}`} hub={hub} page={page} search={search} zone={zone} show={show} />}
+          {(page) => (
+            <List
+              key={`${hub} ${q}`}
+              hub={hub}
+              page={page}
+              isPrevious={query.isPlaceholderData}
+              search={search}
+              zone={zone}
+              show={show}
+            />
+          )}
         </Loaded>
       )}
       {search.start && (
@@ -96,12 +139,14 @@ export function ListPage() {
 interface ListProps {
   hub: string;
   page: Orchestrations;
+  /** Whether `page` is still that of the previous filter. */
+  isPrevious: boolean;
   search: ListSearch;
   zone: string | undefined;
   show: Show;
 }
 
-function List({ hub, page, search, zone, show }: ListProps) {
+function List({ hub, page, isPrevious, search, zone, show }: ListProps) {
   const [picked, setPicked] = useState<ReadonlySet<string>>(new Set());
   const hidden = usePreference("hidden");
   const { q = "", sort, children } = search;
@@ -139,10 +184,11 @@ function List({ hub, page, search, zone, show }: ListProps) {
       <Pager page={page} order={order} search={search} show={show} />
       <BulkBar
         hub={hub}
-        q={q}
+        q={shownBy(q, order)}
+        asOf={isPrevious ? undefined : page.asOf}
         root={!children}
         zone={zone}
-        allFailed={page.items.length > 0 && page.items.every((row) => row.status === "Failed")}
+        rows={page.items}
         picked={picked}
         clear={() => setPicked(new Set())}
       />

@@ -1,18 +1,24 @@
-/** The overview of all task hubs: problems, throughput, latency, failures and the oldest queued work item. */
+/** The overview of all task hubs: problems, instances that need attention, throughput, latency, failures and names. */
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useMemo } from "react";
 import { overview } from "../api/queries";
 import type { Cause, FailingName, HubSummary, Overview } from "../api/types";
+import { AttentionGroups, attentionText } from "../list/Attention";
 import { causeColumns } from "../list/Causes";
+import { countColumn } from "../list/hubColumns";
 import { FirstSteps } from "../list/NothingHere";
 import { overviewSearch, RECENT } from "../logic/address";
 import { serverNow } from "../logic/clock";
-import { compact, latency } from "../logic/numbers";
-import { minutesOf, withPeriod } from "../logic/periods";
+import { ANY_ATTENTION } from "../logic/filter";
+import { compact, count, latency } from "../logic/numbers";
+import { endedIn, minutesOf } from "../logic/periods";
 import { usePreference } from "../logic/preferences";
 import { absolute, type TimeStyle } from "../logic/time";
+import { Names } from "../overview/Names";
+import { Operation } from "../overview/Operation";
 import { Chart, type Line } from "../parts/Chart";
+import { ListLink } from "../parts/Count";
 import { type Column, DataTable } from "../parts/DataTable";
 import { Loaded } from "../parts/ErrorNote";
 import { Figure } from "../parts/Figure";
@@ -42,9 +48,7 @@ export function OverviewPage() {
         />
       </header>
       <Loaded query={query}>
-        {(data) =>
-          isNew(data) ? <FirstSteps hub={data.hubs[0]?.name ?? home} /> : <Figures data={data} period={period} />
-        }
+        {(data) => (isNew(data) ? <FirstSteps hub={data.hubs[0]?.name ?? home} /> : <Figures data={data} />)}
       </Loaded>
     </>
   );
@@ -62,7 +66,12 @@ function isNew({ hubs, series, now }: Overview): boolean {
 /** Number of steps from which on a chart shows something. */
 const STEPS_MIN = 3;
 
-function Figures({ data, period }: { data: Overview; period: string }) {
+/** Number of failed instances of a task hub after which the server stops counting causes. */
+const CAUSES_COUNTED = 2_000;
+
+function Figures({ data }: { data: Overview & { period: string; minutes: number } }) {
+  const hidden = data.hubs.filter(({ counts }) => counts?.total !== 0).length > 1 ? [] : ["hub"];
+  const mayBeCut = data.hubs.some(({ counts }) => (counts?.byStatus.Failed ?? 0) > CAUSES_COUNTED);
   const { oldest, failing, causes = [] } = data;
   const style = usePreference("time");
   const since = data.knownSince === undefined ? undefined : Date.parse(data.knownSince);
@@ -74,6 +83,7 @@ function Figures({ data, period }: { data: Overview; period: string }) {
   return (
     <>
       <Findings findings={data.health.findings} />
+      <NeedsAttention data={data} />
       {oldest && (
         <p className="oldest">
           <span className="soft">Longest in queue</span>{" "}
@@ -114,6 +124,7 @@ function Figures({ data, period }: { data: Overview; period: string }) {
           <h2>Top failures</h2>
           <span className="soft">
             Causes of the orchestrations that failed in this period, without sub-orchestrations
+            {mayBeCut && `; only the last ${count(CAUSES_COUNTED)} of each task hub are counted`}
           </span>
         </div>
         {causes.length === 0 ? (
@@ -121,25 +132,31 @@ function Figures({ data, period }: { data: Overview; period: string }) {
         ) : (
           <DataTable
             label="Top failures"
-            columns={causeColumns<Cause & { hub: string }>(
-              (row) => row.hub,
-              (row) => (
-                <Link
-                  to="/hubs/$hub/orchestrations"
-                  params={{ hub: row.hub }}
-                  search={{ q: withPeriod(row.q, "ended", period) }}
-                  className="message"
-                  data-row
-                >
-                  {row.cause}
-                </Link>
+            columns={[
+              ...causeColumns<Cause & { hub: string }>(
+                (row) => row.hub,
+                (row) => (
+                  <ListLink
+                    hub={row.hub}
+                    search={{ q: `status:failed ${row.q} ${endedIn(data)}` }}
+                    className="message"
+                    isRow
+                  >
+                    {row.cause}
+                  </ListLink>
+                ),
               ),
-            )}
+              { id: "hub", title: "Task hub", value: (row) => row.hub, cell: (row) => row.hub },
+            ]}
             rows={causes}
-            rowKey={(row) => `${row.hub} ${row.cause}`}
+            rowKey={(row) => `${row.hub} ${row.q}`}
+            hidden={hidden}
           />
         )}
       </section>
+      {data.names && data.names.length > 0 && (
+        <Names names={data.names} since={since === undefined ? undefined : clockOrDate(since, style)} hidden={hidden} />
+      )}
       {failing.length > 0 && (
         <section>
           <div className="section-head">
@@ -150,6 +167,7 @@ function Figures({ data, period }: { data: Overview; period: string }) {
             label="Failed work by name"
             columns={FAILING}
             rows={failing}
+            hidden={hidden}
             rowKey={(row) => `${row.hub} ${row.kind} ${row.name}`}
           />
         </section>
@@ -157,10 +175,38 @@ function Figures({ data, period }: { data: Overview; period: string }) {
       <section>
         <div className="section-head">
           <h2>Task hubs</h2>
+          <span className="soft">All stored instances, with sub-orchestrations</span>
         </div>
         <DataTable label="Task hubs" columns={HUBS} rows={data.hubs} rowKey={(row) => row.name} />
       </section>
+      <Operation hubs={data.hubs.map(({ name }) => name)} />
     </>
+  );
+}
+
+function NeedsAttention({ data: { attention, hubs } }: { data: Overview }) {
+  if (!attention) return <p className="reasons soft">It is not known which orchestrations need attention.</p>;
+  const { groups, total } = attention;
+  const hub = groups[0]?.hub ?? hubs[0]?.name ?? "";
+  const inHub = groups.reduce((sum, group) => sum + ((group.hub ?? hub) === hub ? group.count : 0), 0);
+  const text = attentionText(attention);
+  if (total === 0) return <p className="reasons soft">{text}.</p>;
+  return (
+    <section className="reasons">
+      <div className="section-head">
+        <h2>
+          {inHub === total || hubs.length === 1 ? (
+            <ListLink hub={hub} search={{ q: ANY_ATTENTION }}>
+              {text}
+            </ListLink>
+          ) : (
+            text
+          )}
+        </h2>
+        <span className="soft">Orchestrations and sub-orchestrations that will probably not finish by themselves</span>
+      </div>
+      <AttentionGroups attention={attention} hub={hub} />
+    </section>
   );
 }
 
@@ -194,7 +240,7 @@ function chartsOf(series: Overview["series"]): { title: string; lines: Line[]; f
       lines: [
         line("started", series.started, "--running"),
         line("completed", series.completed, "--completed"),
-        line("failed", series.failed, "--failed", true),
+        line("failed or terminated", series.failed, "--failed", true),
       ],
     },
     {
@@ -208,7 +254,7 @@ function chartsOf(series: Overview["series"]): { title: string; lines: Line[]; f
       lines: [line("p50", series.dispatchP50Ms, "--accent"), line("p99", series.dispatchP99Ms, "--suspended")],
     },
     {
-      title: "Execution time p50, p99",
+      title: "Time at the worker p50, p99",
       format: latency,
       lines: [line("p50", series.turnaroundP50Ms, "--accent"), line("p99", series.turnaroundP99Ms, "--suspended")],
     },
@@ -218,6 +264,7 @@ function chartsOf(series: Overview["series"]): { title: string; lines: Line[]; f
 const FAILING: Column<FailingName>[] = [
   { id: "name", title: "Name", value: (row) => row.name, cell: (row) => <strong>{row.name}</strong> },
   { id: "kind", title: "Kind", value: (row) => row.kind, cell: (row) => <span className="soft">{row.kind}</span> },
+  { id: "hub", title: "Task hub", value: (row) => row.hub, cell: (row) => row.hub },
   { id: "count", title: "Failures", number: true, value: (row) => row.count, cell: (row) => compact(row.count) },
   {
     id: "last",
@@ -256,29 +303,8 @@ const HUBS: Column<HubSummary>[] = [
       </Link>
     ),
   },
-  {
-    id: "running",
-    title: "Running",
-    number: true,
-    value: (row) => row.counts?.byStatus.Running,
-    cell: (row) => <Figure value={row.counts?.byStatus.Running ?? 0} />,
-  },
-  {
-    id: "failed",
-    title: "Failed",
-    number: true,
-    value: (row) => row.counts?.byStatus.Failed,
-    cell: (row) => (
-      <Link
-        to="/hubs/$hub/orchestrations"
-        params={{ hub: row.name }}
-        search={{ q: "status:failed" }}
-        className={row.counts?.byStatus.Failed ? "failed" : "soft"}
-      >
-        {compact(row.counts?.byStatus.Failed ?? 0)}
-      </Link>
-    ),
-  },
+  countColumn("Running"),
+  countColumn("Failed"),
   {
     id: "queued",
     title: "Queued",

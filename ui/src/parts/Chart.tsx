@@ -4,7 +4,7 @@ import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import type { Values } from "../api/types";
 import { usePreference } from "../logic/preferences";
-import { absolute, type TimeStyle } from "../logic/time";
+import { absolute, tickLabels, type TimeStyle } from "../logic/time";
 
 export interface Line {
   label: string;
@@ -23,6 +23,8 @@ interface Props {
 }
 
 const HEIGHT = 132;
+/** Possible distances between the labels of the time axis. */
+const TICK_SECONDS = [1, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 10_800, 21_600];
 
 export function Chart({ title, lines, from, stepSeconds, format }: Props) {
   const box = useRef<HTMLDivElement>(null);
@@ -103,7 +105,8 @@ function options(
   return {
     width: element.clientWidth,
     height: HEIGHT,
-    padding: [8, 4, 0, 0],
+    // On the right, there is room for half of the last label.
+    padding: [8, 26, 0, 0],
     legend: { show: false },
     cursor: { sync: { key: "overview" }, points: { show: false }, drag: { x: false, y: false }, y: false },
     scales: { y: { range: (_, __, max) => [0, Math.max(1, max * 1.1)] } },
@@ -113,7 +116,12 @@ function options(
         grid: { show: false },
         space: 90,
         size: 22,
-        values: (_, times) => times.map((time) => absolute(time * 1_000, style).slice(11, 16)),
+        incrs: TICK_SECONDS,
+        values: (_, times) =>
+          tickLabels(
+            times.map((time) => time * 1_000),
+            style,
+          ),
       },
       {
         ...axis,

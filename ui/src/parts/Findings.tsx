@@ -1,4 +1,5 @@
 /** The problems of the cluster with advice, worst first. */
+import { Advice } from "./Advice";
 import { Prose } from "./Prose";
 import type { Finding } from "../api/types";
 
@@ -12,7 +13,7 @@ export function Findings({ findings }: { findings: Finding[] }) {
             <Prose text={finding.what} />
           </strong>
           <span className="soft">
-            <Prose text={finding.advice} />
+            <Advice text={finding.advice} hub={finding.hub} />
           </span>
         </li>
       ))}

@@ -1,6 +1,6 @@
 /** A status as icon and text. Each icon has its own shape, so the status can be recognized without colours. */
 import type { ReactNode } from "react";
-import type { Status as StatusName } from "../api/types";
+import type { OrchestrationRow, Status as StatusName } from "../api/types";
 
 export const STATUSES: StatusName[] = ["Running", "Pending", "Suspended", "Completed", "Failed", "Terminated"];
 
@@ -32,6 +32,16 @@ export function Status({ status }: { status: StatusName }) {
     <span className={`status ${status.toLowerCase()}`}>
       <StatusSign status={status} />
       {status}
+    </span>
+  );
+}
+
+/** The status of an instance. One that is suspended before its first step stays `Pending`, as the SDKs expect. */
+export function RowStatus({ row: { status, attention } }: { row: Pick<OrchestrationRow, "status" | "attention"> }) {
+  return (
+    <span>
+      <Status status={status} />
+      {status === "Pending" && attention?.reason === "suspended" && <span className="suspended">, suspended</span>}
     </span>
   );
 }

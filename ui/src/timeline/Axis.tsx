@@ -65,7 +65,7 @@ export function Axis({ line, view }: { line: Scale; view: View }) {
       </div>
       <b className="tl-took tl-wait">Queue time</b>
       <b className="tl-took">
-        Execution<span> time</span>
+        At <span>the </span>worker
       </b>
     </div>
   );

@@ -1,4 +1,4 @@
-/** A row of the timeline: name, bar, queue time and execution time. The pale part of the bar is the time in the queue. */
+/** A row of the timeline: name, bar, queue time and time at the worker. The pale part of the bar is the time in the queue. */
 import { memo } from "react";
 import { split } from "../logic/attempts";
 import type { Bar } from "../logic/bars";
@@ -19,7 +19,11 @@ interface Props {
 export const TimelineRow = memo(function TimelineRow({ bar, top, line, view, now, selected, onSelect }: Props) {
   const end = bar.end ?? now;
   const { queued, ran, sum, isUnknown } = timesOf(bar, now);
-  const said = [queued && `queue time ${queued}`, ran && `execution time ${ran}`, sum && sum.join("")];
+  const said = [
+    queued && `queue time ${queued}`,
+    ran && `${ran} at the worker`,
+    sum && sum.join("") + (bar.heldSince === undefined ? "" : " at the worker"),
+  ];
   return (
     <button
       type="button"
@@ -92,13 +96,13 @@ export function isWork({ kind }: Bar): boolean {
 /** Returns the end of the time in the queue; `Infinity` if the work is still queued. */
 export function queuedUntil(bar: Bar): number | undefined {
   if (bar.handed !== undefined) return bar.handed;
-  return bar.state === "open" && isWork(bar) && bar.live ? Infinity : undefined;
+  return bar.state === "open" && isWork(bar) && bar.live && bar.heldSince === undefined ? Infinity : undefined;
 }
 
 interface Times {
   queued?: string;
   ran?: string;
-  /** The whole time with words before and after it, for what has no queue time and execution time. */
+  /** The whole time with words before and after it, for what has no queue time and time at the worker. */
   sum?: [before: string, time: string, after: string];
   /** Whether it is not known when a worker received the work. */
   isUnknown?: true;
@@ -108,10 +112,11 @@ function timesOf(bar: Bar, now: number): Times {
   if (bar.start === bar.end) return {};
   if (bar.kind === "timer" && bar.end === undefined && bar.until !== undefined && bar.until > now)
     return { sum: ["fires ", `in ${oneUnit(bar.until - now)}`, ""] };
+  if (bar.heldSince !== undefined) return { sum: ["at least ", duration(now - bar.heldSince), ""], isUnknown: true };
   const until = queuedUntil(bar);
   const { total, queued, ran } = split(bar.start, until, bar.end ?? now);
   if (queued !== undefined) return { queued: duration(queued), ...(until !== Infinity && { ran: duration(ran!) }) };
-  if (isWork(bar)) return { sum: ["", duration(total), " queued or running"], isUnknown: true };
+  if (isWork(bar)) return { sum: ["", duration(total), " in all"], isUnknown: true };
   const verb = bar.kind === "child" || bar.kind === "entity" ? (bar.end ? "took " : "for ") : "waited ";
   return { sum: [verb, duration(total), ""] };
 }

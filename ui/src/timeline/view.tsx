@@ -71,12 +71,12 @@ export function ViewControls({ view, line, queued, unknown, called }: ControlsPr
         )}
         {(queued || !unknown) && (
           <span>
-            <i className="tl-ran" /> running
+            <i className="tl-ran" /> at the worker
           </span>
         )}
         {unknown && (
           <span>
-            <i className="tl-unknown" /> queued or running
+            <i className="tl-unknown" /> queued or at the worker
           </span>
         )}
         {called && (

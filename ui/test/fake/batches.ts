@@ -15,7 +15,8 @@ const PER_STEP = 25;
 
 function chosen(shop: Shop, request: BatchRequest): OrchestrationRow[] {
   if (request.instanceIds) return request.instanceIds.map((id) => shop.find(id).row);
-  return shop.select(request).rows;
+  const { asOf } = request;
+  return shop.select(request).rows.filter(({ completedAt }) => !asOf || !completedAt || completedAt <= asOf);
 }
 
 /** A job starts only ended instances again. */
@@ -28,6 +29,7 @@ export function plan(shop: Shop, request: BatchRequest): BatchPlan {
   const rows = chosen(shop, request);
   const eligible = rows.filter((row) => permit(row, request.action).allowed).length;
   return {
+    asOf: request.asOf ?? iso(),
     matches: rows.length,
     complete: true,
     eligible,

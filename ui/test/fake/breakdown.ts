@@ -1,6 +1,7 @@
 /** Counts matching instances by status and by cause. */
-import type { Breakdown, Cause } from "../../src/api/types";
+import type { Attention, AttentionGroup, Breakdown, Cause } from "../../src/api/types";
 import { term } from "../../src/logic/filter";
+import { causeId } from "./filter";
 import { iso, type Shop } from "./shop";
 
 const CAUSES_MAX = 50;
@@ -12,7 +13,6 @@ export function breakdown(shop: Shop, selection: { q?: string; zone?: string; ro
   for (const { status, cause, completedAt: at = iso(), name, instanceId } of rows) {
     byStatus[status] = (byStatus[status] ?? 0) + 1;
     if (cause === undefined) continue;
-    const message = cause.slice(cause.indexOf(": ") + 2);
     const known = causes.get(cause);
     if (!known)
       causes.set(cause, {
@@ -22,7 +22,7 @@ export function breakdown(shop: Shop, selection: { q?: string; zone?: string; ro
         first: at,
         last: at,
         instanceId,
-        q: term("error", message),
+        q: term("cause", causeId(cause)),
       });
     else {
       known.count += 1;
@@ -33,4 +33,15 @@ export function breakdown(shop: Shop, selection: { q?: string; zone?: string; ro
   }
   const frequent = [...causes.values()].sort((a, b) => b.count - a.count).slice(0, CAUSES_MAX);
   return { asOf: iso(), total: rows.length, complete: true, byStatus, causes: frequent, terms };
+}
+
+export function attention(shop: Shop, hub?: string): Attention {
+  const { rows } = shop.select({ q: "attention:any" });
+  const groups = new Map<string, AttentionGroup>();
+  for (const { attention: it, instanceId } of rows) {
+    const q = term("attention", `${it!.reason}=${it!.name}`);
+    const remedy = "start a worker that has registered it; `longhaul worker list` shows the connected ones";
+    groups.set(q, { ...it!, ...(hub && { hub }), remedy, instanceId, q, count: (groups.get(q)?.count ?? 0) + 1 });
+  }
+  return { asOf: iso(), total: rows.length, complete: true, groups: [...groups.values()] };
 }

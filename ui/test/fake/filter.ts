@@ -1,4 +1,5 @@
 /** Parses filter texts like the server, as far as the tests need it. */
+import { createHash } from "node:crypto";
 import type { Failure, OrchestrationRow, Term } from "../../src/api/types";
 import { unquoted } from "../../src/logic/filter";
 import { dayOf, startOfDay } from "./zone";
@@ -26,6 +27,10 @@ export function readFilter(text: string, now: number, zone = "UTC"): Filter {
 }
 
 function readTerm(word: string, now: number, zone: string): { term: Term; test: Test } {
+  if (word.startsWith("-")) {
+    const { term, test } = readTerm(word.slice(1), now, zone);
+    return { term: { ...term, text: word, label: `not ${term.label}` }, test: (row, failure) => !test(row, failure) };
+  }
   const time = /^(created|ended)(:|[<>]=?)(.+)$/.exec(word);
   if (time) return readTime(word, time[1] as "created" | "ended", time[2]!, time[3]!, now, zone);
   const split = /^(\w+):(.*)$/.exec(word);
@@ -61,6 +66,14 @@ function readTerm(word: string, now: number, zone: string): { term: Term; test: 
       const wanted = values.join(",").toLowerCase();
       return { term, test: (_, failure) => errorsOf(failure).some((text) => text.toLowerCase().includes(wanted)) };
     }
+    case "cause":
+      return { term, test: (row) => row.cause !== undefined && values.includes(causeId(row.cause)) };
+    case "attention":
+      return {
+        term,
+        test: ({ attention: it }) =>
+          it !== undefined && values.some((value) => ["any", it.reason, `${it.reason}=${it.name}`].includes(value)),
+      };
     case "parent":
       return { term, test: (row) => row.parent === values[0] };
     case "root":
@@ -93,6 +106,10 @@ function readTime(
       return time !== undefined && isMet(Date.parse(time));
     },
   };
+}
+
+export function causeId(cause: string): string {
+  return createHash("sha256").update(cause).digest("hex").slice(0, 12);
 }
 
 /** Returns type and message of a failure and of its causes. */

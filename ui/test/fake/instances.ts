@@ -168,7 +168,15 @@ function showcase(now: number): Instance[] {
       output: payload({ score: 0.71, review: true }),
     }),
     instance("invoices-2026-11", "InvoiceRun", "Running", { month: "2026-11" }, invoice, {
-      row: { version: "2.4" },
+      row: {
+        version: "2.4",
+        attention: {
+          reason: "no-worker",
+          name: "RenderInvoice",
+          text: "no worker accepts RenderInvoice",
+          since: new Date(now - 41 * MINUTE).toISOString(),
+        },
+      },
       why: waiting([
         {
           kind: "not-taken",

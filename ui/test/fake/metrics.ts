@@ -1,6 +1,6 @@
 /** Overview, workers, backlog and cluster of the fake server, with plausible figures that change over time. */
 import type { Backlog, BackupStatus, Cluster, Health, Overview, Values, Workers } from "../../src/api/types";
-import { breakdown } from "./breakdown";
+import { attention, breakdown } from "./breakdown";
 import { generator } from "./instances";
 import { iso, type Shop } from "./shop";
 
@@ -74,7 +74,24 @@ export function overview(shop: Shop, minutes: number): Overview {
     },
     series: { from: iso((last - points) * stepSeconds * 1_000), stepSeconds, ...all },
     ...(minutes > KNOWN_MINUTES && { knownSince: iso(shop.born - KNOWN_MINUTES * 60_000) }),
-    causes: breakdown(shop, { q: `ended>-${minutes}m` }).causes.map((cause) => ({ hub: "default", ...cause })),
+    causes: breakdown(shop, { q: `ended>-${minutes}m`, root: true }).causes.map((cause) => ({
+      hub: "default",
+      ...cause,
+    })),
+    attention: attention(shop, "default"),
+    names: [
+      {
+        hub: "default",
+        name: "OrderFlow",
+        running: 9,
+        completed: 412,
+        failed: 3,
+        terminated: 1,
+        durationP50Ms: 840,
+        durationP99Ms: 95_000,
+      },
+      { hub: "default", running: 2, completed: 0, failed: 0, terminated: 0 },
+    ],
     failing: [
       {
         hub: "default",

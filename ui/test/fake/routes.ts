@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Order } from "../../src/api/types";
 import { CLUSTER } from "./access";
 import { begin, findBatch, outcome, plan } from "./batches";
-import { breakdown } from "./breakdown";
+import { attention, breakdown } from "./breakdown";
 import { compare } from "./comparison";
 import { BadFilter } from "./filter";
 import { backlog, backup, cluster, fakeHealth, hubSummaries, overview, workers } from "./metrics";
@@ -95,6 +95,7 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
   ["GET", LIST, list],
   ["POST", LIST, ({ shop, body }) => new Answer(201, { instanceId: shop.start(body) })],
   ["GET", "hubs/[^/]+/breakdown", ({ shop, query }) => breakdown(shop, selection(query))],
+  ["GET", "hubs/[^/]+/attention", ({ shop }) => attention(shop)],
   ["GET", ONE, ({ shop, request }, hub, id) => shop.one(hub, id, shop.access.session(request))],
   ["GET", `${ONE}/why`, ({ shop }, _hub, id) => why(shop, id)],
   ["GET", `${ONE}/pending`, ({ shop }, _hub, id) => ({ asOf: iso(), items: shop.find(id).pending })],
@@ -336,7 +337,13 @@ function ownHubs({ shop, request }: Call) {
 function ownOverview(call: Call) {
   const all = overview(call.shop, Number(call.query.get("minutes") ?? 15));
   // All work of the shop is in this task hub.
-  const hidden = !call.shop.access.shows(call.request, "default") && { failing: [], causes: [], oldest: undefined };
+  const hidden = !call.shop.access.shows(call.request, "default") && {
+    failing: [],
+    causes: [],
+    names: [],
+    attention: { asOf: iso(), total: 0, complete: true, groups: [] },
+    oldest: undefined,
+  };
   return { ...all, ...hidden, hubs: ownHubs(call) };
 }
 

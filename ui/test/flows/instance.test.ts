@@ -121,17 +121,17 @@ test("shows the chain from an orchestration to the last cause", async () => {
   await close();
 });
 
-test("queue time and execution time are apart, unless the start of an activity is not known", async () => {
+test("queue time and time at the worker are apart, unless the start of an activity is not known", async () => {
   const { page, close } = await visit(world.browser, world.server.url, at("order-48213"));
   await page
-    .getByRole("button", { name: "ReserveStock, attempt 2, finished, queue time 14 ms, execution time 850 ms" })
+    .getByRole("button", { name: "ReserveStock, attempt 2, finished, queue time 14 ms, 850 ms at the worker" })
     .click();
   const details = page.locator(".event-details");
   await details.locator("div", { hasText: /^Queue time14 ms$/ }).waitFor();
-  await details.locator("div", { hasText: /^Execution time850 ms$/ }).waitFor();
+  await details.locator("div", { hasText: /^At the worker850 ms$/ }).waitFor();
   await page.goto(at("ship-17"));
-  await page.getByRole("button", { name: "BookCarrier, finished, 905 ms queued or running" }).click();
-  await details.locator("div", { hasText: /^Queued or running905 ms$/ }).waitFor();
+  await page.getByRole("button", { name: "BookCarrier, finished, 905 ms in all" }).click();
+  await details.locator("div", { hasText: /^Queued or at the worker905 ms$/ }).waitFor();
   await close();
 });
 

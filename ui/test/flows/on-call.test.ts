@@ -42,7 +42,8 @@ test("from “which orders failed yesterday?” to “all 50 have completed”",
   await page.getByRole("row", { name: /^50 ValueError/ }).waitFor();
   await page.getByRole("button", { name: /^ValueError/ }).click();
   await expect.poll(() => rows.count()).toBe(50);
-  expect(new URL(page.url()).searchParams.get("q")).toContain('error:"card declined: the test key is in use"');
+  expect(new URL(page.url()).searchParams.get("q")).toMatch(/ cause:\w+$/);
+  await page.locator(".chip", { hasText: "cause ValueError: card declined" }).waitFor();
 
   // The worker is repaired, except for one order.
   shop.worker = ({ row, input }) =>

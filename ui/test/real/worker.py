@@ -79,6 +79,33 @@ def reminder_flow(ctx: task.OrchestrationContext, count: int):
     yield ctx.wait_for_external_event("Enough")
 
 
+def fail_with(_: task.ActivityContext, message: str) -> None:
+    raise ValueError(message)
+
+
+def planned_flow(ctx: task.OrchestrationContext, plan: dict):
+    """Runs the plan `child` as a sub-orchestration, and then fails with `error`, or waits if `waits` is set."""
+    if "child" in plan:
+        yield ctx.call_sub_orchestrator(planned_flow, input=plan["child"])
+    if "error" in plan:
+        yield ctx.call_activity(fail_with, input=plan["error"])
+    if plan.get("waits"):
+        yield ctx.wait_for_external_event("Approval")
+
+
+def endless_flow(ctx: task.OrchestrationContext, _):
+    policy = task.RetryPolicy(first_retry_interval=timedelta(milliseconds=200), max_number_of_attempts=100_000)
+    yield ctx.call_activity(fail_with, input="the bank is closed", retry_policy=policy)
+
+
+def hang(_: task.ActivityContext, __) -> None:
+    time.sleep(3600)
+
+
+def hanging_flow(ctx: task.OrchestrationContext, _):
+    yield ctx.call_activity(hang)
+
+
 def carriers(text: str):
     """Returns an orchestrator and an activity whose names and payloads are the text."""
 
@@ -111,9 +138,10 @@ class Note(entities.DurableEntity):
 def main() -> None:
     options = {"host_address": sys.argv[1], "taskhub": "default", "token_credential": None, "secure_channel": False}
     with DurableTaskSchedulerWorker(**options) as worker:
-        for activity in (validate_order, reserve_stock, charge_card, settle):
+        for activity in (validate_order, reserve_stock, charge_card, settle, fail_with, hang):
             worker.add_activity(activity)
-        for orchestrator in (fraud_check, order_flow, failing_flow, stuck_flow, settle_flow, reminder_flow):
+        for orchestrator in (fraud_check, order_flow, failing_flow, stuck_flow, settle_flow, reminder_flow,
+                             planned_flow, endless_flow, hanging_flow):
             worker.add_orchestrator(orchestrator)
         texts = json.load(open(sys.argv[2], encoding="utf-8")) if len(sys.argv) > 2 else []
         for text in texts:

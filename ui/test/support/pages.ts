@@ -3,6 +3,7 @@ export const PAGES: { name: string; path: string; shows: string }[] = [
   { name: "overview", path: "/", shows: "Top failures" },
   { name: "list", path: "/hubs/default/orchestrations", shows: "order-48213" },
   { name: "causes", path: "/hubs/default/orchestrations?group=cause", shows: "402 Payment Required" },
+  { name: "attention", path: "/hubs/default/orchestrations?q=attention:any", shows: "1 needs attention" },
   {
     name: "compare",
     path: "/hubs/default/compare?a=charge-48199&b=order-48213",

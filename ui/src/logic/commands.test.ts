@@ -1,0 +1,23 @@
+import { expect, test } from "vitest";
+import { placeOf } from "./commands";
+
+const LIST = "/hubs/shop/orchestrations";
+
+test.each([
+  ["longhaul instance why 'it'\\''s a/b' --hub shop", { to: `${LIST}/it's%20a%2Fb` }],
+  ["longhaul instance rewind --hub=shop -- -17", { to: `${LIST}/-17`, search: { action: "rewind" } }],
+  [
+    "longhaul instance causes -q 'ended>-1h'",
+    { to: LIST, search: { q: "ended>-1h", group: "cause", children: false } },
+  ],
+  [
+    "longhaul instance list --children -q -status:failed",
+    { to: LIST, search: { q: "-status:failed", children: true } },
+  ],
+  ["longhaul queue resume mail --hub other", { to: "/hubs/other/queues/mail" }],
+  ["longhaul backlog", { to: "/hubs/shop/workers" }],
+  ["longhaul cluster health", { to: "/cluster" }],
+  ["longhaul instance why ID", undefined],
+  ["longhaul cluster unseal", undefined],
+  ["retention", undefined],
+])("the page of %s", (line, place) => expect(placeOf(line, "shop")).toEqual(place));
