@@ -67,7 +67,7 @@ pub struct BatchRequest {
     pub as_of: Option<Time>,
     /// Whether to leave out sub-orchestrations.
     pub root: Option<bool>,
-    /// Time zone of the days in the filter, such as `Europe/Berlin`. Default: UTC.
+    /// Time zone of the days and local times in the filter, such as `Europe/Berlin`. Default: UTC.
     pub zone: Option<String>,
     /// For `restart`: whether new instances are started, and the old ones stay with their histories. Default: `true`.
     /// With `false`, each ended instance is replaced.

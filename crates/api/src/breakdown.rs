@@ -50,6 +50,7 @@ pub struct Cause {
     pub instance_id: String,
     /// Name of the activity or sub-orchestration whose failure has ended that instance.
     pub step: Option<String>,
-    /// Filter that finds these instances among those of the request, and no others.
+    /// Filter that finds these instances among those of the request, and no others. It begins with a term `cause`. Further
+    /// terms name the counted period: in the overview, and if not all matches were counted.
     pub q: String,
 }

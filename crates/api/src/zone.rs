@@ -41,6 +41,25 @@ impl Zone {
         Some((begin(day)?, begin(day.tomorrow().ok()?)?))
     }
 
+    /// Returns when the clocks show a time such as `9:30` or `23:00:15` on a day. If they do so twice, it is the first time,
+    /// and a time that they skip is as much later as the gap is long.
+    #[must_use]
+    pub fn at(&self, day: Date, time: &str) -> Option<Time> {
+        // The parser would ignore an offset, and it needs two digits for the hour.
+        let (hour, rest) = time.split_once(':').filter(|(hour, _)| !hour.is_empty())?;
+        if !time
+            .chars()
+            .all(|it| it.is_ascii_digit() || ":.".contains(it))
+        {
+            return None;
+        }
+        let time = format!("{hour:0>2}:{rest}").parse().ok()?;
+        self.0
+            .to_timestamp(day.to_datetime(time))
+            .ok()
+            .map(Time::from)
+    }
+
     /// Returns the day on which a time is.
     #[must_use]
     pub fn date(&self, time: Time) -> Date {
@@ -99,6 +118,23 @@ mod tests {
             "2026-12-24"
         );
         assert_eq!(berlin.format(at("2026-12-23T23:30:00Z"), "%H:%M"), "00:30");
+    }
+
+    #[test]
+    fn local_times_follow_the_changes_of_the_clocks() {
+        let berlin: Zone = "Europe/Berlin".parse().expect("a zone");
+        for (day, time, expected) in [
+            ("2026-12-01", "9:30", Some("2026-12-01T08:30:00Z")),
+            ("2026-10-25", "02:30:15", Some("2026-10-25T00:30:15Z")),
+            ("2026-03-29", "02:30", Some("2026-03-29T01:30:00Z")),
+            ("2026-12-01", "24:00", None),
+            ("2026-12-01", "23", None),
+            ("2026-12-01", ":30", None),
+            ("2026-12-01", "10:00+05:00", None),
+        ] {
+            let day = day.parse().expect("a date");
+            assert_eq!(berlin.at(day, time), expected.map(at), "{time}");
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use longhaul_engine::Status;
 use longhaul_engine::query::{Span, StatusSet};
 use longhaul_engine::search::{InstanceSearch, Order, Parent};
 
-use crate::breakdown::CauseCounts;
+use crate::breakdown::{CauseCounts, add_steps};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search;
@@ -40,13 +40,14 @@ pub(crate) async fn causes(
 }
 
 async fn find(dashboard: &Dashboard, hub: &Hub, minutes: u32) -> Result<Vec<Cause>, Refusal> {
-    let (now, nanos) = dashboard.now().parts();
+    let to = dashboard.now();
+    let (now, nanos) = to.parts();
     let from = longhaul_api::Time::new(now - i64::from(minutes) * 60, nanos);
     let wanted = InstanceSearch {
         statuses: StatusSet::NONE.with(Status::Failed),
         ended: Span {
             from: Some(render::timestamp(from)),
-            to: None,
+            to: Some(render::timestamp(to)),
         },
         order: Order::Ended,
         // A failed child usually fails its parent for the same reason.
@@ -57,6 +58,12 @@ async fn find(dashboard: &Dashboard, hub: &Hub, minutes: u32) -> Result<Vec<Caus
     let visited = search::visit(dashboard.router(), &wanted, VISITED_MAX, |view| {
         counts.add(view)
     });
-    visited.await?;
-    Ok(counts.causes(Some(&hub.name)))
+    let reached = visited.await?;
+    let from = reached.map_or(from, |it| counts.keep_after(Order::Ended, it.at));
+    // The result is cached, so its filters name the period by fixed times.
+    let scope = format!("root:true ended>{from} ended<{to}");
+    let mut causes = counts.causes(Some(&hub.name), &scope);
+    causes.truncate(CAUSES_MAX);
+    add_steps(dashboard, hub.id, &mut causes).await;
+    Ok(causes)
 }

@@ -187,6 +187,7 @@ struct Inner {
     breakdowns: Cache<(HubId, Option<String>), Breakdown>,
     outcomes: Cache<InstanceId, BatchOutcome>,
     recent_causes: Cache<(HubId, u32), Vec<Cause>>,
+    failed_steps: Cache<(InstanceKey, Time), Option<String>>,
     overviews: Cache<(Option<HubId>, u32), Overview>,
     pulse: Cache<(), (OverviewPoint, Severity)>,
     listeners: Arc<Semaphore>,
@@ -212,6 +213,7 @@ impl Dashboard {
             breakdowns: Cache::default(),
             outcomes: Cache::default(),
             recent_causes: Cache::default(),
+            failed_steps: Cache::default(),
             overviews: Cache::default(),
             pulse: Cache::default(),
             listeners: Arc::new(Semaphore::new(routes::LISTENERS_MAX)),
@@ -298,6 +300,11 @@ impl Dashboard {
     /// Cached causes of recent failures, by task hub and length of the period in minutes.
     pub(crate) fn recent_causes(&self) -> &Cache<(HubId, u32), Vec<Cause>> {
         &self.0.recent_causes
+    }
+
+    /// Cached names of the steps that have failed instances, by the instance and the time of its end.
+    pub(crate) fn failed_steps(&self) -> &Cache<(InstanceKey, Time), Option<String>> {
+        &self.0.failed_steps
     }
 
     /// Cached outcomes of batch jobs, by the id of the job.

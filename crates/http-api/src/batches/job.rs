@@ -115,7 +115,7 @@ pub(crate) enum Target {
         q: String,
         /// Whether to leave out sub-orchestrations.
         root: bool,
-        /// Time zone of the days in the filter.
+        /// Time zone of the days and local times in the filter.
         #[serde(default)]
         zone: Zone,
         /// Time of the plan that was shown, else of the creation of the job. Relative times count from it.

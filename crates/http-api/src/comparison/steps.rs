@@ -7,7 +7,7 @@ use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::render::{self, Cause};
+use crate::render;
 
 /// A step, with all that is compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -192,7 +192,7 @@ impl Reader {
                 taken.step.end(at, None);
             }
             Err(details) => {
-                let cause = Cause::of(details.unwrap_or_default());
+                let cause = render::cause(&details.unwrap_or_default());
                 taken.step.end(at, Some(cause.in_short()));
             }
         }

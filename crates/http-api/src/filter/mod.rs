@@ -1,19 +1,20 @@
 //! Parses filter texts into search conditions.
 //!
 //! ```text
-//! status:running,failed name:Order* tag:team=pay created>-1h order-17
-//! └──────── term ─────┘                                      └ prefix of the instance id
+//! status:running,failed name:Order* created>-1h -error:declined order-17
+//! └──────── term ─────┘                         └ negated term  └ prefix of the instance id
 //! ```
 //!
 //! An instance must match all terms. The dashboard, the command line and batch jobs use the same syntax.
 
+mod combine;
 mod terms;
 mod times;
 mod words;
 
-use longhaul_api::{Field, Status, Term, Time};
+use longhaul_api::{Status, Term, Time};
 use longhaul_engine::query::{Span, StatusSet};
-use longhaul_engine::search::{InstanceSearch, Order, Parent, Tag, Text};
+use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_types::{HubId, InstanceId};
 
 use crate::render;
@@ -37,6 +38,8 @@ pub(crate) struct Filter {
     errors: Vec<String>,
     root: Option<bool>,
     parent: Option<InstanceId>,
+    /// The terms that have no field above.
+    conditions: Vec<Condition>,
 }
 
 /// A syntax error in a filter text.
@@ -73,9 +76,10 @@ impl Filter {
     /// that it does not find an instance again that has failed once more.
     #[must_use]
     pub(crate) fn existing_at(mut self, time: Time) -> Self {
-        times::narrow(&mut self.created, None, Some(time));
+        let before = times::span(None, Some(time));
+        times::narrow(&mut self.created, before);
         if self.order() == Order::Ended {
-            times::narrow(&mut self.ended, None, Some(time));
+            times::narrow(&mut self.ended, before);
         }
         self
     }
@@ -125,16 +129,9 @@ impl Filter {
                 (None, Some(true)) => Parent::None,
                 (None, Some(false) | None) => Parent::Any,
             },
-            ..InstanceSearch::all_of(hub)
+            hub,
+            conditions: self.conditions.clone(),
         }
-    }
-
-    fn understood(&mut self, field: Field, text: &str, label: String) {
-        self.terms.push(Term {
-            field,
-            text: text.to_owned(),
-            label,
-        });
     }
 }
 

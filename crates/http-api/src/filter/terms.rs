@@ -1,152 +1,218 @@
 //! Parses the value of each filter field.
 
 use longhaul_api::{Field, Status};
-use longhaul_engine::search::{Tag, Text};
+use longhaul_engine::search::{Condition, Parent, Tag, Text};
 use longhaul_types::InstanceId;
 
-use super::times::Clock;
+use super::times::{self, Clock};
 use super::words::{Operator, Word};
 use super::{BadFilter, Filter};
 
-const FIELDS: &str = "fields are id, status, name, version, tag, created, ended, error, root and parent; quote ids that contain :=<>";
+const FIELDS: &str = "fields are id, status, name, version, tag, created, ended, duration, error, cause, custom, input, root and parent; quote ids that contain :=<>";
+
+/// A term, apart from its negation.
+pub(super) struct Parsed {
+    pub(super) field: Field,
+    pub(super) test: Test,
+    /// The term as readable text.
+    pub(super) label: String,
+    /// Its negation as readable text.
+    pub(super) negated_label: String,
+}
+
+/// The test that a term makes.
+pub(super) enum Test {
+    Id(InstanceId),
+    IdPrefix(String),
+    Statuses(Vec<Status>),
+    Names(Vec<Text>),
+    /// Whether sub-orchestrations are left out.
+    Root(bool),
+    /// A condition that only failed instances meet.
+    Failure(Condition),
+    Other(Condition),
+}
+
+impl Parsed {
+    /// Creates a term whose negation reads as `not` and the label.
+    pub(super) fn new(field: Field, test: Test, label: String) -> Self {
+        let negated_label = format!("not {label}");
+        Self {
+            field,
+            test,
+            label,
+            negated_label,
+        }
+    }
+
+    /// Sets the label of the negation.
+    fn or_else(self, negated_label: String) -> Self {
+        Self {
+            negated_label,
+            ..self
+        }
+    }
+}
 
 impl Filter {
-    pub(super) fn take(&mut self, word: &Word, clock: &Clock) -> Result<(), BadFilter> {
+    /// Parses the term that follows those of the filter.
+    pub(super) fn parse_term(&self, word: &Word, clock: &Clock) -> Result<Parsed, BadFilter> {
         let Some((field, operator)) = &word.field else {
-            return self.take_prefix(word);
+            return Ok(id_prefix(word));
         };
-        let time = match field.to_ascii_lowercase().as_str() {
-            "created" => Some(Field::Created),
-            "ended" => Some(Field::Ended),
-            _ => None,
-        };
-        if let Some(field) = time {
-            return self.take_time(field, word, *operator, clock);
-        }
-        if *operator != Operator::Is {
-            return Err(bad(
-                word,
-                "only `created` and `ended` can be compared with < and >",
-                FIELDS,
-            ));
-        }
         match field.to_ascii_lowercase().as_str() {
-            "id" if word.goes_on => self.take_prefix(word),
-            "id" => {
-                self.id = Some(instance(word)?);
-                self.understood(Field::Id, &word.written, format!("id is {}", word.value));
-                Ok(())
+            "created" => times::time(Field::Created, word, *operator, clock, self.created),
+            "ended" => times::time(Field::Ended, word, *operator, clock, self.ended),
+            "duration" => times::duration(word, *operator, clock),
+            _ if *operator != Operator::Is => {
+                let reason = "only `created`, `ended` and `duration` can be compared with < and >";
+                Err(bad(word, reason, FIELDS))
             }
-            "status" => self.take_status(word),
-            "name" => {
-                self.understood(
-                    Field::Name,
-                    &word.written,
-                    format!("name {}", as_typed(word)),
-                );
-                let names = word.alternatives.iter();
-                self.names
-                    .extend(names.map(|name| text(&name.value, name.goes_on)));
-                Ok(())
-            }
-            "version" => {
-                let version = Some(word.value.clone()).filter(|version| version != "none");
-                let label = match &version {
-                    Some(version) => format!("version {version}"),
-                    None => "without a version".to_owned(),
-                };
-                self.understood(Field::Version, &word.written, label);
-                self.version = Some(version);
-                Ok(())
-            }
-            "tag" => self.take_tag(word),
-            "error" if word.value.is_empty() => {
-                let hint = "write error:timeout or error:\"card declined\"";
-                Err(bad(word, "the text is missing", hint))
-            }
+            "id" if word.goes_on => Ok(id_prefix(word)),
+            "id" => id(word),
+            "status" => status(word),
+            "name" => Ok(name(word)),
+            "version" => Ok(version(word)),
+            "tag" => tag(word),
             "error" => {
-                let label = format!("error contains {}", word.value);
-                self.understood(Field::Error, &word.written, label);
-                self.errors.push(word.value.clone());
-                Ok(())
+                let hint = "write error:timeout or error:\"card declined\"";
+                contains(word, Field::Error, "error", Condition::Error, hint)
             }
-            "root" => {
-                let root = match word.value.to_ascii_lowercase().as_str() {
-                    "true" | "yes" => true,
-                    "false" | "no" => false,
-                    _ => return Err(bad(word, "the value must be `true` or `false`", FIELDS)),
-                };
-                let label = match root {
-                    true => "without sub-orchestrations",
-                    false => "with sub-orchestrations",
-                };
-                self.understood(Field::Root, &word.written, label.to_owned());
-                self.root = Some(root);
-                Ok(())
+            "custom" => {
+                let hint = "write custom:packing or custom:\"waits for approval\"";
+                contains(
+                    word,
+                    Field::Custom,
+                    "custom status",
+                    Condition::Custom,
+                    hint,
+                )
             }
+            "input" => {
+                let hint = "write input:acme or input:\"Main Street\"";
+                contains(word, Field::Input, "input", Condition::Input, hint)
+            }
+            "cause" => cause(word),
+            "root" => root(word),
             "parent" => {
-                self.parent = Some(instance(word)?);
-                let label = format!("child of {}", word.value);
-                self.understood(Field::Parent, &word.written, label);
-                Ok(())
+                let test = Test::Other(Condition::Parent(Parent::Is(instance(word)?)));
+                Ok(Parsed::new(
+                    Field::Parent,
+                    test,
+                    format!("child of {}", word.value),
+                ))
             }
             _ => Err(bad(word, "there is no such field", FIELDS)),
         }
     }
+}
 
-    fn take_prefix(&mut self, word: &Word) -> Result<(), BadFilter> {
-        if !self.id_prefix.is_empty() {
-            let hint = "remove one of the words, or write name:… to filter by name";
-            return Err(bad(word, "a filter can have only one id prefix", hint));
-        }
-        self.id_prefix.clone_from(&word.value);
-        let label = format!("id begins with {}", word.value);
-        self.understood(Field::Id, &word.written, label);
-        Ok(())
-    }
+fn id(word: &Word) -> Result<Parsed, BadFilter> {
+    let (test, id) = (Test::Id(instance(word)?), &word.value);
+    Ok(Parsed::new(Field::Id, test, format!("id is {id}")).or_else(format!("id is not {id}")))
+}
 
-    fn take_status(&mut self, word: &Word) -> Result<(), BadFilter> {
-        let hint =
-            "statuses are pending, running, suspended, completed, failed, terminated and canceled";
-        let named = word.value.split(',').filter(|name| !name.is_empty());
-        let statuses: Option<Vec<Status>> = named.map(Status::parse).collect();
-        let statuses = statuses.ok_or_else(|| bad(word, "there is no such status", hint))?;
-        let names: Vec<&str> = statuses.iter().map(|status| status.name()).collect();
-        self.understood(Field::Status, &word.written, names.join(" or "));
-        self.statuses = Some(match self.statuses.take() {
-            Some(before) => before
-                .into_iter()
-                .filter(|status| statuses.contains(status))
-                .collect(),
-            None => statuses,
-        });
-        Ok(())
-    }
+fn id_prefix(word: &Word) -> Parsed {
+    let (test, prefix) = (Test::IdPrefix(word.value.clone()), &word.value);
+    Parsed::new(Field::Id, test, format!("id begins with {prefix}"))
+        .or_else(format!("id does not begin with {prefix}"))
+}
 
-    fn take_tag(&mut self, word: &Word) -> Result<(), BadFilter> {
-        let (key, value) = match word.value.split_once('=') {
-            Some((key, value)) => (key, Some(value)),
-            None => (word.value.as_str(), None),
-        };
-        if key.is_empty() {
-            return Err(bad(
-                word,
-                "the name of the tag is missing",
-                "write tag:key=value or tag:key",
-            ));
-        }
-        let label = match value {
-            Some(value) if word.goes_on => format!("{key} begins with {value}"),
-            Some(value) => format!("{key} is {value}"),
-            None => format!("has {key}"),
-        };
-        self.understood(Field::Tag, &word.written, label);
-        self.tags.push(Tag {
-            key: key.to_owned(),
-            value: value.map(|value| text(value, word.goes_on)),
-        });
-        Ok(())
+fn status(word: &Word) -> Result<Parsed, BadFilter> {
+    let hint =
+        "statuses are pending, running, suspended, completed, failed, terminated and canceled";
+    let named = word.value.split(',').filter(|name| !name.is_empty());
+    let statuses: Option<Vec<Status>> = named.map(Status::parse).collect();
+    let statuses = statuses.ok_or_else(|| bad(word, "there is no such status", hint))?;
+    let names: Vec<&str> = statuses.iter().map(|status| status.name()).collect();
+    let label = names.join(" or ");
+    Ok(Parsed::new(Field::Status, Test::Statuses(statuses), label))
+}
+
+fn name(word: &Word) -> Parsed {
+    let names = word
+        .alternatives
+        .iter()
+        .map(|name| text(&name.value, name.goes_on));
+    let (test, names) = (Test::Names(names.collect()), as_typed(word));
+    Parsed::new(Field::Name, test, format!("name {names}")).or_else(format!("name is not {names}"))
+}
+
+fn version(word: &Word) -> Parsed {
+    let version = Some(word.value.clone()).filter(|version| version != "none");
+    let test = Test::Other(Condition::Version(version.clone()));
+    match version {
+        Some(version) => Parsed::new(Field::Version, test, format!("version {version}")),
+        None => Parsed::new(Field::Version, test, "without a version".to_owned())
+            .or_else("with a version".to_owned()),
     }
+}
+
+fn tag(word: &Word) -> Result<Parsed, BadFilter> {
+    let (key, value) = match word.value.split_once('=') {
+        Some((key, value)) => (key, Some(value)),
+        None => (word.value.as_str(), None),
+    };
+    if key.is_empty() {
+        let hint = "write tag:key=value or tag:key";
+        return Err(bad(word, "the name of the tag is missing", hint));
+    }
+    let (label, negated) = match value {
+        Some(value) if word.goes_on => (
+            format!("{key} begins with {value}"),
+            format!("{key} does not begin with {value}"),
+        ),
+        Some(value) => (format!("{key} is {value}"), format!("{key} is not {value}")),
+        None => (format!("has {key}"), format!("has no {key}")),
+    };
+    let test = Test::Other(Condition::Tag(Tag {
+        key: key.to_owned(),
+        value: value.map(|value| text(value, word.goes_on)),
+    }));
+    Ok(Parsed::new(Field::Tag, test, label).or_else(negated))
+}
+
+/// Parses a term that looks for a text in the part of an instance that `part` names.
+fn contains(
+    word: &Word,
+    field: Field,
+    part: &str,
+    condition: fn(String) -> Condition,
+    hint: &'static str,
+) -> Result<Parsed, BadFilter> {
+    let text = &word.value;
+    if text.is_empty() {
+        return Err(bad(word, "the text is missing", hint));
+    }
+    let test = Test::Other(condition(text.clone()));
+    Ok(Parsed::new(field, test, format!("{part} contains {text}"))
+        .or_else(format!("{part} does not contain {text}")))
+}
+
+fn cause(word: &Word) -> Result<Parsed, BadFilter> {
+    let hint = "copy the filter that `longhaul instance causes` prints, or write error:… to search for a text";
+    let causes = word
+        .value
+        .split(',')
+        .map(|id| id.parse().map(Condition::Cause));
+    let causes: Result<Vec<Condition>, _> = causes.collect();
+    let causes = causes.map_err(|invalid| bad(word, &invalid.to_string(), hint))?;
+    let test = Test::Failure(Condition::Any(causes));
+    Ok(Parsed::new(
+        Field::Cause,
+        test,
+        format!("cause {}", as_typed(word)),
+    ))
+}
+
+fn root(word: &Word) -> Result<Parsed, BadFilter> {
+    let (root, label) = match word.value.to_ascii_lowercase().as_str() {
+        "true" | "yes" => (true, "without sub-orchestrations"),
+        "false" | "no" => (false, "with sub-orchestrations"),
+        _ => return Err(bad(word, "the value must be `true` or `false`", FIELDS)),
+    };
+    Ok(Parsed::new(Field::Root, Test::Root(root), label.to_owned())
+        .or_else("only sub-orchestrations".to_owned()))
 }
 
 pub(super) fn bad(word: &Word, reason: &str, hint: &'static str) -> BadFilter {

@@ -134,6 +134,137 @@ fn days_are_those_of_the_reader() {
 }
 
 #[test]
+fn local_times_are_those_of_the_reader() {
+    for (text, from, to) in [
+        ("ended>12:30", "2026-12-18T11:30:00Z", None),
+        ("ended>23:00", "2026-12-17T22:00:00Z", None),
+        ("ended>2026-07-01T23:00", "2026-07-01T21:00:00Z", None),
+        ("ended>\"2026-12-01 9:00:30\"", "2026-12-01T08:00:30Z", None),
+        ("ended>2026-12-01T23:00+05:00", "2026-12-01T18:00:00Z", None),
+        (
+            "ended>23:00 ended<1:00",
+            "2026-12-17T22:00:00Z",
+            Some("2026-12-18T00:00:00Z"),
+        ),
+        (
+            "ended>22:00 ended<23:00",
+            "2026-12-17T21:00:00Z",
+            Some("2026-12-17T22:00:00Z"),
+        ),
+        (
+            "ended>12:00 ended<14:00",
+            "2026-12-18T11:00:00Z",
+            Some("2026-12-18T13:00:00Z"),
+        ),
+    ] {
+        let filter = Filter::parse(text, &clock("Europe/Berlin")).expect(text);
+        let expected = Span {
+            from: at(from),
+            to: to.and_then(at),
+        };
+        assert_eq!(filter.wanted(HUB).ended, expected, "{text}");
+    }
+}
+
+#[test]
+fn negations_use_the_indexes_where_they_can() {
+    for (negated, same) in [
+        (
+            "-status:completed,canceled -status:pending",
+            "status:running,suspended,failed,terminated",
+        ),
+        ("status:failed,running -status:running", "status:failed"),
+        ("-created>-1h", "created<-1h"),
+        ("-created<today", "created>today"),
+        ("-duration<10s", "duration>10s"),
+    ] {
+        assert_eq!(wanted(negated), wanted(same), "{negated}");
+    }
+}
+
+#[test]
+fn other_negations_are_conditions() {
+    let text = |text: &str| text.to_owned();
+    let since = Span {
+        from: at("2026-12-18T11:00:00Z"),
+        to: None,
+    };
+    let cause = Condition::Cause("1f3a9c0e77b2-5".parse().expect("an id"));
+    let names = [beginning("A"), exact("B")].map(Condition::Name);
+    for (term, condition, label) in [
+        ("-id:a", Condition::Id(exact("a")), "id is not a"),
+        (
+            "-id:a*",
+            Condition::Id(beginning("a")),
+            "id does not begin with a",
+        ),
+        (
+            "-name:A*,B",
+            Condition::Any(names.into()),
+            "name is not A* or B",
+        ),
+        ("-version:none", Condition::Version(None), "with a version"),
+        (
+            "-error:x",
+            Condition::Error(text("x")),
+            "error does not contain x",
+        ),
+        (
+            "-input:x",
+            Condition::Input(text("x")),
+            "input does not contain x",
+        ),
+        (
+            "-custom:x",
+            Condition::Custom(text("x")),
+            "custom status does not contain x",
+        ),
+        (
+            "-cause:1f3a9c0e77b2-5",
+            Condition::Any(vec![cause]),
+            "not cause 1f3a9c0e77b2-5",
+        ),
+        (
+            "-ended>11:00",
+            Condition::Ended(since),
+            "not ended since 2026-12-18 11:00",
+        ),
+        (
+            "-root:true",
+            Condition::Parent(Parent::None),
+            "only sub-orchestrations",
+        ),
+    ] {
+        let expected = InstanceSearch {
+            conditions: vec![condition.negated()],
+            ..all()
+        };
+        assert_eq!(wanted(term), expected, "{term}");
+        let terms = parse(term).terms;
+        assert_eq!((&*terms[0].text, &*terms[0].label), (term, label));
+    }
+    assert_eq!(
+        parse("-root:true").of_roots().wanted(HUB).parent,
+        Parent::Any
+    );
+    assert_eq!(
+        parse("-parent:p").of_roots().wanted(HUB).parent,
+        Parent::None
+    );
+}
+
+#[test]
+fn a_word_without_a_field_is_an_id_even_if_it_begins_with_a_minus() {
+    assert_eq!(
+        wanted("-17"),
+        InstanceSearch {
+            id_prefix: "-17".to_owned(),
+            ..all()
+        }
+    );
+}
+
+#[test]
 fn jobs_do_not_find_instances_again_that_have_ended_once_more() {
     let then = "2026-12-18T12:00:00Z".parse().expect("a time");
     let limit = at("2026-12-18T12:00:00Z");
@@ -193,6 +324,21 @@ fn errors_name_the_term_and_the_correct_syntax() {
         ("created>-1y", "not a valid time", "created>-1h"),
         ("name>x", "only `created`", "fields are"),
         ("a b", "only one id prefix", "remove one"),
+        ("-state:running", "`-state:running`", "fields are"),
+        ("--status:failed", "no such field", "fields are"),
+        ("-name:", "value is missing", "what to leave out"),
+        ("-status:,", "value is missing", "what to leave out"),
+        ("-root:false", "every instance", "-root:true"),
+        ("cause:declined", "not the id of a cause", "instance causes"),
+        ("cause:", "not the id of a cause", "instance causes"),
+        ("duration>10", "not a valid duration", "duration>10s"),
+        ("duration>-1s", "not a valid duration", "duration>10s"),
+        ("duration:10s", "compare durations", "duration>10s"),
+        ("input:", "text is missing", "input:acme"),
+        ("custom:", "text is missing", "custom:packing"),
+        ("ended>25:00", "not a valid time", "ended>23:00"),
+        ("ended:23:00", "compare times", "ended>23:00"),
+        ("ended>2026-02-30T10:00", "not a valid time", "ended>23:00"),
         ("name:\"x", "missing closing quote", "add a"),
         ("tag:=x", "name of the tag", "tag:key"),
         ("root:perhaps", "`true` or `false`", "fields"),

@@ -1,17 +1,17 @@
-//! Parses the times and days of a filter.
+//! Parses the times, days and durations of a filter.
 
 use longhaul_api::{Field, Time, Zone};
 use longhaul_engine::query::Span;
+use longhaul_engine::search::Condition;
 
-use super::terms::bad;
+use super::BadFilter;
+use super::terms::{Parsed, Test, bad};
 use super::words::{Operator, Word};
-use super::{BadFilter, Filter};
-use crate::render::timestamp;
+use crate::render::{self, timestamp};
 
-const HINT: &str =
-    "write ended:yesterday, created>-1h, created:2026-12-01 or created>2026-12-01T10:00:00Z";
+const HINT: &str = "write ended:yesterday, created>-1h, ended>23:00, created:2026-12-01, created>2026-12-01T10:00 or created>2026-12-01T10:00:00Z";
 
-/// The reader's clock, by which relative times and days are understood.
+/// The reader's clock, by which relative times, local times and days are understood.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     pub(crate) now: Time,
@@ -24,49 +24,79 @@ enum Moment {
     Day(Time, Time),
 }
 
-impl Filter {
-    pub(super) fn take_time(
-        &mut self,
-        field: Field,
-        word: &Word,
-        operator: Operator,
-        clock: &Clock,
-    ) -> Result<(), BadFilter> {
-        let moment = moment(&word.value, clock)
-            .ok_or_else(|| bad(word, "this is not a valid time", HINT))?;
-        let (span, what) = match field {
-            Field::Ended => (&mut self.ended, "ended"),
-            _ => (&mut self.created, "created"),
-        };
-        let when = match (operator, moment) {
-            (Operator::After, Moment::Point(from) | Moment::Day(from, _)) => {
-                narrow(span, Some(from), None);
-                " since"
-            }
-            (Operator::Before, Moment::Point(to) | Moment::Day(to, _)) => {
-                narrow(span, None, Some(to));
-                " before"
-            }
-            (Operator::Is, Moment::Day(from, to)) => {
-                narrow(span, Some(from), Some(to));
-                ""
-            }
-            (Operator::Is, Moment::Point(_)) => {
-                return Err(bad(word, "compare times with < or >", HINT));
-            }
-        };
-        let label = match word.value.strip_prefix('-') {
-            Some(ago) => format!("{what}{when} {ago} ago"),
-            None => format!("{what}{when} {}", word.value),
-        };
-        self.understood(field, &word.written, label);
-        Ok(())
+/// Parses a term `created` or `ended`. Earlier terms have limited that time to `so_far`.
+pub(super) fn time(
+    field: Field,
+    word: &Word,
+    operator: Operator,
+    clock: &Clock,
+    so_far: Span,
+) -> Result<Parsed, BadFilter> {
+    let begin = so_far.from.filter(|_| operator == Operator::Before);
+    let of_day = time_of_day(&word.value, clock, begin.map(render::time));
+    let moment = of_day
+        .map(Moment::Point)
+        .or_else(|| moment(&word.value, clock));
+    let moment = moment.ok_or_else(|| bad(word, "this is not a valid time", HINT))?;
+    let (span, relation) = match (operator, moment) {
+        (Operator::After, Moment::Point(from) | Moment::Day(from, _)) => {
+            (span(Some(from), None), " since")
+        }
+        (Operator::Before, Moment::Point(to) | Moment::Day(to, _)) => {
+            (span(None, Some(to)), " before")
+        }
+        (Operator::Is, Moment::Day(from, to)) => (span(Some(from), Some(to)), ""),
+        (Operator::Is, Moment::Point(_)) => {
+            return Err(bad(word, "compare times with < or >", HINT));
+        }
+    };
+    let (condition, what) = match field {
+        Field::Ended => (Condition::Ended(span), "ended"),
+        _ => (Condition::Created(span), "created"),
+    };
+    let when = match (word.value.strip_prefix('-'), of_day) {
+        (Some(ago), _) => format!("{ago} ago"),
+        (None, Some(time)) => format!("{} {}", clock.zone.date(time), word.value),
+        (None, None) => word.value.clone(),
+    };
+    Ok(Parsed::new(
+        field,
+        Test::Other(condition),
+        format!("{what}{relation} {when}"),
+    ))
+}
+
+/// Parses a term `duration`.
+pub(super) fn duration(
+    word: &Word,
+    operator: Operator,
+    clock: &Clock,
+) -> Result<Parsed, BadFilter> {
+    let hint = "write duration>10s, duration<500ms or duration>1h30m";
+    let duration = humantime::parse_duration(&word.value)
+        .map_err(|_| bad(word, "this is not a valid duration", hint))?;
+    let longer = Condition::LongerThan {
+        duration,
+        now: timestamp(clock.now),
+    };
+    let (condition, relation) = match operator {
+        Operator::After => (longer, "longer"),
+        Operator::Before => (longer.negated(), "shorter"),
+        Operator::Is => return Err(bad(word, "compare durations with < or >", hint)),
+    };
+    let label = format!("{relation} than {}", word.value);
+    Ok(Parsed::new(Field::Duration, Test::Other(condition), label))
+}
+
+pub(super) fn span(from: Option<Time>, to: Option<Time>) -> Span {
+    Span {
+        from: from.map(timestamp),
+        to: to.map(timestamp),
     }
 }
 
-/// Restricts a span to the part of it that is within new limits.
-pub(super) fn narrow(span: &mut Span, from: Option<Time>, to: Option<Time>) {
-    let (from, to) = (from.map(timestamp), to.map(timestamp));
+/// Restricts a span to the part of it that is within another one.
+pub(super) fn narrow(span: &mut Span, Span { from, to }: Span) {
     span.from = span.from.max(from);
     span.to = match (span.to, to) {
         (Some(before), Some(to)) => Some(before.min(to)),
@@ -74,7 +104,17 @@ pub(super) fn narrow(span: &mut Span, from: Option<Time>, to: Option<Time>) {
     };
 }
 
-/// Parses a time: relative to now as in `-90m`, a day, or a timestamp.
+/// Parses a time such as `23:00` as the last one that has passed. If it ends a period that would then be empty, as in
+/// `ended>8:00 ended<10:00` at nine o'clock, it is today's.
+fn time_of_day(value: &str, Clock { now, zone }: &Clock, begin: Option<Time>) -> Option<Time> {
+    let date = zone.date(*now);
+    let today = zone.at(date, value)?;
+    let yesterday = zone.at(date.yesterday().ok()?, value)?;
+    let is_today = today <= *now || begin.is_some_and(|begin| yesterday <= begin);
+    Some(if is_today { today } else { yesterday })
+}
+
+/// Parses a time: relative to now as in `-90m`, a day, a timestamp, or a day with a local time.
 fn moment(value: &str, Clock { now, zone }: &Clock) -> Option<Moment> {
     if let Some(ago) = value.strip_prefix('-') {
         let (digits, unit) = ago.split_at_checked(ago.len().checked_sub(1)?)?;
@@ -100,6 +140,15 @@ fn moment(value: &str, Clock { now, zone }: &Clock) -> Option<Moment> {
     };
     match day {
         Some(day) => zone.day(day).map(|(from, to)| Moment::Day(from, to)),
-        None => value.parse().ok().map(Moment::Point),
+        None => value
+            .parse()
+            .ok()
+            .or_else(|| local(value, zone))
+            .map(Moment::Point),
     }
+}
+
+fn local(value: &str, zone: &Zone) -> Option<Time> {
+    let (day, time) = value.split_once(['T', 't', ' '])?;
+    zone.at(day.parse().ok()?, time)
 }

@@ -7,7 +7,9 @@ use super::BadFilter;
 pub(super) struct Word {
     /// The term as typed, including quotes.
     pub(super) written: String,
-    /// The text before the first operator outside of quotes, and the operator.
+    /// Whether the field begins with `-`. A word without a field is never negated, because ids may begin with `-`.
+    pub(super) is_negated: bool,
+    /// The text before the first operator outside of quotes, without a `-`, and the operator.
     pub(super) field: Option<(String, Operator)>,
     /// The value, without quotes and without a trailing `*`.
     pub(super) value: String,
@@ -117,7 +119,7 @@ impl Reader {
     fn finish(&mut self) -> Option<Word> {
         let Self {
             written,
-            field,
+            mut field,
             mut value,
             mut alternatives,
             ..
@@ -132,8 +134,11 @@ impl Reader {
         for alternative in alternatives.iter_mut().filter(|it| it.goes_on) {
             alternative.value.pop();
         }
+        let negated = field.as_mut().filter(|(name, _)| name.starts_with('-'));
+        let is_negated = negated.map(|(name, _)| name.remove(0)).is_some();
         Some(Word {
             written,
+            is_negated,
             field,
             value,
             goes_on,

@@ -1,12 +1,13 @@
 //! Converts failures of user programs, including their causes.
 
 use longhaul_api::Failure;
+use longhaul_engine::cause::Cause;
 use longhaul_proto::sidecar::TaskFailureDetails;
 use prost::Message;
 use prost_types::value::Kind;
 use serde_json::{Map, Number, Value};
 
-use super::{Cause, shortened};
+use super::shortened;
 
 /// Maximum length of a chain of causes. Further causes are dropped.
 const CAUSES_MAX: usize = 50;
@@ -53,9 +54,12 @@ pub(crate) fn in_short(encoded: &[u8]) -> Option<String> {
     Some(shortened(&text, 200))
 }
 
-/// Returns the innermost error of a stored failure. Returns `None` if the failure is damaged.
-pub(crate) fn cause_of(encoded: &[u8]) -> Option<Cause> {
-    TaskFailureDetails::decode(encoded).ok().map(Cause::of)
+/// Returns the innermost error of a failure.
+pub(crate) fn cause(mut details: &TaskFailureDetails) -> Cause {
+    while let Some(inner) = &details.inner_failure {
+        details = inner;
+    }
+    Cause::new(&details.error_type, &details.error_message)
 }
 
 fn json(value: prost_types::Value) -> Value {

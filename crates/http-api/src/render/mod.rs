@@ -1,6 +1,5 @@
 //! Converts stored records and internal messages to types of the API.
 
-mod cause;
 mod failure;
 mod payload;
 mod rows;
@@ -10,8 +9,7 @@ use longhaul_engine::Status as Stored;
 use longhaul_partition::WorkKind as Kind;
 use longhaul_types::Timestamp;
 
-pub(crate) use cause::Cause;
-pub(crate) use failure::{cause_of, decoded, failure, in_short};
+pub(crate) use failure::{cause, decoded, failure, in_short};
 pub(crate) use payload::{Cut, payload, shortened, unquoted};
 pub(crate) use rows::row;
 

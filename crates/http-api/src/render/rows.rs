@@ -2,8 +2,9 @@
 
 use longhaul_api::OrchestrationRow;
 use longhaul_engine::InstanceView;
+use longhaul_engine::cause::Cause;
 
-use super::{cause_of, in_short, shortened, status, time};
+use super::{in_short, shortened, status, time};
 
 /// Maximum length of the custom status in a list, in characters.
 const CUSTOM_STATUS_CHARS: usize = 200;
@@ -29,7 +30,7 @@ pub(crate) fn row(view: &InstanceView) -> OrchestrationRow {
         cause: view
             .failure
             .as_ref()
-            .and_then(|failure| cause_of(failure))
+            .and_then(|failure| Cause::of(failure))
             .map(|cause| cause.in_short()),
     }
 }

@@ -2,13 +2,14 @@
 
 use axum::extract::{Path, RawQuery, State};
 use longhaul_api::Breakdown;
+use longhaul_engine::search::Order;
 use longhaul_types::HubId;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::orchestrations::filter;
 use super::{Answer, answer};
-use crate::breakdown::CauseCounts;
+use crate::breakdown::{CauseCounts, add_steps};
 use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render;
@@ -22,7 +23,7 @@ pub(super) struct Parameters {
     q: Option<String>,
     /// Whether to leave out sub-orchestrations.
     root: Option<bool>,
-    /// Time zone of the days in the filter, such as `Europe/Berlin` or `+02:00`. Default: UTC.
+    /// Time zone of the days and local times in the filter, such as `Europe/Berlin` or `+02:00`. Default: UTC.
     zone: Option<String>,
     /// Maximum age of the data in seconds. Clients with the same query then share one count. Default: no sharing.
     age: Option<u32>,
@@ -54,13 +55,24 @@ async fn count(
     let as_of = dashboard.now();
     let mut counts = CauseCounts::default();
     let reached = search::each(dashboard, hub, &filter, |view| counts.add(view)).await?;
+    // The filter of a cause must not find the older instances that were not counted.
+    let scope = reached.as_ref().map(|reached| {
+        let from = counts.keep_after(filter.order(), reached.at);
+        match filter.order() {
+            Order::Created => format!("created>{from}"),
+            Order::Ended => format!("ended>{from}"),
+        }
+    });
+    let (total, by_status) = (counts.total, std::mem::take(&mut counts.by_status));
+    let mut causes = counts.causes(None, &scope.unwrap_or_default());
+    add_steps(dashboard, hub, &mut causes).await;
     Ok(Breakdown {
         as_of,
-        total: counts.total,
+        total,
         complete: reached.is_none(),
         searched_to: reached.map(|position| render::time(position.at)),
-        by_status: std::mem::take(&mut counts.by_status),
-        causes: counts.causes(None),
+        by_status,
+        causes,
         terms: filter.terms,
     })
 }

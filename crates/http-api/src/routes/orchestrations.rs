@@ -33,7 +33,7 @@ pub(super) struct Parameters {
     q: Option<String>,
     /// Whether to leave out sub-orchestrations.
     root: Option<bool>,
-    /// Time zone of the days in the filter, such as `Europe/Berlin` or `+02:00`. Default: UTC.
+    /// Time zone of the days and local times in the filter, such as `Europe/Berlin` or `+02:00`. Default: UTC.
     zone: Option<String>,
     /// `-created` or `created`: by creation time, the newest or the oldest first. `-ended` or `ended`: by the time at which
     /// they ended, without those that have not. Default: `-ended` if the filter has a term `ended`, else `-created`.

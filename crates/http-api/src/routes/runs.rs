@@ -20,7 +20,7 @@ use crate::comparison::{compare, first_difference};
 use crate::history;
 use crate::json::Query;
 use crate::refusal::Refusal;
-use crate::render::{self, Cause};
+use crate::render;
 use crate::state::Dashboard;
 
 /// Maximum number of activities and of sub-orchestrations in a plan.
@@ -114,7 +114,7 @@ pub(super) async fn rewind_plan(
 /// Returns the last failures of activities and sub-orchestrations, by action id.
 fn failures(events: &[HistoryEvent]) -> HashMap<i32, String> {
     let text = |details: &Option<TaskFailureDetails>| {
-        Cause::of(details.clone().unwrap_or_default()).in_short()
+        render::cause(&details.clone().unwrap_or_default()).in_short()
     };
     let failed = events
         .iter()

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
 use longhaul_engine::command::Undo;
+use longhaul_engine::search::{Condition, Direction, InstanceSearch, Text};
 use longhaul_engine::{Command, FeatureLevel, RequestId};
 use longhaul_peer::{
     Class, ConnectionEvents, Contact, RpcCaller, RpcCallerId, RpcEndpoint, RpcHandler, RpcSetup,
@@ -13,7 +14,7 @@ use longhaul_peer::{
 };
 use longhaul_types::{ExecutionId, NodeId};
 
-use crate::testing::{BYSTANDER, Cluster, key, until};
+use crate::testing::{BYSTANDER, Cluster, create, done, key, until};
 
 const OLD: NodeId = NodeId(5);
 
@@ -113,4 +114,37 @@ async fn a_node_that_was_never_reached_is_not_old_if_the_catalog_says_so() {
     router.partitions().allow_level(FeatureLevel::V0_3);
     assert_eq!(proposed(&cluster), Undo::UnhandledFailures);
     assert!(remembers_purges(&cluster) && router.can_rewind_from_steps());
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_a_node_is_old_a_search_tests_views_and_refuses_what_they_lack() {
+    let cluster = Cluster::start_before_upgrade().await;
+    let router = cluster.router(BYSTANDER);
+    let client = router.client(&key("order"));
+    done(&client, create("order")).await;
+    cluster.members.send_modify(|members| {
+        members.insert(OLD);
+    });
+    until(|| !router.all_speak(crate::PROTOCOL_OF_0_3)).await;
+    let count = async |condition| {
+        let search = InstanceSearch {
+            conditions: vec![condition],
+            ..InstanceSearch::all_of(key("order").hub)
+        };
+        let page = client.search(search, Direction::Forwards, None, 10).await;
+        page.map(|page| page.found.len())
+    };
+    let id = Condition::Id(Text::Exact("order".to_owned()));
+    assert_eq!(count(id.clone()).await, Ok(1));
+    assert_eq!(count(id.negated()).await, Ok(0));
+    let input = Condition::Input("absent".to_owned());
+    let refused = count(input.clone().negated()).await.expect_err("refused");
+    assert!(
+        refused.to_string().contains("finish the upgrade"),
+        "{refused}"
+    );
+
+    router.partitions().allow_level(FeatureLevel::V0_3);
+    assert_eq!(count(input.clone().negated()).await, Ok(1));
+    assert_eq!(count(input).await, Ok(0));
 }
