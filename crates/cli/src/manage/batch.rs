@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use longhaul_api::{
-    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest,
+    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, Field,
 };
 use serde_json::json;
 
 use self::tables::{ends, list, not_found, one, planned, unchanged};
-use super::selection::{self, Levels, WITHOUT_CHILDREN};
+use super::selection;
 use super::{Api, Identified, Watched, shown};
 use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::session::Session;
@@ -59,12 +59,13 @@ pub struct CreateArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["query", "ids"])]
     ids_from: Option<PathBuf>,
 
-    /// Select all instances that exist now, with sub-orchestrations unless --root is given
+    /// Select all instances that exist now
     #[arg(long, conflicts_with_all = ["query", "ids", "ids_from"])]
     all: bool,
 
-    #[command(flatten)]
-    levels: Levels,
+    /// Exclude sub-orchestrations from the selection
+    #[arg(long)]
+    root: bool,
 
     /// Reason, recorded in the history of each instance
     #[arg(long)]
@@ -217,14 +218,12 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     let has_days = args.query.as_deref().is_some_and(has_days);
     let zone = Some(session.clock().zone_parameter());
     let zone = zone.filter(|zone| has_days && !zone.is_empty());
-    let has_filter = args.query.is_some();
-    let root = args.levels.root || (has_filter && !args.levels.children);
     let mut request = BatchRequest {
         action: args.op.action(),
         reason: args.reason,
         recursive: args.recursive.then_some(true),
         q: args.query.or_else(|| args.all.then(String::new)),
-        root: root.then_some(true),
+        root: args.root.then_some(true),
         instance_ids: listed.or(args.ids),
         // Servers of earlier releases refuse fields that they do not know.
         zone,
@@ -242,11 +241,13 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     }
     if !args.yes {
         let plan: BatchPlan = api.post(&path, &request).await?;
-        let note = match has_filter && args.levels.is_default(&plan.terms) {
-            true => Some(WITHOUT_CHILDREN),
-            false => (args.all && !root)
-                .then_some("Sub-orchestrations are included; --root leaves them out."),
-        };
+        let is_decided = args.root
+            || plan
+                .terms
+                .iter()
+                .any(|term| matches!(term.field, Field::Root | Field::Parent));
+        let note = (request.q.is_some() && !is_decided)
+            .then_some("Sub-orchestrations are included; --root leaves them out.");
         let text = planned(&plan, &request, note, &session.clock());
         session.say(output, shown(&plan, text))?;
         if args.dry_run {
@@ -308,7 +309,7 @@ async fn for_job<T>(
     }
 }
 
-/// Returns whether a filter may name days, which depend on the time zone.
+/// Returns whether a filter may name days or local times, which depend on the time zone.
 fn has_days(query: &str) -> bool {
     let query = query.to_ascii_lowercase();
     ["created", "ended"]

@@ -1,11 +1,7 @@
-//! Arguments that select instances. Sub-orchestrations are left out by default, as in the dashboard.
+//! Arguments that select instances.
 
 use clap::Args;
-use longhaul_api::{Field, Term, shell_word};
-
-/// The note for a result without sub-orchestrations.
-pub(super) const WITHOUT_CHILDREN: &str =
-    "Sub-orchestrations are left out; --children includes them.";
+use longhaul_api::shell_word;
 
 /// A filter, and whether it applies to sub-orchestrations.
 #[derive(Debug, Args)]
@@ -16,41 +12,20 @@ pub(super) struct Selection {
         allow_hyphen_values = true, value_parser = filter)]
     pub(super) query: String,
 
-    #[command(flatten)]
-    pub(super) levels: Levels,
-}
-
-/// Whether a filter applies to sub-orchestrations.
-#[derive(Debug, Args)]
-pub(super) struct Levels {
-    /// Include sub-orchestrations
+    /// Exclude sub-orchestrations
     #[arg(long)]
-    pub(super) children: bool,
-
-    /// Exclude sub-orchestrations, as filters do by default
-    #[arg(long, conflicts_with = "children")]
     pub(super) root: bool,
 }
 
-impl Levels {
+impl Selection {
     /// Returns the parameter `root` of a request.
-    pub(super) fn parameter(&self) -> &'static str {
-        if self.children { "" } else { "true" }
-    }
-
-    /// Returns whether sub-orchestrations are left out although neither an option nor a term has asked for that.
-    pub(super) fn is_default(&self, terms: &[Term]) -> bool {
-        let decides = |term: &Term| match term.field {
-            Field::Root | Field::Parent => true,
-            Field::Attention => !term.text.starts_with('-'),
-            _ => false,
-        };
-        !self.children && !self.root && !terms.iter().any(decides)
+    pub(super) fn root_parameter(&self) -> &'static str {
+        if self.root { "true" } else { "" }
     }
 }
 
 /// Accepts a filter that begins with a negated term, but no option. After `-q $UNSET --wait`, the option would be taken for
-/// the negated beginning of an id, which every instance matches.
+/// the beginning of an id.
 pub(super) fn filter(text: &str) -> Result<String, String> {
     let is_term = |negated: &str| {
         let field = negated.split_once([':', '<', '>', '=']).map(|it| it.0);

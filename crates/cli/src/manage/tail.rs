@@ -129,7 +129,7 @@ async fn find(
         loop {
             let parameters = [
                 ("q", query.trim()),
-                ("root", args.selection.levels.parameter()),
+                ("root", args.selection.root_parameter()),
                 ("zone", &zone),
                 ("sort", field),
                 ("limit", PAGE),

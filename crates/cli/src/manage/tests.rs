@@ -298,7 +298,8 @@ async fn a_batch_needs_a_confirmation() {
         &format!("{}---\n{}", ended.progress, ended.results),
     );
     let asked = api.asked();
-    let request = "POST /api/v1/hubs/default/batches {\"action\":\"terminate\",\"q\":\"name:Order*\",\"root\":true";
+    let request =
+        "POST /api/v1/hubs/default/batches {\"action\":\"terminate\",\"q\":\"name:Order*\"";
     assert_eq!(asked[0], format!("{request},\"dryRun\":true}}"));
     assert_eq!(asked[1], format!("{request},\"confirm\":\"default\"}}"));
 }

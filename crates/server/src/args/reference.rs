@@ -37,9 +37,9 @@ SDK.
 
 ## Sub-orchestrations
 
-`instance list`, `instance causes`, `tail` and `batch create --query` leave out sub-orchestrations, as the dashboard's list does.
-`--children` includes them, and so do the terms `root:false`, `parent:` and `attention:`. `instance attention`,
-`batch create --all` and the counts of a task hub include them.
+`instance list`, `tail` and `batch create` include sub-orchestrations, unless they get `--root` or the term `root:true`.
+`instance attention` and the counts of a task hub include them, too. `instance causes` leaves them out, as the dashboard does, unless
+it gets `--children`. The filter that it prints for a cause selects the counted instances in every command.
 
 ## Output formats
 

@@ -1,10 +1,11 @@
 //! Explains failures: their causes, what a rewind would do, and how two runs differ.
 
 use longhaul_api::{
-    Breakdown, ComparedStep, Comparison, Difference, Field, RewindPlan, Step, StepKind, StepOutcome,
+    Breakdown, ComparedStep, Comparison, Difference, Field, RewindPlan, Step, StepKind,
+    StepOutcome, Term,
 };
 
-use super::super::selection::{WITHOUT_CHILDREN, list_command};
+use super::super::selection::list_command;
 use super::{Api, CausesArgs, Identified, shown};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
@@ -18,34 +19,38 @@ pub(super) async fn causes(
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&args.target)?;
     let path = api.in_hub(&["breakdown"]);
-    let levels = &args.selection.levels;
     let query = format!("{} status:failed", args.selection.query);
     let look = async |clock: Clock| {
         let parameters = [
             ("q", query.trim()),
-            ("root", levels.parameter()),
+            ("root", if args.children { "" } else { "true" }),
             ("zone", &clock.zone_parameter()),
         ];
         let mut found: Breakdown = api.get(&path, &parameters).await?;
         // The filter of the server finds a cause only among the instances of this request.
-        let has_root = found.terms.iter().any(|term| term.field == Field::Root);
-        let children = if levels.children && !has_root {
-            " root:false"
-        } else {
-            ""
-        };
+        let of_roots = !args.children && !found.terms.iter().any(overrides_root);
+        let root = if of_roots { " root:true" } else { "" };
         for cause in &mut found.causes {
-            cause.q = format!("{}{children} {}", query.trim(), cause.q);
+            cause.q = format!("{}{root} {}", query.trim(), cause.q);
         }
         let mut table = groups(&found, api.hub(), &clock);
-        if levels.is_default(&found.terms) {
-            table.push(format!("{WITHOUT_CHILDREN}\n"));
+        if of_roots && !args.selection.root {
+            table.push("Sub-orchestrations are left out; --children includes them.\n");
         }
         Ok(shown(&found, table))
     };
     let output = args.target.target.output;
     session.show(output, args.watch, look).await?;
     Ok(Outcome::Done)
+}
+
+/// Returns whether the server ignores the parameter `root` for a filter with this term.
+fn overrides_root(term: &Term) -> bool {
+    match term.field {
+        Field::Root => true,
+        Field::Parent | Field::Attention => !term.text.starts_with('-'),
+        _ => false,
+    }
 }
 
 fn groups(found: &Breakdown, hub: &str, clock: &Clock) -> Document {

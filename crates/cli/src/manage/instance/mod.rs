@@ -139,6 +139,10 @@ pub struct CausesArgs {
     #[command(flatten)]
     selection: Selection,
 
+    /// Count sub-orchestrations, too [default: leave them out, because their parents usually fail with them]
+    #[arg(long, conflicts_with = "root")]
+    children: bool,
+
     /// Print the result again when it changes, until Ctrl-C
     #[arg(short, long)]
     watch: bool,

@@ -4,7 +4,6 @@ use std::cell::Cell;
 
 use longhaul_api::{History, Orchestration, Orchestrations, Why};
 
-use super::super::selection::WITHOUT_CHILDREN;
 use super::super::wait::ended;
 use super::{Api, HistoryArgs, Identified, ListArgs, WaitArgs, Watched, shown, tables};
 use crate::clock::Clock;
@@ -20,12 +19,10 @@ const EVENTS_MAX: &str = "2000";
 pub(super) async fn list(args: ListArgs, session: &mut Session<'_>) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&args.target)?;
     let output = args.target.target.output;
-    let (more, may_be_children) = (Cell::new(false), Cell::new(false));
+    let more = Cell::new(false);
     let look = async |clock: Clock| {
         let found = find(&api, &args, &clock.zone_parameter()).await?;
         more.set(found.next.is_some());
-        may_be_children
-            .set(found.items.is_empty() && args.selection.levels.is_default(&found.terms));
         let table = tables::list(&found, output == Output::Wide, &clock);
         Ok(shown(&found, table))
     };
@@ -33,9 +30,6 @@ pub(super) async fn list(args: ListArgs, session: &mut Session<'_>) -> Result<Ou
     // Print this to standard error, so that the reader notices the incomplete list in every output format.
     if more.get() {
         session.tell("there are more: raise --limit, or narrow --query");
-    }
-    if may_be_children.get() && matches!(output, Output::Table | Output::Wide) {
-        session.tell(WITHOUT_CHILDREN);
     }
     Ok(Outcome::Done)
 }
@@ -60,7 +54,7 @@ async fn find(api: &Api, args: &ListArgs, zone: &str) -> Result<Orchestrations, 
         let parameters = [
             ("q", query.trim()),
             ("zone", zone),
-            ("root", args.selection.levels.parameter()),
+            ("root", args.selection.root_parameter()),
             ("sort", if args.oldest { "created" } else { "" }),
             ("limit", &limit),
             ("cursor", next.as_deref().unwrap_or_default()),

@@ -144,7 +144,7 @@ async fn reading_commands_have_every_format_and_their_json_keeps_its_shape() {
         true => answer["items"].clone(),
         false if line == "instance causes" => {
             let mut answer = answer.clone();
-            answer["causes"][0]["q"] = json!("status:failed cause:17");
+            answer["causes"][0]["q"] = json!("status:failed root:true cause:17");
             answer
         }
         false => answer.clone(),

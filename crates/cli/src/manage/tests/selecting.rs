@@ -46,12 +46,8 @@ fn a_filter_may_begin_with_a_negation_but_is_no_option() {
 #[tokio::test]
 async fn the_filter_of_a_cause_has_the_terms_of_the_count() {
     for (more, root, filter) in [
-        (&[][..], true, "name:A status:failed cause:17"),
-        (
-            &["--children"],
-            false,
-            "name:A status:failed root:false cause:17",
-        ),
+        (&[][..], true, "name:A status:failed root:true cause:17"),
+        (&["--children"], false, "name:A status:failed cause:17"),
     ] {
         let api = FakeApi::start().await;
         api.answer(200, answer_to("instance causes"));
@@ -71,6 +67,20 @@ async fn the_filter_of_a_cause_has_the_terms_of_the_count() {
 }
 
 #[tokio::test]
+async fn a_list_has_sub_orchestrations_unless_it_is_told_otherwise() {
+    for more in [&[][..], &["--root"]] {
+        let api = FakeApi::start().await;
+        api.answer(200, answer_to("instance list"));
+        typed(
+            &api,
+            &[&["instance", "list", "-q", "name:A"], more].concat(),
+        )
+        .await;
+        assert_eq!(api.asked()[0].contains("root=true"), !more.is_empty());
+    }
+}
+
+#[tokio::test]
 async fn the_list_shows_why_instances_need_attention() {
     let api = FakeApi::start().await;
     let mut page = answer_to("instance list");
@@ -80,7 +90,7 @@ async fn the_list_shows_why_instances_need_attention() {
         .await
         .results;
     assert!(text.contains("no worker accepts Pay"), "{text}");
-    assert!(api.asked()[0].contains("?q=attention%3Aany&root=true"));
+    assert!(api.asked()[0].contains("?q=attention%3Aany&limit="));
 }
 
 #[tokio::test]
