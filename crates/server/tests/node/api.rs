@@ -1,5 +1,8 @@
 //! Tests of a node's HTTP API, as the dashboard, the command line and Azure's tools use it.
 
+mod batches;
+mod counts;
+
 use std::num::NonZeroU32;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -643,6 +646,9 @@ async fn commands_do_what_they_say() {
         (&["instance", "tree", "q", "-o", "json"], 0),
         (&["instance", "suspend", "q"], 5),
         (&["instance", "suspend", "n", "--reason", "later"], 0),
+        (&["instance", "suspend", "n"], 5),
+        (&["instance", "resume", "n"], 0),
+        (&["instance", "resume", "n"], 5),
         (&["instance", "raise-event", "n", "go", "--input", "1"], 0),
         (&["instance", "terminate", "n"], 0),
         (&["instance", "wait", "n"], 7),

@@ -1,0 +1,138 @@
+//! Batch jobs take what their plans have shown, and report their outcomes.
+
+use longhaul_server::server::Server;
+use serde_json::{Value, json};
+
+use super::{HUB, done, get, typed, until, work};
+use crate::support::{connect_to, new_dir, start_in};
+
+async fn begin(node: &Server, name: &str, id: &str) {
+    done(
+        node,
+        &format!("{HUB}/orchestrations"),
+        json!({ "name": name, "instanceId": id }),
+    )
+    .await;
+}
+
+async fn change(node: &Server, id: &str, action: &str) {
+    done(
+        node,
+        &format!("{HUB}/orchestrations/{id}/{action}"),
+        json!({}),
+    )
+    .await;
+}
+
+async fn plan(node: &Server, mut request: Value) -> Value {
+    request["dryRun"] = json!(true);
+    done(node, &format!("{HUB}/batches"), request).await
+}
+
+/// Runs a job to its end, and returns the numbers of expected, changed and skipped instances.
+async fn run(node: &Server, mut request: Value) -> Value {
+    request["confirm"] = json!("default");
+    let job = done(node, &format!("{HUB}/batches"), request).await;
+    let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
+    let job = until(node, &path, |it| it["state"] != "running").await;
+    json!([job["expected"], job["done"], job["skipped"]])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_takes_no_instance_that_began_or_ended_after_its_plan() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    begin(&node, "A", "shown").await;
+    begin(&node, "A", "ends-later").await;
+    change(&node, "shown", "terminate").await;
+    let shown = plan(
+        &node,
+        json!({ "action": "restart", "q": "status:terminated" }),
+    )
+    .await;
+    assert_eq!(shown["eligible"], 1, "{shown}");
+    begin(&node, "A", "begins-later").await;
+    change(&node, "ends-later", "terminate").await;
+    change(&node, "begins-later", "terminate").await;
+    for (field, selection, expected) in [
+        ("q", json!("status:terminated"), [1, 1, 0]),
+        ("q", json!("ended>-1h"), [1, 1, 0]),
+        ("q", json!("name:A"), [2, 1, 1]),
+        (
+            "instanceIds",
+            json!(["shown", "ends-later", "begins-later"]),
+            [3, 1, 2],
+        ),
+    ] {
+        let request = json!({ "action": "restart", field: selection, "asOf": shown["asOf"] });
+        assert_eq!(
+            plan(&node, request.clone()).await["eligible"],
+            1,
+            "{request}"
+        );
+        assert_eq!(
+            run(&node, request.clone()).await,
+            json!(expected),
+            "{request}"
+        );
+    }
+    let future = json!({ "action": "purge", "q": "ended>-1h", "asOf": "2999-01-01T00:00:00Z" });
+    assert_eq!(plan(&node, future).await["eligible"], 3);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_that_is_suspended_before_its_first_turn_is_resumed() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    begin(&node, "Quick", "held").await;
+    begin(&node, "Quick", "free").await;
+    change(&node, "held", "suspend").await;
+    let path = format!("{HUB}/orchestrations/held");
+    let held = get(&node, &path).await;
+    assert_eq!(held["status"], "Pending");
+    assert_eq!(held["actions"]["resume"]["allowed"], true);
+    assert_eq!(held["actions"]["suspend"]["allowed"], false);
+    for (action, changed) in [("suspend", 1), ("resume", 2), ("resume", 0)] {
+        let request = json!({ "action": action, "q": "name:Quick" });
+        assert_eq!(plan(&node, request.clone()).await["eligible"], changed);
+        assert_eq!(run(&node, request).await, json!([2, changed, 2 - changed]));
+    }
+    let worker = work(connect_to(&node, "default").await);
+    until(&node, &path, |it| it["status"] == "Completed").await;
+    worker.stop().await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_is_waited_for_and_its_outcome_is_listed() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    let worker = work(connect_to(&node, "default").await);
+    assert_eq!(
+        typed(&node, &["instance", "start", "Child", "--wait"]).await,
+        7
+    );
+    let retry = [
+        "batch",
+        "create",
+        "--op=rewind",
+        "-q",
+        "status:failed",
+        "--yes",
+        "--wait",
+    ];
+    assert_eq!(typed(&node, &retry).await, 0);
+    let jobs = get(&node, &format!("{HUB}/batches")).await;
+    assert_eq!(
+        jobs["items"][0]["outcome"]["byStatus"],
+        json!({ "Failed": 1 }),
+        "{jobs}"
+    );
+    worker.stop().await;
+    assert_eq!(
+        typed(&node, &[&retry[..], &["--timeout=2s"]].concat()).await,
+        6
+    );
+    node.stop().await;
+}
