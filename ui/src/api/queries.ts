@@ -87,11 +87,8 @@ export const connect = (hub: string) =>
 export const overview = (period: string, minutes: () => number) =>
   queryOptions({
     queryKey: ["overview", period],
-    queryFn: async ({ signal }) => {
-      const asked = { period, minutes: minutes() };
-      const data = await get<api.Overview>("/overview", { minutes: asked.minutes }, signal);
-      return { ...rememberCauses(data), ...asked };
-    },
+    queryFn: ({ signal }): Promise<api.Overview> =>
+      get<api.Overview>("/overview", { minutes: minutes() }, signal).then(rememberCauses),
     refetchInterval: every(5_000),
     placeholderData: keepPreviousData,
   });

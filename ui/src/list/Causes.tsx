@@ -1,6 +1,7 @@
 /** Failed orchestrations grouped by cause. A click lists those with one cause. */
 import { Link } from "@tanstack/react-router";
 import type { Breakdown, Cause } from "../api/types";
+import { causeTerm } from "../logic/causes";
 import { count } from "../logic/numbers";
 import { type Column, DataTable } from "../parts/DataTable";
 import { Time } from "../parts/Time";
@@ -46,7 +47,7 @@ export function Causes({ hub, numbers, narrow, exclude }: Props) {
         label="Causes of failures"
         columns={[...causeColumns(() => hub, select), ...(causes.length > 1 ? [others] : [])]}
         rows={causes}
-        rowKey={(row) => row.q}
+        rowKey={causeTerm}
       />
       {causes.length >= CAUSES_MAX && (
         <p className="faint small">Only the {CAUSES_MAX} most frequent causes are shown.</p>

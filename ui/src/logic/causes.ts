@@ -1,13 +1,19 @@
 /** Remembers the texts of the causes that this tab has seen, because a filter term has only the id of its cause. */
 import type { Cause } from "../api/types";
+import { words } from "./filter";
 
 const REMEMBERED_MAX = 1_000;
 const texts = new Map<string, string>();
 
+/** Returns the term that names a cause, without the further terms of its filter, which name the counted period. */
+export function causeTerm({ q }: Cause): string {
+  return words(q)[0] ?? q;
+}
+
 /** Remembers the causes in a response, and returns the response. */
 export function rememberCauses<Response extends { causes?: Cause[] }>(response: Response): Response {
   if (texts.size > REMEMBERED_MAX) texts.clear();
-  for (const { q, cause } of response.causes ?? []) texts.set(q, cause);
+  for (const one of response.causes ?? []) texts.set(causeTerm(one), one.cause);
   return response;
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { endedIn, hasDates, minutesOf, periodOf, rangeOf, withPeriod, withRange } from "./periods";
+import { hasDates, minutesOf, periodOf, rangeOf, withPeriod, withRange } from "./periods";
 
 test("a period replaces the previous one of the same field", () => {
   const q = withPeriod("name:A created>-1h ended:today", "ended", "-24h");
@@ -47,8 +47,6 @@ test("local times and negated dates need the time zone", () => {
   for (const q of ["ended>-1h", "created>2026-12-25T23:00:00Z", "duration>10s"]) expect(hasDates(q)).toBe(false);
 });
 
-test("the link of an overview has the period that was counted", () => {
-  const asOf = "2026-12-25T10:00:37.5Z";
-  expect(endedIn({ period: "-1h", minutes: 60, asOf })).toBe("ended>-1h");
-  expect(endedIn({ period: "today", minutes: 600, asOf })).toBe("ended>=2026-12-25T00:00:37Z");
+test("an exact time of the server is shown in seconds, with its zone", () => {
+  expect(periodOf("ended>2026-12-25T10:00:00.123456789Z", "ended")?.title).toBe("since 2026-12-25 10:00:00 UTC");
 });

@@ -78,6 +78,8 @@ export function labelOf({ field, text, label }: Term): string {
 /** Formats `2026-12-23T22:00:00+01:00` as `2026-12-23 22:00`, and `-90m` as `90m ago`. */
 function short(value: string): string {
   if (value.startsWith("-")) return `${value.slice(1)} ago`;
+  // The server has written such a time, so it is not in the reader's zone.
+  if (/\.\d+Z$/.test(value)) return `${value.slice(0, 19).replace("T", " ")} UTC`;
   return value.replace("T", " ").replace(/(:\d\d):00(\.\d+)?([+-]\d\d:\d\d|Z)$/, "$1");
 }
 
@@ -116,10 +118,4 @@ export function minutesOf(id: string, now: number, style: TimeStyle): number {
   if (id !== "today") return agoInMinutes(id) ?? 15;
   const [, hours, minutes] = / (\d\d):(\d\d)/.exec(absolute(now, style))!;
   return Math.max(1, Number(hours) * 60 + Number(minutes));
-}
-
-/** Returns the term for the instances that an overview has counted. It counts whole minutes, also for today. */
-export function endedIn({ period, minutes, asOf }: { period: string; minutes: number; asOf: string }): string {
-  if (period !== "today") return termOf("ended", period);
-  return `ended>=${new Date(Date.parse(asOf) - minutes * 60_000).toISOString().replace(/\.\d+/, "")}`;
 }

@@ -17,6 +17,7 @@ import { StartDialog } from "../list/StartDialog";
 import { StatusFilter } from "../list/StatusFilter";
 import { Terms } from "../list/Terms";
 import type { ListSearch } from "../logic/address";
+import { causeTerm } from "../logic/causes";
 import { ANY_ATTENTION, hasAttention, shownBy, withField, withTerms } from "../logic/filter";
 import { compact } from "../logic/numbers";
 import { prefer, usePreference } from "../logic/preferences";
@@ -98,11 +99,11 @@ export function ListPage() {
                 hub={hub}
                 numbers={data}
                 narrow={(cause) =>
-                  show({ q: withField(withField(q, "status"), "cause", cause.q), group: undefined } as ListSearch)
+                  show({ q: withTerms(withField(q, "status"), cause.q), group: undefined } as ListSearch)
                 }
                 exclude={(cause) =>
                   show({
-                    q: withTerms(withField(q, "status", "status:failed"), `-${cause.q}`),
+                    q: withTerms(withField(q, "status", "status:failed"), `-${causeTerm(cause)}`),
                     group: undefined,
                   } as ListSearch)
                 }

@@ -9,10 +9,11 @@ import { causeColumns } from "../list/Causes";
 import { countColumn } from "../list/hubColumns";
 import { FirstSteps } from "../list/NothingHere";
 import { overviewSearch, RECENT } from "../logic/address";
+import { causeTerm } from "../logic/causes";
 import { serverNow } from "../logic/clock";
 import { ANY_ATTENTION } from "../logic/filter";
 import { compact, count, latency } from "../logic/numbers";
-import { endedIn, minutesOf } from "../logic/periods";
+import { minutesOf } from "../logic/periods";
 import { usePreference } from "../logic/preferences";
 import { absolute, type TimeStyle } from "../logic/time";
 import { Names } from "../overview/Names";
@@ -69,7 +70,7 @@ const STEPS_MIN = 3;
 /** Number of failed instances of a task hub after which the server stops counting causes. */
 const CAUSES_COUNTED = 2_000;
 
-function Figures({ data }: { data: Overview & { period: string; minutes: number } }) {
+function Figures({ data }: { data: Overview }) {
   const hidden = data.hubs.filter(({ counts }) => counts?.total !== 0).length > 1 ? [] : ["hub"];
   const mayBeCut = data.hubs.some(({ counts }) => (counts?.byStatus.Failed ?? 0) > CAUSES_COUNTED);
   const { oldest, failing, causes = [] } = data;
@@ -136,12 +137,7 @@ function Figures({ data }: { data: Overview & { period: string; minutes: number 
               ...causeColumns<Cause & { hub: string }>(
                 (row) => row.hub,
                 (row) => (
-                  <ListLink
-                    hub={row.hub}
-                    search={{ q: `status:failed ${row.q} ${endedIn(data)}` }}
-                    className="message"
-                    isRow
-                  >
+                  <ListLink hub={row.hub} search={{ q: `status:failed ${row.q}` }} className="message" isRow>
                     {row.cause}
                   </ListLink>
                 ),
@@ -149,7 +145,7 @@ function Figures({ data }: { data: Overview & { period: string; minutes: number 
               { id: "hub", title: "Task hub", value: (row) => row.hub, cell: (row) => row.hub },
             ]}
             rows={causes}
-            rowKey={(row) => `${row.hub} ${row.q}`}
+            rowKey={(row) => `${row.hub} ${causeTerm(row)}`}
             hidden={hidden}
           />
         )}

@@ -77,6 +77,7 @@ export function overview(shop: Shop, minutes: number): Overview {
     causes: breakdown(shop, { q: `ended>-${minutes}m`, root: true }).causes.map((cause) => ({
       hub: "default",
       ...cause,
+      q: `${cause.q} root:true ended>${iso(Date.now() - minutes * 60_000)} ended<${iso()}`,
     })),
     attention: attention(shop, "default"),
     names: [

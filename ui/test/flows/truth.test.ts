@@ -1,7 +1,7 @@
 /** Tests that pages show nothing untrue in states that are brief or rare: after a job, a change of leaders, a failure. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Batch, Cluster, Hub, Why } from "../../src/api/types";
+import type { Batch, Breakdown, Cluster, Hub, Why } from "../../src/api/types";
 import { begin } from "../fake/batches";
 import { failedOrders } from "../fake/instances";
 import { follow, openWorld, visit, type World } from "../support/browser";
@@ -53,6 +53,25 @@ test("no bulk action is offered below the rows of the previous filter", async ()
   // The same row does not suggest a termination if the filter has not asked for problems.
   await follow(page, `${LIST}?q=invoices-2026-11`);
   await expect.poll(() => bulk.allInnerTexts()).toEqual(["Bulk action on all matches…"]);
+  await close();
+});
+
+test("a cause keeps its counted period in its own list, but not in that of the other causes", async () => {
+  const { page, close } = await open("/");
+  await page.getByRole("link", { name: /402 Payment Required/ }).click();
+  await page.locator(".chip", { hasText: /cause .*402 Payment Required/ }).waitFor();
+  const filter = page.getByLabel("Filter", { exact: true });
+  expect(await filter.inputValue()).toMatch(/^status:failed cause:\w+ root:true ended>\S+Z ended<\S+Z$/);
+
+  await alter<Breakdown>(page, "hubs/default/breakdown?*", ({ causes }) => {
+    for (const cause of causes) cause.q += " created>2020-01-01T00:00:00Z";
+  });
+  await follow(page, `${LIST}?group=cause`);
+  await page.reload();
+  await page.getByRole("button", { name: "All but this" }).first().click();
+  await expect.poll(() => filter.inputValue()).toMatch(/^status:failed -cause:\w+$/);
+  await page.locator(".chip", { hasText: "not cause " }).waitFor();
+  await page.unrouteAll({ behavior: "ignoreErrors" });
   await close();
 });
 
