@@ -418,7 +418,7 @@ impl FormatRaiser {
 
 /// Returns whether a process uses the directory.
 pub(crate) fn is_in_use(dir: &Path) -> bool {
-    dir.is_dir() && matches!(DirLock::take(dir), Err(LockError::InUse { .. }))
+    DirLock::is_held(dir)
 }
 
 /// Creates a directory that only its owner can read, unless it exists.

@@ -4,6 +4,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -12,6 +13,10 @@ use longhaul_cluster::durable_file::{FileError, failed};
 use longhaul_process::Process;
 
 pub(super) const FILE_NAME: &str = "LOCK";
+
+/// How often, and how long each time, a process waits for others that only check whether the lock is held.
+const PROBE_WAITS_MAX: u32 = 1_000;
+const PROBE_WAIT: Duration = Duration::from_millis(5);
 
 /// The lock on a directory. Dropping it releases the lock.
 #[derive(Debug)]
@@ -49,7 +54,7 @@ impl DirLock {
             .truncate(false)
             .open(&path)
             .map_err(failed("create", &path))?;
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        match lock_after_probes(&file) {
             Ok(()) => {}
             Err(Errno::WOULDBLOCK) => {
                 return Err(LockError::InUse {
@@ -66,6 +71,27 @@ impl DirLock {
         written.map_err(failed("write", &path))?;
         Ok(Self { _file: file })
     }
+
+    /// Returns whether a process holds the lock. The probe takes a shared lock, so that others can tell it from a holder.
+    pub(super) fn is_held(dir: &Path) -> bool {
+        File::open(dir.join(FILE_NAME)).is_ok_and(|file| {
+            flock(&file, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK)
+        })
+    }
+}
+
+/// Takes the exclusive lock. Waits for probes, but not for a holder.
+fn lock_after_probes(file: &File) -> Result<(), Errno> {
+    for _ in 0..PROBE_WAITS_MAX {
+        match flock(file, FlockOperation::NonBlockingLockExclusive) {
+            Err(Errno::WOULDBLOCK) => {}
+            outcome => return outcome,
+        }
+        flock(file, FlockOperation::NonBlockingLockShared)?;
+        flock(file, FlockOperation::Unlock)?;
+        std::thread::sleep(PROBE_WAIT);
+    }
+    Err(Errno::WOULDBLOCK)
 }
 
 fn holder(file: &mut File) -> String {
@@ -77,5 +103,30 @@ fn holder(file: &mut File) -> String {
         (Some(pid), Some(name)) => format!("{name} (process {pid})"),
         (Some(pid), None) => format!("process {pid}"),
         (None, _) => "another process".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_is_no_holder() {
+        let dir = tempfile::tempdir().expect("a directory");
+        drop(DirLock::take(dir.path()).expect("nobody holds it"));
+        let probe = File::open(dir.path().join(FILE_NAME)).expect("it stays");
+        flock(&probe, FlockOperation::LockShared).expect("it can be locked");
+        assert!(!DirLock::is_held(dir.path()));
+        let ending = std::thread::spawn(move || {
+            std::thread::sleep(10 * PROBE_WAIT);
+            drop(probe);
+        });
+        let _lock = DirLock::take(dir.path()).expect("it waits for the probe");
+        ending.join().expect("no panic");
+        assert!(DirLock::is_held(dir.path()));
+        assert!(matches!(
+            DirLock::take(dir.path()),
+            Err(LockError::InUse { .. })
+        ));
     }
 }
