@@ -18,7 +18,6 @@ from rig import TIME, TIMEOUT_S, BackupNode, Rig, mark, printed, refuses_changes
 from support.hub import Hub, Program
 
 SITE_CHANGES = int(os.environ.get("LONGHAUL_SITE_CHANGES", "2"))
-BACKLOG_MAX = 100
 
 
 def follow(rig: Rig, node: BackupNode) -> BackupNode:
@@ -180,9 +179,6 @@ def order(ctx: task.OrchestrationContext, _):
 
 def place_orders(hub: Hub, acknowledged: list[str], ending: threading.Event) -> None:
     while not ending.wait(0.05):
-        # Orders come faster than the worker charges them. Over many changes, the backlog would take minutes to clear.
-        if len(acknowledged) - len(runs) / 2 > BACKLOG_MAX:
-            continue
         try:
             acknowledged.append(hub.start("order"))
         except grpc.RpcError as error:

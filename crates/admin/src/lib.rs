@@ -70,7 +70,7 @@ pub(crate) type LocalFindings =
 /// The parts of a node for backups and for the loss of data.
 #[derive(Clone, Default)]
 pub(crate) struct Safeguards {
-    /// Reaches the partitions, to seal them.
+    /// Reaches the partitions, to seal them and to ask which instances need attention.
     pub(crate) router: Option<longhaul_routing::Router>,
     pub(crate) seal: Option<KnownSeal>,
     pub(crate) continuous: Option<ContinuousBackup>,

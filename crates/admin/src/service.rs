@@ -1,5 +1,6 @@
 //! The handlers of the Admin service.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,17 +83,30 @@ impl Service {
             return Vec::new();
         };
         let hubs = catalog.hubs.list();
-        let names = hubs.map(|hub| (hub.id.0, hub.name.to_string())).collect();
+        let names: BTreeMap<u32, String> =
+            hubs.map(|hub| (hub.id.0, hub.name.to_string())).collect();
         let request = wire::GetCourseRequest {
             names: false,
             hub_id: 0,
             step_seconds: STEP_SECONDS,
             steps: u32::try_from(FAILING_WINDOW.as_secs()).unwrap_or(u32::MAX) / STEP_SECONDS,
         };
-        let (work, series) =
-            tokio::join!(self.work.of_nodes(nodes, 0), self.series(nodes, request));
+        let flagged = async {
+            match &self.safeguards.router {
+                Some(router) => router.attention(None).await,
+                None => Default::default(),
+            }
+        };
+        let (work, series, flagged) = tokio::join!(
+            self.work.of_nodes(nodes, 0),
+            self.series(nodes, request),
+            flagged
+        );
         let mut findings = work_findings::findings(&work, &names, self.nodes.clock_ms());
         findings.extend(work_findings::failing(&series.failing, &names));
+        let groups =
+            longhaul_http_api::attention_groups(&flagged, |hub| names.get(&hub.0).cloned());
+        findings.extend(work_findings::attention(&groups));
         findings.extend(task_queues::findings(
             &catalog,
             &work,

@@ -1,14 +1,14 @@
-//! Finds problems of the applications on the cluster: work that waits for workers, work that workers give back, and
-//! activities that fail.
+//! Finds problems of the applications on the cluster: work that waits for workers, work that workers give back,
+//! activities that fail, and instances that need attention.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_api::command_for;
+use longhaul_api::{AttentionGroup, AttentionReason, WorkKind, command_for, shell_word};
 use longhaul_proto::admin::v1 as wire;
 use wire::Severity;
 
-/// How long work may wait while no worker is connected. Workers that restart take less time.
+/// How long work may wait while no worker accepts it. Workers that restart take less time.
 const UNATTENDED_MAX: Duration = Duration::from_secs(60);
 
 /// How long work may wait while workers are connected.
@@ -20,6 +20,9 @@ pub(super) const FAILING_WINDOW: Duration = Duration::from_secs(10 * 60);
 /// Number of failures below which an activity is not reported.
 const FAILURES_MIN: u64 = 10;
 
+/// Maximum number of names for which one kind of finding is given in a task hub.
+const NAMES_MAX: usize = 10;
+
 /// The waiting work of one task hub.
 #[derive(Default)]
 struct OfHub<'a> {
@@ -30,7 +33,9 @@ struct OfHub<'a> {
     repeated_in: &'a str,
     /// The work whose next item has waited for the longest time.
     oldest: Option<&'a wire::WaitingWork>,
-    workers: usize,
+    /// The work that none of the connected workers accepts.
+    unaccepted: Vec<&'a wire::WaitingWork>,
+    workers: Vec<&'a wire::WorkerStream>,
     /// Workers that hold items and answer no pings.
     unresponsive: Vec<&'a wire::WorkerStream>,
 }
@@ -43,6 +48,9 @@ pub(super) fn findings(
     now_ms: u64,
 ) -> Vec<wire::Finding> {
     let mut hubs: BTreeMap<u32, OfHub<'_>> = BTreeMap::new();
+    for stream in work.streams.iter().filter(|stream| !stream.draining) {
+        hubs.entry(stream.hub_id).or_default().workers.push(stream);
+    }
     for row in &work.waiting {
         let hub = hubs.entry(row.hub_id).or_default();
         hub.queued += row.queued;
@@ -50,12 +58,11 @@ pub(super) fn findings(
         hub.repeated += row.repeated;
         hub.repeated_in = hub.repeated_in.max(row.repeated_instance.as_str());
         let waits = row.queued > 0 && row.oldest_ms > 0;
-        if waits && hub.oldest.is_none_or(|it| row.oldest_ms < it.oldest_ms) {
+        if waits && !hub.workers.is_empty() && !hub.workers.iter().any(|it| accepts(it, row)) {
+            hub.unaccepted.push(row);
+        } else if waits && hub.oldest.is_none_or(|it| row.oldest_ms < it.oldest_ms) {
             hub.oldest = Some(row);
         }
-    }
-    for stream in work.streams.iter().filter(|stream| !stream.draining) {
-        hubs.entry(stream.hub_id).or_default().workers += 1;
     }
     for stream in work
         .streams
@@ -78,8 +85,79 @@ pub(super) fn findings(
             repeated(name, hub),
             unresponsive(name, hub),
         ]
+        .into_iter()
+        .flatten()
+        .chain(unaccepted(name, hub, now_ms))
     });
-    found.flatten().collect()
+    found.collect()
+}
+
+fn accepts(stream: &wire::WorkerStream, work: &wire::WaitingWork) -> bool {
+    let kinds = [
+        WorkKind::Orchestration,
+        WorkKind::Activity,
+        WorkKind::Entity,
+    ];
+    let version = work.version.as_deref();
+    kinds
+        .get(work.kind as usize)
+        .is_none_or(|kind| longhaul_http_api::stream_accepts(stream, *kind, &work.name, version))
+}
+
+fn age(work: &wire::WaitingWork, now_ms: u64) -> Duration {
+    Duration::from_secs(now_ms.saturating_sub(work.oldest_ms) / 1_000)
+}
+
+/// Returns a finding for each name that has waited for long although workers are connected, because none of them accepts it.
+fn unaccepted(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding> {
+    let old = hub
+        .unaccepted
+        .iter()
+        .filter(|it| age(it, now_ms) > UNATTENDED_MAX);
+    let found = old.take(NAMES_MAX).map(|it| {
+        let work = it.version.as_ref().map_or_else(|| it.name.clone(), |version| format!("{} {version}", it.name));
+        let (items, shown) = (items(it.queued), humantime::format_duration(age(it, now_ms)));
+        warning(name, "work-not-accepted",
+            format!("no worker of task hub {name} accepts {work}: {items}, the oldest has waited for {shown}"),
+            format!("start a worker that has registered {work}, or correct the name; `longhaul backlog --hub {name}` lists all that waits"),
+        )
+    });
+    found.collect()
+}
+
+/// Returns the findings about instances that need attention, for the reasons that the waiting work does not show.
+pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
+    let mut named: BTreeMap<(&str, AttentionReason), usize> = BTreeMap::new();
+    let found = groups.iter().filter_map(|group| {
+        // The notes may describe what the code or an operator intends.
+        let (severity, kind) = match group.reason {
+            AttentionReason::Retrying => (Severity::Warning, "instances-retrying"),
+            AttentionReason::Hanging => (Severity::Note, "instances-hanging"),
+            AttentionReason::IgnoredEvent => (Severity::Note, "events-ignored"),
+            AttentionReason::Suspended
+            | AttentionReason::Parked
+            | AttentionReason::Refused
+            | AttentionReason::NoWorker => return None,
+        };
+        let hub = group.hub.as_deref()?;
+        let names = named.entry((hub, group.reason)).or_default();
+        *names += 1;
+        let instances = match group.count {
+            1 => "1 instance".to_owned(),
+            count => format!("{count} instances"),
+        };
+        let what = format!("{}, in {instances} of task hub {hub}", group.text);
+        let advice = format!(
+            "`longhaul instance list --hub {hub} -q {}` lists them, and `{}` explains one",
+            shell_word(&group.q),
+            command_for("instance why", &group.instance_id, hub)
+        );
+        (*names <= NAMES_MAX).then(|| wire::Finding {
+            severity: severity.into(),
+            ..warning(hub, kind, what, advice)
+        })
+    });
+    found.collect()
 }
 
 /// Returns the findings about activities that fail more often than not. `failing` has the failures in [`FAILING_WINDOW`].
@@ -98,7 +176,7 @@ pub(super) fn failing(
             format!(
                 "activity {name} of task hub {hub} has failed {count} of {runs} times in the last minutes"
             ),
-            format!("`longhaul instance causes --hub {hub} -q 'ended>-1h'` counts the causes"),
+            format!("`longhaul instance causes --hub {hub} -q 'ended>-1h'` counts the causes of instances that have failed; the filter attention:retrying finds those that keep trying"),
         ))
     });
     found.collect()
@@ -106,9 +184,9 @@ pub(super) fn failing(
 
 fn waiting(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding> {
     let oldest = hub.oldest?;
-    let age = Duration::from_secs(now_ms.saturating_sub(oldest.oldest_ms) / 1_000);
+    let age = age(oldest, now_ms);
     let shown = humantime::format_duration(age);
-    if hub.workers == 0 && age > UNATTENDED_MAX {
+    if hub.workers.is_empty() && age > UNATTENDED_MAX {
         let items = items(hub.queued);
         return Some(warning(
             name,
@@ -119,7 +197,7 @@ fn waiting(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding> {
             format!("start a worker for task hub {name}"),
         ));
     }
-    (hub.workers > 0 && age > QUEUED_MAX).then(|| {
+    (!hub.workers.is_empty() && age > QUEUED_MAX).then(|| {
         let (work, instance) = (&oldest.name, &oldest.oldest_instance);
         warning(name,
             "work-delayed",

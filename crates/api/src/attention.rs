@@ -104,4 +104,32 @@ impl AttentionReason {
             Self::NoWorker => "no-worker",
         }
     }
+
+    /// Returns the reason as text. `name` is the orchestration, activity or event that it refers to.
+    #[must_use]
+    pub fn text(self, name: &str) -> String {
+        match self {
+            Self::Suspended => format!("{name} is suspended"),
+            Self::Parked => format!("{name} is parked"),
+            Self::Refused => format!("workers give {name} back"),
+            Self::Retrying => format!("{name} fails again and again"),
+            Self::Hanging => format!("{name} does not return"),
+            Self::IgnoredEvent => format!("event {name} led to no step"),
+            Self::NoWorker => format!("no worker accepts {name}"),
+        }
+    }
+
+    /// Returns how to make such instances continue.
+    #[must_use]
+    pub fn remedy(self, name: &str) -> String {
+        match self {
+            Self::Suspended => "resume them".to_owned(),
+            Self::Parked => format!("correct {name} and start a new worker, which gets the work at once; or terminate them"),
+            Self::Refused => "deploy corrected code or the previous version, and they continue; or terminate them".to_owned(),
+            Self::Retrying => format!("remove the cause of the error, and the next attempt of {name} succeeds; or terminate them"),
+            Self::Hanging => format!("restart the worker, and {name} runs again; if it needs this long, raise attention.hanging_after"),
+            Self::IgnoredEvent => "if the name is misspelt, raise the event again with the name that the code waits for".to_owned(),
+            Self::NoWorker => format!("start a worker that has registered {name}; if the name is misspelt, terminate them"),
+        }
+    }
 }

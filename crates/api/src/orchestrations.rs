@@ -418,6 +418,8 @@ pub struct PendingItem {
     pub state: PendingState,
     /// Time at which it was queued or leased.
     pub since: Option<Time>,
+    /// `true` if the partition has got another leader while a worker had the item. It was then leased before `since`.
+    pub taken_over: Option<bool>,
     /// Time at which the timer fires, or at which the item is offered to workers again.
     pub until: Option<Time>,
     /// Number of the current delivery attempt; absent for the first one.

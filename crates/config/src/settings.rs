@@ -290,6 +290,17 @@ settings! {
         message_max: ByteCount = "4MiB", at_least("4MiB").because("which every worker receives");
     }
 
+    /// From when on an instance counts as one that needs attention.
+    attention: Attention {
+        /// How long its work may wait while no worker accepts it, and how long it may wait after an external event that
+        /// led to no step.
+        waiting_after: Duration = "60s", at_least("1s");
+        /// How long a worker may have one of its work items. Raise it above the time of your longest activities.
+        hanging_after: Duration = "10m", at_least("1s");
+        /// Number of failures in a row at which an activity or sub-orchestration that is tried again counts.
+        attempts: u32 = 5, at_least(1);
+    }
+
     /// Limits of the gRPC port.
     grpc: Grpc {
         /// Maximum number of open connections, and at most half of the process's limit of open files. Further

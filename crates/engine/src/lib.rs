@@ -10,6 +10,7 @@
 //! opaque encoded bytes; [`history`] encodes events, and decodes the few fields that the engine needs.
 
 pub mod apply;
+pub mod attention;
 pub mod batch;
 pub mod blobs;
 pub mod cause;

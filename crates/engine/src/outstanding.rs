@@ -19,6 +19,8 @@ use crate::tables::{TableFault, Tables};
 pub struct Page {
     /// Work to offer, timers to arm, outboxes to send.
     pub effects: Vec<Effect>,
+    /// The instances and entities that it covers.
+    pub keys: Vec<InstanceKey>,
     /// Where the next page begins; `None` after the last one.
     pub next: Option<InstanceKey>,
 }
@@ -45,6 +47,7 @@ pub fn outstanding(
     } else {
         page.effects.extend(outstanding_messages(tables)?);
     }
+    page.keys = keys;
     Ok(page)
 }
 

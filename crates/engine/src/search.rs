@@ -9,6 +9,7 @@ use longhaul_types::{HubId, InstanceId, Timestamp};
 
 pub use condition::Condition;
 
+use crate::attention::Selector;
 use crate::history::failure;
 use crate::instance::{Instance, Status, Tags};
 use crate::query::{Span, StatusSet, TimePosition};
@@ -41,6 +42,8 @@ pub struct InstanceSearch {
     pub parent: Parent,
     /// All of these conditions. Nodes of release 0.2 ignore them.
     pub conditions: Vec<Condition>,
+    /// Why it needs attention. Only the leader of its partition knows that, so [`InstanceSearch::admits`] does not check it.
+    pub attention: Selector,
 }
 
 /// Matches texts.
@@ -100,6 +103,41 @@ pub struct SearchPage {
     pub reached: Option<TimePosition>,
 }
 
+impl Order {
+    /// Returns the position of an instance.
+    #[must_use]
+    pub fn position(self, view: &InstanceView) -> TimePosition {
+        let ended_at = view.completed_at.filter(|_| self == Self::Ended);
+        TimePosition {
+            at: ended_at.unwrap_or(view.created_at),
+            id: view.key.id.clone(),
+        }
+    }
+}
+
+impl Direction {
+    /// Compares two positions: the one that a search reaches first is less.
+    #[must_use]
+    pub fn compare(self, a: &TimePosition, b: &TimePosition) -> std::cmp::Ordering {
+        match self {
+            Self::Forwards => a.cmp(b),
+            Self::Backwards => b.cmp(a),
+        }
+    }
+}
+
+impl SearchPage {
+    /// Ends the page after `limit` instances.
+    #[must_use]
+    pub fn cut(mut self, order: Order, limit: usize) -> Self {
+        if self.found.len() > limit {
+            self.found.truncate(limit);
+            self.reached = self.found.last().map(|view| order.position(view));
+        }
+        self
+    }
+}
+
 impl Text {
     /// Returns whether `text` matches.
     #[must_use]
@@ -145,6 +183,7 @@ impl InstanceSearch {
             tags: Vec::new(),
             parent: Parent::Any,
             conditions: Vec::new(),
+            attention: Selector::default(),
         }
     }
 

@@ -19,6 +19,7 @@ mod accounts;
 mod actions;
 mod allowed_actions;
 mod assets;
+mod attention;
 mod audit;
 mod batches;
 mod breakdown;
@@ -46,11 +47,13 @@ mod why;
 pub use access::Exposure;
 pub use accounts::{AccountError, Accounts, JobChange, OverTls};
 pub use assets::{has_pages, pages};
+pub use attention::groups as attention_groups;
 pub use batches::run as run_jobs;
 pub use connecting::{Connecting, PortTls, trust};
 pub use late::LateApi;
 pub use load::load;
 pub use state::{Calls, Diagnose, HubRefusal, Hubs, OwnSettings, SetLogLevel, Settings, Setup};
+pub use why::takes as stream_accepts;
 
 use axum::{Router, middleware};
 

@@ -166,6 +166,11 @@ impl Permitted {
         if let Some(causes) = &mut overview.causes {
             causes.retain(|cause| cause.hub.as_deref().is_some_and(reads));
         }
+        if let Some(attention) = &mut overview.attention {
+            attention
+                .groups
+                .retain(|group| group.hub.as_deref().is_some_and(reads));
+        }
         let oldest = overview.oldest.take();
         overview.oldest = oldest.filter(|oldest| reads(&oldest.hub));
         if !self.observes() {

@@ -67,7 +67,7 @@ pub(crate) async fn search(
 /// Returns for each partition how many further matches of it can be among the first `limit`.
 fn missing(pages: &[SearchPage], order: Order, direction: Direction, limit: usize) -> Vec<usize> {
     let views = pages.iter().flat_map(|page| &page.found);
-    let mut positions: Vec<TimePosition> = views.map(|view| position(view, order)).collect();
+    let mut positions: Vec<TimePosition> = views.map(|view| order.position(view)).collect();
     positions.sort_unstable();
     let up_to = |reached: &TimePosition| match direction {
         Direction::Forwards => positions.partition_point(|it| it <= reached),
@@ -134,12 +134,21 @@ pub(crate) async fn only(
     let key = InstanceKey::new(hub, id.clone());
     let view = router.client(&key).view(&key).await?;
     let wanted = filter.wanted(hub);
-    Ok(view.filter(|view| wanted.admits_view(view)))
+    let flag = match wanted.attention.terms.is_empty() {
+        true => None,
+        false => router
+            .client(&key)
+            .flags(vec![key], wanted.attention.as_of)
+            .await?
+            .pop()
+            .map(|(_, flag)| flag),
+    };
+    Ok(view.filter(|view| wanted.admits_view(view) && wanted.attention.admits(flag.as_ref())))
 }
 
 /// Merges the pages of all partitions from one round.
 fn merge(pages: Vec<SearchPage>, order: Order, direction: Direction, limit: usize) -> Found {
-    let position = |view: &InstanceView| position(view, order);
+    let position = |view: &InstanceView| order.position(view);
     let is_before = |a: &TimePosition, b: &TimePosition| match direction {
         Direction::Forwards => a < b,
         Direction::Backwards => a > b,
@@ -166,15 +175,6 @@ fn merge(pages: Vec<SearchPage>, order: Order, direction: Direction, limit: usiz
         false => end,
     };
     Found { views, next }
-}
-
-/// Returns the position of an instance in an order.
-fn position(view: &InstanceView, order: Order) -> TimePosition {
-    let ended_at = view.completed_at.filter(|_| order == Order::Ended);
-    TimePosition {
-        at: ended_at.unwrap_or(view.created_at),
-        id: view.key.id.clone(),
-    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ mod session;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::Hash;
+use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -424,6 +425,17 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
                 .chain(it.permitted.iter().map(|(position, ..)| position))
         });
         positions.map(|(tenant, ..)| tenant)
+    }
+
+    /// Returns the instance and ticket of each item in a range of these, with its lane unless that is paused.
+    pub fn items(
+        &self,
+        range: impl RangeBounds<(T::Flow, u64)>,
+    ) -> impl Iterator<Item = (&(T::Flow, u64), Option<&LaneKey<C>>)> {
+        self.index.range(range).map(|(item, (number, ..))| {
+            let lane = &self.lanes[number];
+            (item, (!lane.is_paused).then_some(&lane.key))
+        })
     }
 
     /// Returns where an item waits, if it is here.

@@ -6,6 +6,7 @@ use longhaul_engine::FeatureLevel;
 use longhaul_replication::BlockingThread;
 use longhaul_types::limits;
 
+use crate::attention::Patience;
 use crate::dispatch::WorkKind;
 
 /// Settings of the partition runtime.
@@ -63,6 +64,8 @@ pub struct Config {
     pub park_after: u32,
     /// How long a parked work item waits before it is offered again.
     pub park_retry: Duration,
+    /// From when on an instance needs attention.
+    pub patience: Patience,
     /// The level to which partitions are raised, until [`crate::Partitions::allow_level`] allows a later one.
     pub level: FeatureLevel,
 }
@@ -104,6 +107,7 @@ impl Default for Config {
             losses_before_delay: 3,
             park_after: 20,
             park_retry: Duration::from_secs(15 * 60),
+            patience: Patience::default(),
             level: FeatureLevel::CURRENT,
         }
     }

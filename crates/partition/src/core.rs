@@ -90,6 +90,8 @@ pub(crate) struct Shared {
     pub(crate) early_turns_dropped: metrics::Counter,
     /// Statistics of ended leaderships that have not been collected yet.
     pub(crate) uncollected: Mutex<Option<crate::DispatchStats>>,
+    /// Wakes the job that finds the instances that need attention.
+    pub(crate) survey_wanted: Notify,
     pub(crate) timers_changed: Notify,
     pub(crate) outbox_changed: Notify,
     pub(crate) task_queues: TaskQueues,

@@ -52,6 +52,8 @@ pub struct Recorded {
     pub scheduled_start: Option<Timestamp>,
     /// Number of messages or operations that wait for it.
     pub pending: u64,
+    /// Number of orchestrations that wait for the lock of the entity.
+    pub lock_requests: u64,
     /// Encoded `HistoryEvent` of a suspension that the orchestrator has not processed yet.
     pub suspension: Option<Bytes>,
     /// The orchestration that has locked the entity.
@@ -222,6 +224,7 @@ impl Here<'_> {
             changed_at: instance.updated_at,
             scheduled_start: instance.scheduled_start,
             pending: instance.inbox.len() as u64,
+            lock_requests: 0,
             suspension: lists.suspension.as_ref().map(|it| it.event.clone()),
             locked_by: None,
             history_events: instance.history.events,
@@ -300,6 +303,7 @@ impl Here<'_> {
                 _ => self.timers.next_operation(key),
             },
             pending: view.map_or(0, |view| view.backlog.into()),
+            lock_requests: entity.queue.counts().locks,
             suspension: None,
             locked_by: entity.lock.as_ref().map(|lock| lock.owner.clone()),
             history_events: 0,

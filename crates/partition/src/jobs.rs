@@ -14,7 +14,7 @@ use crate::core::Shared;
 use crate::leader::Notifications;
 use crate::outbox;
 use crate::partition::{OVERDUE_INTERVAL, Partition};
-use crate::{proposer, split, task_queues};
+use crate::{attention, proposer, split, task_queues};
 
 /// Maximum number of durable timers in one command.
 const TIMERS_PER_COMMAND_MAX: usize = 256;
@@ -62,6 +62,7 @@ impl Jobs {
             tokio::spawn(run_timers(partition.clone())),
             tokio::spawn(take_back_overdue(partition.clone())),
             tokio::spawn(remind_streams(partition.clone())),
+            tokio::spawn(attention::run(shared.clone())),
             tokio::spawn(outbox::run(shared.clone())),
             tokio::spawn(task_queues::job::run(partition.clone())),
             tokio::spawn(split::prepare(shared.clone())),

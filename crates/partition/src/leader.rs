@@ -17,6 +17,7 @@ use longhaul_engine::{
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
 use self::rebuild::Unread;
+use crate::attention::{Signs, Surveys};
 use crate::dispatch::{Class, Delayed, Dispatcher, Item, Offer, WorkKind};
 use crate::task_queues::Definitions;
 use crate::task_queues::limiters::Limiters;
@@ -36,6 +37,8 @@ pub(crate) struct Leader {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) timers: Timers,
     pub(crate) waiters: Waiters,
+    pub(crate) signs: Signs,
+    pub(crate) surveys: Surveys,
     /// Partitions for which there are messages to deliver, and since when.
     pub(crate) outbox: BTreeMap<PartitionId, Timestamp>,
     /// The last delivered message for each partition, until it is removed from the outbox.
@@ -196,7 +199,24 @@ impl Leader {
                 self.run(tables, effect, notifications)?;
             }
         }
+        if let CommandTarget::Turn(key) = target {
+            self.follow_instance(tables, key)?;
+        }
         notifications.work.extend(self.dispatcher.take_woken());
+        Ok(())
+    }
+
+    /// Notes what the record of an instance shows, after its work was offered.
+    fn follow_instance(
+        &mut self,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+    ) -> Result<(), TableFault> {
+        let instance = tables.instance(key)?;
+        if instance.is_some_and(|it| it.status.is_terminal() && it.is_active()) {
+            self.dispatcher.note_ended(key);
+        }
+        self.signs.follow(key, instance);
         Ok(())
     }
 
@@ -248,9 +268,11 @@ impl Leader {
             Effect::TerminationArmed { key, at } => {
                 self.arm(at, Alarm::Terminate(key), notifications)
             }
-            Effect::TurnVoided { key } | Effect::BatchVoided { key } => {
+            Effect::TurnVoided { key } => {
                 self.dispatcher.void_turn(&key);
+                self.signs.follow(&key, tables.instance(&key)?);
             }
+            Effect::BatchVoided { key } => self.dispatcher.void_turn(&key),
             Effect::BatchReady { key } => self.dispatcher.offer_batch(key),
             Effect::OperationArmed { key, seq, due } => {
                 self.arm(
@@ -264,6 +286,7 @@ impl Leader {
             Effect::StatusChanged { key } => {
                 if let Some(instance) = tables.instance(&key)? {
                     self.dispatcher.status_changed(&key, instance);
+                    self.signs.follow(&key, Some(instance));
                     if self.waiters.waits_for(&key) {
                         let view = InstanceView::of(&key, instance);
                         self.waiters.notify(&view);

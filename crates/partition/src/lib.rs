@@ -11,6 +11,7 @@
 //! The state of [`leader`](crate) is not replicated. It is built from the partition's state when leadership begins, and
 //! dropped when it ends. This crate contains no gRPC, no HTTP, and no decisions about the effects of commands.
 
+mod attention;
 mod backup;
 mod blobs;
 mod calls;
@@ -49,6 +50,7 @@ mod transfer;
 mod waiters;
 mod worker_streams;
 
+pub use attention::Patience;
 pub use backup::BackupState;
 pub use blobs::NeededBlobs;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};

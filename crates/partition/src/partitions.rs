@@ -392,6 +392,7 @@ impl Directory {
             ready: ReadyCounts::default(),
             reminder: Reminder::default(),
             early_turns_dropped: metrics::counter!("longhaul_early_turns_dropped_total"),
+            survey_wanted: Notify::new(),
             timers_changed: Notify::new(),
             outbox_changed: Notify::new(),
             task_queues: self.task_queues.clone(),

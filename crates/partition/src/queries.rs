@@ -47,6 +47,9 @@ impl Partition {
         beyond: Option<TimePosition>,
         limit: usize,
     ) -> Result<SearchPage, ReadError> {
+        if !wanted.attention.terms.is_empty() {
+            return self.search_flagged(wanted, direction, beyond, limit).await;
+        }
         self.read_snapshot(move |snapshot| {
             snapshot.search(&wanted, direction, beyond.as_ref(), limit)
         })
@@ -210,7 +213,7 @@ impl Partition {
         }
     }
 
-    async fn read_snapshot<T: Send + 'static>(
+    pub(crate) async fn read_snapshot<T: Send + 'static>(
         &self,
         search: impl FnOnce(&QuerySnapshot) -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, ReadError> {
@@ -219,7 +222,7 @@ impl Partition {
     }
 
     /// Searches the state of this replica, which may be behind.
-    async fn read_local_snapshot<T: Send + 'static>(
+    pub(crate) async fn read_local_snapshot<T: Send + 'static>(
         &self,
         search: impl FnOnce(&QuerySnapshot) -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, ReadError> {

@@ -1,6 +1,7 @@
 //! The calls that the leader of a partition handles. Each has one type with its reply, its codec and its handler, beside
 //! the function of [`crate::PartitionClient`] that makes it.
 
+mod attention;
 pub(crate) mod blobs;
 pub(crate) mod complete;
 pub(crate) mod entities;
@@ -135,6 +136,8 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::QueryEnded(it) => of::<queries::QueryEnded>(it),
         Request::Browse(it) => of::<queries::Search>((it, Order::Created)),
         Request::BrowseEnded(it) => of::<queries::Search>((it, Order::Ended)),
+        Request::Attention(it) => of::<attention::Summarize>(it),
+        Request::Flags(it) => of::<attention::ReadFlags>(it),
         Request::Count(it) => of::<hubs::Count>(it),
         Request::Load(it) => of::<hubs::GetLoad>(it),
         Request::RemoveHub(it) => of::<hubs::RemoveHub>(it),

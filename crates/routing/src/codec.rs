@@ -1,5 +1,6 @@
 //! Encodes calls between nodes, and their results. Decoded payloads are slices of the message.
 
+pub(crate) mod attention;
 mod failure;
 pub(crate) mod inspection;
 pub(crate) mod limiter;

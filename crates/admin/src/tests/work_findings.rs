@@ -140,3 +140,35 @@ fn activities_that_fail_more_often_than_not_are_reported() {
     let expected = "activity Pay of task hub orders has failed 48 of 50 times in the last minutes";
     assert_eq!(texts, [expected]);
 }
+
+#[test]
+fn each_name_that_no_connected_worker_accepts_is_reported_after_a_minute() {
+    let picky = wire::WorkerStream {
+        filters: Some(wire::StreamFilters {
+            orchestrations: vec![wire::StreamFilter {
+                name: "Order".to_owned(),
+                versions: Vec::new(),
+            }],
+            ..wire::StreamFilters::default()
+        }),
+        ..worker(false)
+    };
+    let named = |name: &str, minutes| wire::WaitingWork {
+        name: name.to_owned(),
+        ..waiting(minutes)
+    };
+    let work = vec![
+        named("Order", 5),
+        named("Ordr", 2),
+        named("Refund", 12),
+        named("Young", 1),
+    ];
+    let text = check(work, vec![picky], &["work-not-accepted"; 2]);
+    assert!(
+        text.starts_with(
+            "no worker of task hub orders accepts Ordr: 2 work items, the oldest has waited for 2m;"
+        ),
+        "{text}"
+    );
+    assert!(text.contains("accepts Refund"), "{text}");
+}

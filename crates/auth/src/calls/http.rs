@@ -87,6 +87,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         READ,
     ),
     ("GET", "/api/v1/hubs/{hub}/breakdown", READ),
+    ("GET", "/api/v1/hubs/{hub}/attention", READ),
     ("GET", "/api/v1/hubs/{hub}/orchestrations/{id}/why", READ),
     (
         "GET",

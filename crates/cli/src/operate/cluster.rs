@@ -22,6 +22,8 @@ const LASTING_WARNINGS: &[&str] = &[
     "paused-for-long",
     "work-without-worker",
     "work-delayed",
+    "work-not-accepted",
+    "instances-retrying",
     "work-parked",
     "activity-failing",
     "issuer-down",

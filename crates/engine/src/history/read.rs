@@ -137,6 +137,18 @@ pub fn execution_time(event: &[u8]) -> Option<Duration> {
     }
 }
 
+/// Returns the field number of an event's kind, without decoding the event.
+pub(super) fn kind_of(event: &[u8]) -> u32 {
+    let bodies = fields(event).filter(|it| it.number > 2 && matches!(it.value, Value::Bytes(_)));
+    bodies.last().map_or(0, |it| it.number)
+}
+
+/// Returns the encoded `TaskFailureDetails` in a TaskFailed or SubOrchestrationInstanceFailed event.
+pub(super) fn failure_of(event: &Bytes) -> Option<Bytes> {
+    let failure = content(content(event, kind_of(event))?, 2)?;
+    Some(event.slice_ref(failure))
+}
+
 /// Reads one unframed event.
 #[must_use]
 pub fn read(event: &Bytes) -> Stored {

@@ -2,6 +2,7 @@
 //! that these read, and otherwise into the conditions.
 
 use longhaul_api::{Status, Term};
+use longhaul_engine::attention;
 use longhaul_engine::query::Span;
 use longhaul_engine::search::{Condition, Parent, Text};
 
@@ -38,6 +39,15 @@ impl Filter {
             Test::IdPrefix(prefix) => self.id_prefix = prefix,
             Test::Statuses(statuses) => self.keep_statuses(|it| statuses.contains(it)),
             Test::Names(names) => self.names.extend(names),
+            Test::Attention(any_of) => {
+                self.keep_statuses(|it| {
+                    matches!(it, Status::Pending | Status::Running | Status::Suspended)
+                });
+                self.attention.terms.push(attention::Term {
+                    any_of,
+                    is_negated: false,
+                });
+            }
             Test::Root(root) => self.root = Some(root),
             Test::Failure(condition) => {
                 self.keep_statuses(|it| *it == Status::Failed);
@@ -69,6 +79,13 @@ impl Filter {
                 if from.is_none() || to.is_none() =>
             {
                 narrow(&mut self.created, Span { from: to, to: from });
+                return Ok(());
+            }
+            Test::Attention(any_of) => {
+                self.attention.terms.push(attention::Term {
+                    any_of,
+                    is_negated: true,
+                });
                 return Ok(());
             }
             Test::Root(false) => {

@@ -7,17 +7,20 @@
 //!
 //! An instance must match all terms. The dashboard, the command line and batch jobs use the same syntax.
 
+mod attention;
 mod combine;
 mod terms;
 mod times;
 mod words;
 
 use longhaul_api::{Status, Term, Time};
+use longhaul_engine::attention::Selector;
 use longhaul_engine::query::{Span, StatusSet};
 use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_types::{HubId, InstanceId};
 
 use crate::render;
+pub(crate) use attention::attention_term;
 pub(crate) use times::Clock;
 
 /// A parsed filter.
@@ -40,6 +43,7 @@ pub(crate) struct Filter {
     parent: Option<InstanceId>,
     /// The terms that have no field above.
     conditions: Vec<Condition>,
+    attention: Selector,
 }
 
 /// A syntax error in a filter text.
@@ -63,10 +67,11 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Leaves out sub-orchestrations, unless the text has a term `root` or `parent`.
+    /// Leaves out sub-orchestrations, unless the text has a term `root` or `parent`, or selects instances that need attention: it is
+    /// often the sub-orchestration that does.
     #[must_use]
     pub(crate) fn of_roots(mut self) -> Self {
-        if self.root.is_none() && self.parent.is_none() {
+        if self.root.is_none() && self.parent.is_none() && !self.attention.needs_flag() {
             self.root = Some(true);
         }
         self
@@ -78,6 +83,9 @@ impl Filter {
     pub(crate) fn existing_at(mut self, time: Time) -> Self {
         let before = times::span(None, Some(time));
         times::narrow(&mut self.created, before);
+        if !self.attention.terms.is_empty() {
+            self.attention.as_of = Some(render::timestamp(time));
+        }
         if self.order() == Order::Ended {
             times::narrow(&mut self.ended, before);
         }
@@ -124,6 +132,7 @@ impl Filter {
             names: self.names.clone(),
             version: self.version.clone(),
             tags: self.tags.clone(),
+            attention: self.attention.clone(),
             parent: match (&self.parent, self.root) {
                 (Some(parent), _) => Parent::Is(parent.clone()),
                 (None, Some(true)) => Parent::None,

@@ -1,6 +1,7 @@
 //! Parses the value of each filter field.
 
 use longhaul_api::{Field, Status};
+use longhaul_engine::attention::Reason;
 use longhaul_engine::search::{Condition, Parent, Tag, Text};
 use longhaul_types::InstanceId;
 
@@ -8,7 +9,7 @@ use super::times::{self, Clock};
 use super::words::{Operator, Word};
 use super::{BadFilter, Filter};
 
-const FIELDS: &str = "fields are id, status, name, version, tag, created, ended, duration, error, cause, custom, input, root and parent; quote ids that contain :=<>";
+const FIELDS: &str = "fields are id, status, attention, name, version, tag, created, ended, duration, error, cause, custom, input, root and parent; quote ids that contain :=<>";
 
 /// A term, apart from its negation.
 pub(super) struct Parsed {
@@ -26,6 +27,8 @@ pub(super) enum Test {
     IdPrefix(String),
     Statuses(Vec<Status>),
     Names(Vec<Text>),
+    /// One of these reasons for attention, each with a name or for any.
+    Attention(Vec<(Reason, Option<String>)>),
     /// Whether sub-orchestrations are left out.
     Root(bool),
     /// A condition that only failed instances meet.
@@ -46,7 +49,7 @@ impl Parsed {
     }
 
     /// Sets the label of the negation.
-    fn or_else(self, negated_label: String) -> Self {
+    pub(super) fn or_else(self, negated_label: String) -> Self {
         Self {
             negated_label,
             ..self
@@ -71,6 +74,7 @@ impl Filter {
             "id" if word.goes_on => Ok(id_prefix(word)),
             "id" => id(word),
             "status" => status(word),
+            "attention" => super::attention::parse(word),
             "name" => Ok(name(word)),
             "version" => Ok(version(word)),
             "tag" => tag(word),

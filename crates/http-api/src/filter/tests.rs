@@ -349,3 +349,35 @@ fn errors_name_the_term_and_the_correct_syntax() {
         assert!(refusal.hint.contains(hint), "{text}: {refusal:?}");
     }
 }
+
+#[test]
+fn the_term_of_a_group_selects_its_reason_and_exactly_its_name() {
+    use longhaul_engine::attention::Reason;
+    for reason in Reason::ALL {
+        for name in [
+            "Charge",
+            "",
+            "a,b",
+            "a b=c",
+            "star*",
+            "\"quoted\" \\",
+            "<ö>:",
+        ] {
+            let term = attention_term(crate::attention::reason(reason), name);
+            let search = parse(&term).of_roots().wanted(HUB);
+            assert_eq!(
+                search.attention.terms[0].any_of,
+                [(reason, Some(name.to_owned()))],
+                "{term}"
+            );
+            assert_eq!(search.parent, Parent::Any, "{term}");
+        }
+    }
+    assert!(!wanted("-attention:any").attention.needs_flag());
+    assert_eq!(
+        wanted("attention:Hanging,retrying").attention.terms[0]
+            .any_of
+            .len(),
+        2
+    );
+}

@@ -20,6 +20,7 @@ use utoipa::IntoParams;
 
 use super::{Answer, answer};
 use crate::allowed_actions;
+use crate::attention;
 use crate::cursor;
 use crate::history;
 use crate::json::Query;
@@ -109,7 +110,9 @@ pub(super) async fn get(
         history_events: inspection.map(|it| it.record.history_events),
         actions,
         cli: longhaul_api::command_for("instance get", key.id.as_str(), &hub.name),
-        row: render::row(&view),
+        row: attention::rows(&dashboard, std::slice::from_ref(&view))
+            .await
+            .remove(0),
         hub: hub.name,
     })
 }
@@ -258,6 +261,7 @@ fn bare(kind: PendingKind, state: PendingState) -> PendingItem {
         version: None,
         state,
         since: None,
+        taken_over: None,
         until: None,
         attempt: None,
         worker: None,
@@ -293,6 +297,7 @@ fn item(
     };
     PendingItem {
         since: Some(render::time(item_status.since)),
+        taken_over: item_status.is_taken_over.then_some(true),
         until: until.map(render::time),
         attempt: (item_status.setbacks > 0).then_some(item_status.setbacks + 1),
         worker,

@@ -4,6 +4,7 @@
 mod about;
 mod access;
 mod actions;
+mod attention;
 mod azure;
 mod batches;
 mod breakdown;
@@ -94,6 +95,7 @@ pub(crate) fn all(body_bytes_max: usize) -> (axum::Router<Dashboard>, utoipa::op
         .routes(routes!(orchestrations::list, orchestrations::start).layer(large))
         .routes(routes!(orchestrations::counts))
         .routes(routes!(breakdown::breakdown))
+        .routes(routes!(attention::attention))
         .routes(routes!(instance::get))
         .routes(routes!(instance::payload))
         .routes(routes!(instance::why))

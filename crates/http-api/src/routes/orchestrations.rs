@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
 use super::{Answer, answer, instance};
+use crate::attention;
 use crate::cursor;
 use crate::filter::{Clock, Filter};
 use crate::json::{Body, Query};
@@ -105,7 +106,7 @@ async fn find(
     if filter.only().is_some() {
         let found = search::only(dashboard.router(), hub, &filter).await?;
         return Ok(Orchestrations {
-            items: found.iter().map(render::row).collect(),
+            items: attention::rows(dashboard, found.as_slice()).await,
             next: None,
             as_of,
             searched_to: None,
@@ -122,7 +123,7 @@ async fn find(
     let wanted = filter.wanted(hub);
     let found = search(dashboard.router(), &wanted, direction, beyond, limit).await?;
     Ok(Orchestrations {
-        items: found.views.iter().map(render::row).collect(),
+        items: attention::rows(dashboard, &found.views).await,
         next: found.next.as_ref().map(cursor::of_position),
         as_of,
         searched_to: found.next.map(|next| render::time(next.at)),

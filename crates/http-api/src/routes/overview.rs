@@ -17,6 +17,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::{Answer, answer};
+use crate::attention;
 use crate::json::Query;
 use crate::permissions::Permitted;
 use crate::recent_failures;
@@ -114,11 +115,12 @@ async fn find(
         Some([one]) => Some(*one),
         _ => None,
     };
-    let (history, work, health, causes) = tokio::join!(
+    let (history, work, health, causes, flagged) = tokio::join!(
         histories,
         dashboard.work(only),
         read_health(dashboard),
         recent_failures::causes(dashboard, &shown, minutes),
+        dashboard.router().attention(only),
     );
     let (history, mut work) = (history?, work?);
     if let Some(ids) = &ids {
@@ -142,7 +144,10 @@ async fn find(
         series: series(&history.steps, last, steps, step_seconds),
         failing: failing(history.failing, &names),
         causes,
-        attention: None,
+        attention: Some(attention::shown(&flagged, now, |hub| {
+            let is_shown = ids.as_ref().is_none_or(|ids| ids.contains(&hub));
+            names.get(&hub.0).filter(|_| is_shown).cloned()
+        })),
         known_since: known_since.filter(|since| *since > begin),
         oldest: oldest(&work, &names),
         hubs: summaries(dashboard, &work, ids.as_deref()).await,

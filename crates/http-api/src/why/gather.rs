@@ -1,10 +1,11 @@
-//! Collects the facts for an explanation. It reads the history only if the cheaper sources do not show what the
-//! instance waits for.
+//! Collects the facts for an explanation. The history shows what the leader does not keep: retries, calls of
+//! entities, and the reason of a suspension.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use longhaul_api::{ChainLink, Concern, Reason, ReasonKind, Why, WorkKind};
+use longhaul_engine::history::progress::Progress;
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_limiter::{Account, HubQueues};
 use longhaul_partition::{Awaited, Inspection, TenantFigures};
@@ -110,11 +111,13 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
         Err(fault @ ReadError::Fault(_)) => return Err(fault.into()),
     };
     let queues = dashboard.queues(hub.id);
-    let (tenants, work, past, holders) = tokio::join!(
+    let (tenants, work, past, holders, mut flags, failure) = tokio::join!(
         tenants(dashboard, (hub.id, &queues), &inspection),
         dashboard.work(Some(hub.id)),
         past(dashboard, &key, &inspection),
         holders(dashboard, &key, &inspection),
+        dashboard.router().flags(std::slice::from_ref(&key)),
+        failure(dashboard, &key, &inspection),
     );
     let work = work?;
     let facts = Facts {
@@ -124,6 +127,9 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
         streams: &work.streams,
         silent_nodes: &work.silent_nodes,
         suspended_because: past.suspended_because,
+        flag: flags.remove(&key),
+        progress: past.progress,
+        failure,
         calls: past.calls,
         holders,
         queues: QueueFacts {
@@ -162,29 +168,38 @@ pub(crate) fn no_leader(dashboard: &Dashboard, why: &str) -> Why {
 struct Past {
     suspended_because: Option<String>,
     calls: Vec<Call>,
+    progress: Progress,
+}
+
+/// Reads the failure of an instance that has failed.
+async fn failure(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    inspection: &Inspection,
+) -> Option<bytes::Bytes> {
+    inspection
+        .record
+        .status
+        .filter(|it| *it == Status::Failed)?;
+    dashboard.look_up(key).await.ok()??.failure
 }
 
 async fn past(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspection) -> Past {
     let record = &inspection.record;
     let queued = record.suspension.as_ref();
     let queued = queued.and_then(|event| HistoryEvent::decode(event.as_ref()).ok());
-    let suspended = record.status == Some(Status::Suspended);
-    // If only timers are pending, one of them may be the timeout of an external event or of a call, which only the
-    // history shows.
-    let mut awaited = inspection.awaited.iter();
-    let idle = record.status == Some(Status::Running)
-        && inspection.work.is_none()
-        && awaited.all(|awaited| matches!(awaited, Awaited::Timer { .. }));
-    if queued.is_none() && !suspended && !idle || record.history_events > EVENTS_MAX {
-        return Past::default();
-    }
+    let has_steps = matches!(
+        record.status,
+        Some(Status::Running | Status::Suspended | Status::Failed)
+    );
     let mut past = Past::default();
-    if queued.is_none() || idle {
-        // Without the history, the explanation is only less precise, so an error is ignored.
-        let history = dashboard.router().client(key).history(key).await;
-        if let Ok(Some(history)) = history {
-            past = read(history::events(history.runs));
-        }
+    // Without the history, the explanation is only less precise, so an error is ignored.
+    if has_steps
+        && record.history_events <= EVENTS_MAX
+        && let Ok(Some(history)) = dashboard.router().client(key).history(key).await
+    {
+        past = read(history::events(history.runs.clone()));
+        past.progress = Progress::of(history.runs);
     }
     if let Some(event) = queued {
         past.suspended_because = suspension(&event);

@@ -11,12 +11,15 @@
 mod format;
 mod gather;
 mod limits;
+mod steps;
 mod work;
 
 use std::collections::BTreeMap;
 
 use longhaul_api::{Concern, Reason, ReasonKind, Time, Why, WorkKind};
 use longhaul_engine::Status;
+use longhaul_engine::attention::Flag;
+use longhaul_engine::history::progress::Progress;
 use longhaul_limiter::Account;
 use longhaul_partition::{Awaited, Inspection, TenantFigures};
 use longhaul_proto::admin::v1::WorkerStream;
@@ -27,7 +30,8 @@ use crate::render;
 
 pub(crate) use gather::instance;
 use work::WorkerPool;
-pub(crate) use work::{takes, worker_ref};
+pub use work::takes;
+pub(crate) use work::worker_ref;
 
 /// Maximum number of reasons in an explanation.
 const REASONS_MAX: usize = 50;
@@ -46,6 +50,12 @@ pub(crate) struct Facts<'a> {
     pub(crate) silent_nodes: &'a [u64],
     /// The reason that the client gave when it suspended the instance.
     pub(crate) suspended_because: Option<String>,
+    /// Why it needs attention, as far as its leader has said.
+    pub(crate) flag: Option<Flag>,
+    /// The retries and the ignored event in its history, as far as that was read.
+    pub(crate) progress: Progress,
+    /// Encoded `TaskFailureDetails` with which it has failed.
+    pub(crate) failure: Option<bytes::Bytes>,
     /// Calls of entities without a result.
     pub(crate) calls: Vec<Call>,
     /// Holders of locks, by entity, as far as they were looked up.
@@ -91,8 +101,12 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
     let more = reasons.len().saturating_sub(REASONS_MAX) as u64 + facts.inspection.more;
     reasons.truncate(REASONS_MAX);
     let first = reasons.first();
+    // A retry is explained by two reasons, and the second one says where its attempt is.
+    let state = reasons
+        .iter()
+        .find(|it| it.kind != ReasonKind::Failing || it.until.is_some());
     let rests = matches!(
-        first.map(|reason| reason.kind),
+        state.or(first).map(|reason| reason.kind),
         None | Some(ReasonKind::Ended | ReasonKind::AtWorker | ReasonKind::NothingPending)
     );
     Why {
@@ -127,6 +141,9 @@ impl Facts<'_> {
 
     fn of_orchestration(&self, status: Status) -> Vec<Reason> {
         let record = &self.inspection.record;
+        if status == Status::Failed {
+            return vec![self.failed()];
+        }
         if status.is_terminal() {
             let name = render::status(status).name().to_lowercase();
             let text = format!("It has ended: {name}.");
@@ -149,6 +166,7 @@ impl Facts<'_> {
         if status == Status::Suspended || record.suspension.is_some() {
             reasons.push(self.suspended());
         }
+        reasons.extend(self.retries());
         let crew = WorkerPool::of(self);
         if let Some(item_status) = &self.inspection.work {
             let name = (&*record.name, record.version.as_deref());
@@ -160,7 +178,12 @@ impl Facts<'_> {
         // A wait for an event with a timeout looks like a wait for a timer, because SDKs do not report which events
         // they wait for.
         let all_timers = reasons.iter().all(|it| it.kind == ReasonKind::Timer);
-        if status == Status::Running && all_timers && !reasons.is_empty() {
+        if status == Status::Running
+            && all_timers
+            && let Some(ignored) = self.ignored_event()
+        {
+            reasons.insert(0, ignored);
+        } else if status == Status::Running && all_timers && !reasons.is_empty() {
             let text = "If its code also waits for an external event, it continues when that event arrives.";
             reasons.insert(1, reason(ReasonKind::ExternalEvent, text.to_owned()));
         }
@@ -182,6 +205,7 @@ impl Facts<'_> {
                 ),
             });
         }
+        self.apply_flag(&mut reasons);
         reasons
     }
 
@@ -203,6 +227,7 @@ impl Facts<'_> {
     fn awaited(&self) -> impl Iterator<Item = Vec<Reason>> {
         self.inspection.awaited.iter().map(|awaited| match awaited {
             Awaited::Activity { .. } => Vec::new(),
+            Awaited::Timer { timer_id, .. } if self.delays_retry(*timer_id) => Vec::new(),
             Awaited::Timer { fire_at, .. } => vec![Reason {
                 until: Some(render::time(*fire_at)),
                 ..reason(
@@ -268,12 +293,26 @@ impl Facts<'_> {
 
     fn of_entity(&self) -> Vec<Reason> {
         let record = &self.inspection.record;
-        let pending = format::count(record.pending, "operation waits", "operations wait");
+        let operations = format::count(record.pending, "operation waits", "operations wait");
+        let locks = format::count(
+            record.lock_requests,
+            "orchestration waits",
+            "orchestrations wait",
+        );
+        let pending = match (record.pending, record.lock_requests) {
+            (_, 0) => operations,
+            (0, _) => format!("{locks} for the lock"),
+            _ => format!("{operations} and {locks} for the lock"),
+        };
         if let Some(item_status) = &self.inspection.work {
             let crew = WorkerPool::of(self);
             return vec![crew.explain(WorkKind::Entity, (&record.name, None), item_status)];
         }
-        if let Some(owner) = record.locked_by.as_ref().filter(|_| record.pending > 0) {
+        if let Some(owner) = record
+            .locked_by
+            .as_ref()
+            .filter(|_| record.pending + record.lock_requests > 0)
+        {
             return vec![Reason {
                 instance_id: Some(owner.as_str().to_owned()),
                 advice: Some(format!(

@@ -1,6 +1,7 @@
 //! Tests of the explanations for each kind of reason.
 
 mod limits;
+mod steps;
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -42,6 +43,7 @@ fn running() -> Inspection {
             changed_at: earlier(180),
             scheduled_start: None,
             pending: 0,
+            lock_requests: 0,
             suspension: None,
             locked_by: None,
             history_events: 3,
@@ -64,6 +66,7 @@ fn at(place: ItemLocation, setbacks: u32) -> ItemStatus {
     ItemStatus {
         place,
         since: earlier(180),
+        is_taken_over: false,
         setbacks,
         parked: setbacks > 20,
         overlong_bytes: None,
@@ -140,6 +143,9 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
         streams,
         silent_nodes: &[],
         suspended_because: None,
+        flag: None,
+        progress: Progress::default(),
+        failure: None,
         calls: Vec::new(),
         holders: BTreeMap::new(),
         queues: QueueFacts {

@@ -67,6 +67,7 @@ impl<'a> WorkerPool<'a> {
             let offered = ItemStatus {
                 place: ItemLocation::Queued,
                 since: *scheduled_at,
+                is_taken_over: false,
                 setbacks: 0,
                 parked: false,
                 overlong_bytes: None,
@@ -264,7 +265,10 @@ impl<'a> WorkerPool<'a> {
     }
 
     fn at_worker(&self, group: &Group<'_>, holder: Option<&StreamAddress>) -> Reason {
-        let since = self.facts.ago(group.since);
+        let since = match group.is_taken_over {
+            true => format!("at least {}", self.facts.ago(group.since)),
+            false => self.facts.ago(group.since),
+        };
         let called = group.called();
         let worker = holder.map(|holder| worker_ref(self.facts.streams, holder));
         let who = worker.as_ref().map_or("a worker", |worker| &worker.id);
@@ -302,6 +306,7 @@ struct Group<'a> {
     class: Class<'a>,
     place: ItemLocation,
     since: Timestamp,
+    is_taken_over: bool,
     setbacks: u32,
     parked: bool,
     overlong_bytes: Option<u64>,
@@ -318,6 +323,7 @@ impl<'a> Group<'a> {
             class,
             place: item_status.place.clone(),
             since: item_status.since,
+            is_taken_over: item_status.is_taken_over,
             setbacks: item_status.setbacks,
             parked: item_status.parked,
             overlong_bytes: item_status.overlong_bytes,
@@ -372,12 +378,8 @@ pub(crate) fn worker_ref(streams: &[WorkerStream], holder: &StreamAddress) -> Wo
 }
 
 /// Returns whether a worker accepts work of this name and version.
-pub(crate) fn takes(
-    stream: &WorkerStream,
-    kind: WorkKind,
-    name: &str,
-    version: Option<&str>,
-) -> bool {
+#[must_use]
+pub fn takes(stream: &WorkerStream, kind: WorkKind, name: &str, version: Option<&str>) -> bool {
     let filters = stream.filters.as_ref().map(filters);
     let kind = render::kind_to_engine(kind);
     filters.is_none_or(|filters| filters.admits(kind, name, version))

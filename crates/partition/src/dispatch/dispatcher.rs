@@ -21,6 +21,7 @@ mod inspect;
 mod load_item;
 mod redelivery;
 mod slow_workers;
+mod stuck;
 mod takeover;
 mod task_queues;
 
@@ -51,6 +52,7 @@ pub(crate) use extended_sessions::{Asked, Continued};
 pub use inspect::{Backlog, HeldWork, ItemLocation, ItemStatus, StreamAddress};
 pub(crate) use redelivery::Overlong;
 use slow_workers::Stalled;
+pub(crate) use stuck::{Source, StuckWork};
 pub use takeover::RECONNECT_MAX;
 pub(crate) use takeover::Takeover;
 use task_queues::TaskQueues;

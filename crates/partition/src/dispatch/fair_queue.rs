@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A flow contains the items of one instance. Items are taken from one flow after the other, in the order in which the
-//! flows were added. So a new flow waits for one item of each existing flow, however many items these have, and later
+//! flows became ready. So a new flow waits for one item of each existing flow, however many items these have, and later
 //! flows cannot overtake it again and again. A flow without items is removed. Adding or taking an item costs the
 //! logarithm of the number of flows.
 //!
@@ -17,8 +17,10 @@
 //! A *backlog* is a class with the first work of many new instances. While other items wait, it gets one turn in ten, so
 //! that running instances end and new ones still begin.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -121,14 +123,23 @@ impl Class {
 pub(crate) struct FairQueue<F, T> {
     classes: HashMap<Class, ClassQueue<F, T>>,
     /// Each class by its priority and the rank of its first flow.
-    heads: BTreeMap<(Priority, i64), Class>,
-    first_rank: i64,
-    last_rank: i64,
+    heads: BTreeMap<(Priority, Rank), Class>,
+    /// The number in the last rank that was given.
+    last_number: u64,
     len: usize,
     /// Number of items that have overtaken a backlog since its last turn.
     overtaken: u32,
     /// When a backlog had its last turn.
     backlog_served: Timestamp,
+}
+
+/// The place of a flow among those of its priority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rank {
+    /// It was added at the front: the last one first.
+    Front(Reverse<u64>),
+    /// By the time since which it has waited. A new leader adds flows by their keys, not by their age.
+    Since(Timestamp, u64),
 }
 
 /// An item that was taken from the queue.
@@ -145,8 +156,8 @@ pub(crate) struct Taken<T> {
 /// The flows of one class, at least one.
 #[derive(Debug)]
 struct ClassQueue<F, T> {
-    flows: BTreeMap<i64, Flow<F, T>>,
-    ranks: HashMap<F, i64>,
+    flows: BTreeMap<Rank, Flow<F, T>>,
+    ranks: HashMap<F, Rank>,
     /// Number of items in all flows.
     len: usize,
 }
@@ -167,8 +178,7 @@ impl<F, T> Default for FairQueue<F, T> {
         Self {
             classes: HashMap::default(),
             heads: BTreeMap::new(),
-            first_rank: 0,
-            last_rank: 0,
+            last_number: 0,
             len: 0,
             overtaken: 0,
             backlog_served: Timestamp::EPOCH,
@@ -200,14 +210,14 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             queue.len += 1;
             return flow.items.push_back(item);
         }
-        self.last_rank += 1;
+        let rank = Rank::Since(since, self.next_number());
         let flow = Flow {
             of: of.clone(),
             items: VecDeque::from([item]),
             urgent: 0,
             since,
         };
-        self.insert(class, self.last_rank, flow);
+        self.insert(class, rank, flow);
     }
 
     /// Adds an item in front of all others.
@@ -225,8 +235,8 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             });
         flow.items.push_front(item);
         flow.urgent += 1;
-        self.first_rank -= 1;
-        self.insert(class, self.first_rank, flow);
+        let rank = Rank::Front(Reverse(self.next_number()));
+        self.insert(class, rank, flow);
     }
 
     /// Takes the next item of the classes that `admit` accepts.
@@ -262,8 +272,7 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             let rank = if flow.urgent > 0 {
                 rank
             } else {
-                self.last_rank += 1;
-                self.last_rank
+                Rank::Since(now.max(since), self.next_number())
             };
             self.insert(&class, rank, flow);
         }
@@ -277,8 +286,10 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
     }
 
     /// Returns whether the first flow of a class is part of a backlog. One that was added at the front is not.
-    fn is_backlog(&self, (rank, class): (i64, &Class)) -> bool {
-        class.is_first && rank > 0 && self.classes[class].flows.len() > BACKLOG_MIN
+    fn is_backlog(&self, (rank, class): (Rank, &Class)) -> bool {
+        class.is_first
+            && matches!(rank, Rank::Since(..))
+            && self.classes[class].flows.len() > BACKLOG_MIN
     }
 
     /// Removes the items of a flow for which `matches` returns true, in all classes. Returns how many there were.
@@ -287,7 +298,7 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             let rank = queue.ranks.get(of)?;
             Some((class.clone(), *rank))
         };
-        let found: Vec<(Class, i64)> = self.classes.iter().filter_map(ranks).collect();
+        let found: Vec<(Class, Rank)> = self.classes.iter().filter_map(ranks).collect();
         let before = self.len;
         for (class, rank) in found {
             let mut flow = self.remove(&class, rank).expect("a ranked flow is there");
@@ -319,11 +330,40 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         })
     }
 
+    /// Returns the flows of a class after a rank, in order.
+    pub(crate) fn flows(
+        &self,
+        class: &Class,
+        after: Option<Rank>,
+    ) -> impl Iterator<Item = (Rank, &F)> {
+        let range = (
+            after.map_or(Bound::Unbounded, Bound::Excluded),
+            Bound::Unbounded,
+        );
+        let flows = self
+            .classes
+            .get(class)
+            .into_iter()
+            .flat_map(move |queue| queue.flows.range(range));
+        flows.map(|(rank, flow)| (*rank, &flow.of))
+    }
+
+    /// Returns since when a flow has waited in a class; `None` if it has no items there.
+    pub(crate) fn waits_since(&self, class: &Class, of: &F) -> Option<Timestamp> {
+        let queue = self.classes.get(class)?;
+        Some(queue.flows.get(queue.ranks.get(of)?)?.since)
+    }
+
     /// Returns all items, in no particular order.
     #[cfg(test)]
     pub(crate) fn items(&self) -> impl Iterator<Item = &T> {
         let flows = self.classes.values().flat_map(|queue| queue.flows.values());
         flows.flat_map(|flow| &flow.items)
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
     }
 
     fn class_queue(&mut self, class: &Class) -> &mut ClassQueue<F, T> {
@@ -333,7 +373,7 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         self.classes.get_mut(class).expect("just made sure")
     }
 
-    fn insert(&mut self, class: &Class, rank: i64, flow: Flow<F, T>) {
+    fn insert(&mut self, class: &Class, rank: Rank, flow: Flow<F, T>) {
         let queue = self.class_queue(class);
         let head = queue.flows.keys().next().copied();
         queue.len += flow.items.len();
@@ -347,7 +387,7 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         }
     }
 
-    fn remove(&mut self, class: &Class, rank: i64) -> Option<Flow<F, T>> {
+    fn remove(&mut self, class: &Class, rank: Rank) -> Option<Flow<F, T>> {
         let queue = self.classes.get_mut(class)?;
         let flow = queue.flows.remove(&rank)?;
         queue.len -= flow.items.len();

@@ -22,7 +22,7 @@ mod waits;
 
 pub(crate) use dispatcher::{
     Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate, Offer,
-    Overlong, Served, Settled, Takeover, ignored_priority, instant,
+    Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority, instant,
 };
 pub use dispatcher::{
     Backlog, FailureCause, HeldWork, ItemLocation, ItemStatus, QueueFigures, RECONNECT_MAX,

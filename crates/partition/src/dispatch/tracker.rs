@@ -1,7 +1,8 @@
 //! Tracks queued, delayed and leased items by instance. Other items have no entry.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::HashMap;
@@ -16,6 +17,8 @@ pub(super) struct ItemTracker {
     instances: HashMap<InstanceKey, Items>,
     /// Number of parked items by kind.
     parked: [u64; 3],
+    /// The tracked instances of which an item has been refused.
+    refused: BTreeSet<InstanceKey>,
 }
 
 /// The tracked items of one instance; at least one.
@@ -24,6 +27,25 @@ struct Items {
     /// Its turn, or its batch if it is an entity.
     turn: Option<Entry>,
     activities: BTreeMap<u64, Entry>,
+    /// Whether the instance has ended. Its activities still run.
+    has_ended: bool,
+}
+
+impl Items {
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.turn.iter().chain(self.activities.values())
+    }
+}
+
+/// An item that workers keep giving back.
+#[derive(Debug)]
+pub(super) struct Refusal<'a> {
+    pub(super) name: &'a Arc<str>,
+    /// Since when it counts as refused.
+    pub(super) since: Timestamp,
+    pub(super) is_parked: bool,
+    /// Since when a worker has had it again.
+    pub(super) leased_at: Option<Timestamp>,
 }
 
 /// A tracked item.
@@ -75,6 +97,8 @@ struct FailureHistory {
     overlong: Option<u64>,
     /// The latest explanation of a worker that abandoned it.
     abandon_reason: Option<Box<str>>,
+    /// Its name, and since when it counts as refused.
+    refused: Option<(Arc<str>, Timestamp)>,
 }
 
 impl ItemState {
@@ -211,7 +235,7 @@ impl ItemTracker {
             Item::Activity(_, seq) => items.activities.remove(seq),
         }?;
         if items.turn.is_none() && items.activities.is_empty() {
-            self.instances.remove(item.key());
+            self.forget(item.key());
         }
         self.parked[item.kind() as usize] -= u64::from(entry.is_parked());
         Some(entry.place)
@@ -224,11 +248,69 @@ impl ItemTracker {
         };
         let removed = std::mem::take(&mut items.activities);
         if items.turn.is_none() {
-            self.instances.remove(key);
+            self.forget(key);
         }
         let parked = removed.values().filter(|entry| entry.is_parked()).count();
         self.parked[WorkKind::Activity as usize] -= parked as u64;
         removed.into_values().map(|entry| entry.place).collect()
+    }
+
+    fn forget(&mut self, key: &InstanceKey) {
+        self.instances.remove(key);
+        self.refused.remove(key);
+    }
+
+    /// Records whether an instance has ended, for as long as it has items.
+    pub(super) fn set_ended(&mut self, key: &InstanceKey, has_ended: bool) {
+        if let Some(items) = self.instances.get_mut(key) {
+            items.has_ended = has_ended;
+        }
+    }
+
+    /// Returns whether an instance has items and has not ended.
+    pub(super) fn is_live(&self, key: &InstanceKey) -> bool {
+        self.instances.get(key).is_some_and(|it| !it.has_ended)
+    }
+
+    /// Counts an item as refused until it is removed.
+    pub(super) fn refuse(&mut self, item: &Item, name: &Arc<str>, now: Timestamp) {
+        if let Some(entry) = self.get_mut(item) {
+            let failures = entry.failures.get_or_insert_default();
+            failures.refused.get_or_insert_with(|| (name.clone(), now));
+            self.refused.insert(item.key().clone());
+        }
+    }
+
+    /// Returns the instances that may have [`ItemTracker::refusals`].
+    pub(super) fn refused(&self) -> &BTreeSet<InstanceKey> {
+        &self.refused
+    }
+
+    /// Returns the refused items of an instance.
+    pub(super) fn refusals(&self, key: &InstanceKey) -> impl Iterator<Item = Refusal<'_>> {
+        let items = self
+            .refused
+            .get(key)
+            .and_then(|key| self.instances.get(key));
+        items
+            .into_iter()
+            .flat_map(Items::entries)
+            .filter_map(|entry| {
+                let (name, since) = entry.failures.as_ref()?.refused.as_ref()?;
+                Some(Refusal {
+                    name,
+                    since: *since,
+                    is_parked: entry.is_parked(),
+                    leased_at: matches!(entry.place, ItemState::Leased { .. })
+                        .then_some(entry.since),
+                })
+            })
+    }
+
+    /// Returns since when the item of an instance has been queued under a ticket.
+    pub(super) fn queued_since(&self, key: &InstanceKey, ticket: u64) -> Option<Timestamp> {
+        let has_ticket = |entry: &&Entry| matches!(entry.place, ItemState::Queued { ticket: it, .. } if it == ticket);
+        Some(self.instances.get(key)?.entries().find(has_ticket)?.since)
     }
 
     /// Returns the states of an instance's activities, in order.
@@ -287,6 +369,6 @@ impl ItemTracker {
     /// Returns whether there are no tracked items.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
-        self.instances.is_empty() && self.parked == [0; 3]
+        self.instances.is_empty() && self.parked == [0; 3] && self.refused.is_empty()
     }
 }

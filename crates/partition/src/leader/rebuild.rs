@@ -15,6 +15,7 @@ use longhaul_engine::{
 use longhaul_types::Timestamp;
 
 use super::{EarlierLeases, Leader, Notifications};
+use crate::attention::{Signs, Surveys};
 use crate::dispatch::{Dispatcher, Item};
 use crate::task_queues::limiters::Limiters;
 use crate::timers::Timers;
@@ -44,6 +45,8 @@ impl Leader {
             dispatcher,
             timers: Timers::default(),
             waiters: Waiters::default(),
+            signs: Signs::default(),
+            surveys: Surveys::default(),
             outbox: BTreeMap::new(),
             delivered: BTreeMap::new(),
             unread: Some(Unread::default()),
@@ -80,7 +83,15 @@ impl Leader {
             ..unread
         });
         self.run_outstanding(tables, page.effects, now, notifications)?;
-        Ok(self.unread.is_some())
+        for key in page.keys.iter().filter(|key| !key.id.is_entity()) {
+            self.follow_instance(tables, key)?;
+        }
+        Ok(self.is_reading())
+    }
+
+    /// Returns whether some work from before this leadership is not known yet.
+    pub(crate) fn is_reading(&self) -> bool {
+        self.unread.is_some()
     }
 
     /// Reads an instance or entity out of turn if a command arms one of its timers, which could otherwise fire before an earlier

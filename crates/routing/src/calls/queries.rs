@@ -74,6 +74,9 @@ impl PartitionClient {
             }
             sent.conditions.clear();
         }
+        if !search.attention.terms.is_empty() {
+            self.need_flags()?;
+        }
         let call = Search {
             search: sent,
             direction,
@@ -227,20 +230,9 @@ impl Call for Search {
     }
 
     fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
-        let position = |view: &InstanceView| {
-            let ended = view
-                .completed_at
-                .filter(|_| self.search.order == Order::Ended);
-            TimePosition {
-                at: ended.unwrap_or(view.created_at),
-                id: view.key.id.clone(),
-            }
-        };
-        let order = |a: &TimePosition, b: &TimePosition| match self.direction {
-            Direction::Forwards => a.cmp(b),
-            Direction::Backwards => b.cmp(a),
-        };
-        let mut reached = [lower.reached, upper.reached]
+        let position = |view: &InstanceView| self.search.order.position(view);
+        let order = |a: &TimePosition, b: &TimePosition| self.direction.compare(a, b);
+        let reached = [lower.reached, upper.reached]
             .into_iter()
             .flatten()
             .min_by(order);
@@ -251,11 +243,7 @@ impl Call for Search {
                 .is_none_or(|reached| order(&position(it), reached).is_le())
         });
         found.sort_by(|a, b| order(&position(a), &position(b)));
-        if found.len() > self.limit {
-            found.truncate(self.limit);
-            reached = found.last().map(position);
-        }
-        SearchPage { found, reached }
+        SearchPage { found, reached }.cut(self.search.order, self.limit)
     }
 
     fn encode(&self) -> Request {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use longhaul_engine::attention::Selector;
 use longhaul_engine::cause::{CauseId, Kept};
 use longhaul_engine::query::Span;
 use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
@@ -11,11 +12,11 @@ use longhaul_types::HubId;
 use wire::wanted as w;
 use wire::wanted_condition::{self as c, Test};
 
-use super::Malformed;
 use super::values::{
-    id, id_to_wire, required, span, span_to_wire, statuses, text, text_to_wire, timestamp,
-    timestamp_to_wire,
+    id, id_to_wire, optional_timestamp, required, span, span_to_wire, statuses, text, text_to_wire,
+    timestamp, timestamp_to_wire,
 };
+use super::{Malformed, attention};
 
 pub(crate) fn to_wire(search: &InstanceSearch) -> wire::Wanted {
     wire::Wanted {
@@ -28,6 +29,13 @@ pub(crate) fn to_wire(search: &InstanceSearch) -> wire::Wanted {
             .version
             .as_ref()
             .map(|it| version_to_wire(it.as_deref())),
+        attention: search
+            .attention
+            .terms
+            .iter()
+            .map(attention::term_to_wire)
+            .collect(),
+        attention_as_of: search.attention.as_of.map(timestamp_to_wire),
         tags: search.tags.iter().map(tag_to_wire).collect(),
         parent: match &search.parent {
             Parent::Any => None,
@@ -48,6 +56,14 @@ pub(crate) fn from_wire(search: wire::Wanted, order: Order) -> Result<InstanceSe
         id_prefix: owned(&search.id_prefix, "prefix")?,
         names: search.names.iter().map(pattern).collect::<Result<_, _>>()?,
         version: search.version.as_ref().map(version).transpose()?,
+        attention: Selector {
+            terms: search
+                .attention
+                .iter()
+                .map(attention::term)
+                .collect::<Result<_, _>>()?,
+            as_of: optional_timestamp(search.attention_as_of)?,
+        },
         tags: search.tags.iter().map(tag).collect::<Result<_, _>>()?,
         parent: match &search.parent {
             None => Parent::Any,

@@ -59,6 +59,8 @@ pub struct ItemStatus {
     pub place: ItemLocation,
     /// When it entered this state.
     pub since: Timestamp,
+    /// Whether an earlier leader has leased it. The lease is then older than `since`.
+    pub is_taken_over: bool,
     /// How often in a row it was abandoned, or lost with its worker.
     pub setbacks: u32,
     /// Whether it is parked, because that happened too often.
@@ -211,6 +213,7 @@ impl Dispatcher {
     pub(crate) fn status_changed(&mut self, key: &InstanceKey, instance: &Instance) {
         self.stats.status_changed(key, instance);
         self.task_queues.note_instance(key);
+        self.tracker.set_ended(key, instance.status.is_terminal());
         *self.changes.entry(key.hub).or_default() += 1;
     }
 
@@ -238,6 +241,7 @@ impl Dispatcher {
 
     fn item_status(&self, item: &Item, here: NodeId) -> Option<ItemStatus> {
         let since = self.tracker.since(item)?;
+        let mut is_taken_over = false;
         let place = match self.tracker.place(item)? {
             ItemState::Queued { .. } => ItemLocation::Queued,
             ItemState::Delayed { ticket, .. } => {
@@ -249,6 +253,7 @@ impl Dispatcher {
                 if lease.is_some_and(Lease::is_idle) {
                     return None;
                 }
+                is_taken_over = lease.is_some_and(|lease| !self.is_own(lease.id));
                 ItemLocation::Leased(lease.and_then(|lease| holder(lease, here)))
             }
         };
@@ -263,6 +268,7 @@ impl Dispatcher {
         Some(ItemStatus {
             hold,
             ignored_priority: None,
+            is_taken_over,
             place,
             since,
             setbacks,
@@ -274,7 +280,7 @@ impl Dispatcher {
 
     /// Returns whether a lease is the current one of its item and has work. It is not the current one if its stream was
     /// lost, even if the item may still be completed under it.
-    fn is_active(&self, lease: &Lease) -> bool {
+    pub(super) fn is_active(&self, lease: &Lease) -> bool {
         let number = lease.id.number;
         self.tracker.place(&lease.item) == Some(ItemState::Leased { lease: number })
             && !lease.is_idle()

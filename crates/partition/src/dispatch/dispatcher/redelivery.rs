@@ -203,6 +203,9 @@ impl Dispatcher {
             self.offer_to_others(&item, class.clone().also_refused_by(stream), ticket, delay);
         }
         let (setbacks, parked) = self.tracker.failures(&item);
+        if parked || setbacks >= REPEATED_SETBACKS || self.tracker.abandon_reason(&item).is_some() {
+            self.tracker.refuse(&item, &class.name, self.now);
+        }
         let waiting = Delay {
             hub: item.key().hub,
             kind: item.kind(),

@@ -223,3 +223,16 @@ fn the_cost_of_a_step_hardly_depends_on_what_is_queued() {
         assert!(long < short.map(|it| it * 15), "{short:?} and {long:?}");
     }
 }
+
+#[test]
+fn flows_that_are_added_late_keep_their_age() {
+    let mut fixture = Fixture::default();
+    for (name, flow, seconds) in [("a", "x", 30), ("b", "y", 20), ("a", "z", 10)] {
+        let since = NOW + Duration::from_secs(seconds);
+        fixture
+            .queue
+            .push_back(&class(name), &flow, (flow, 0), since);
+    }
+    assert_eq!(fixture.rest(), [("z", 0), ("y", 0), ("x", 0)]);
+    fixture.assert_empty();
+}

@@ -1,5 +1,6 @@
 //! Generates searches and inspections.
 
+use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::cause::{CauseId, Kept};
 use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_partition::{Awaited, Inspection, ItemLocation, ItemStatus, Recorded, StreamAddress};
@@ -79,6 +80,18 @@ pub(super) fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
         names: rest.0,
         version: rest.1,
         tags: rest.2,
+        attention: Selector {
+            terms: Vec::from_iter(
+                Reason::ALL
+                    .into_iter()
+                    .zip(&end.2)
+                    .map(|(reason, name)| Term {
+                        any_of: vec![(reason, Some(name.clone())), (Reason::NoWorker, None)],
+                        is_negated: name.len() % 2 == 1,
+                    }),
+            ),
+            as_of: end.0.to,
+        },
         parent: rest.3,
         ended: end.0,
         order: end.1,
@@ -107,6 +120,7 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
     )
         .prop_map(
             |(place, since, setbacks, parked, overlong_bytes)| ItemStatus {
+                is_taken_over: setbacks % 2 == 1,
                 hold: parked.then(|| longhaul_limiter::Hold {
                     account: longhaul_limiter::Account {
                         queue: "payments".into(),
@@ -172,6 +186,7 @@ fn any_record() -> impl Strategy<Value = Recorded> {
         changed_at: when.0,
         scheduled_start: when.1,
         pending: what.0,
+        lock_requests: what.0 / 2,
         suspension: what.1,
         locked_by: what.2,
         history_events: what.3,

@@ -107,6 +107,55 @@ impl QuerySnapshot {
         Ok(browsed)
     }
 
+    /// Does the same among the given instances, without an index. Those that do not exist are left out.
+    ///
+    /// # Errors
+    /// [`TableFault`] if rows cannot be read.
+    pub fn search_among(
+        &self,
+        among: &[InstanceKey],
+        wanted: &InstanceSearch,
+        direction: Direction,
+        beyond: Option<&TimePosition>,
+        limit: usize,
+    ) -> Result<SearchPage, TableFault> {
+        let mut found = Vec::new();
+        for key in among {
+            let row = keys::instance::record(key);
+            let unwritten = self
+                .layers()
+                .iter()
+                .rev()
+                .find_map(|layer| layer.records.get(&row));
+            let record = match unwritten {
+                Some((_, record)) => record.clone(),
+                None => self
+                    .rows
+                    .get(&row)?
+                    .map(|it| Record::decode(key, it))
+                    .transpose()?,
+            };
+            found.extend(record.and_then(|it| judge(key, it.as_instance()?, wanted)));
+        }
+        let position = |view: &InstanceView| wanted.order.position(view);
+        found.retain(|view| {
+            beyond.is_none_or(|beyond| direction.compare(beyond, &position(view)).is_lt())
+        });
+        found.sort_by(|a, b| direction.compare(&position(a), &position(b)));
+        let mut bytes = 0;
+        let fitting = found.iter().take_while(|view| {
+            let before = bytes;
+            bytes += view.payload_bytes();
+            before < limits::SEARCH_BYTES_MAX
+        });
+        let limit = limit.min(fitting.count());
+        Ok(SearchPage {
+            found,
+            reached: None,
+        }
+        .cut(wanted.order, limit))
+    }
+
     fn read_wanted(
         &self,
         key: &InstanceKey,

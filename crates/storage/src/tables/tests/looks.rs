@@ -34,7 +34,7 @@ struct Search {
 #[derive(Clone, Debug)]
 enum Question {
     Instances(InstanceFilter),
-    Browse(InstanceSearch, Direction),
+    Browse(Box<InstanceSearch>, Direction),
     Ended(EndedFilter),
     Entities(EntityQuery),
     Keys(HubId),
@@ -104,7 +104,7 @@ fn any_question() -> impl Strategy<Value = Question> {
                 names: name.into_iter().collect(),
                 ..InstanceSearch::all_of(hub)
             };
-            Question::Browse(wanted, direction)
+            Question::Browse(Box::new(wanted), direction)
         });
     let ended = (any_hub(), any_statuses(), any_span()).prop_map(|(hub, statuses, completed)| {
         Question::Ended(EndedFilter {

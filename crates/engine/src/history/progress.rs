@@ -1,0 +1,232 @@
+//! Finds in a history the steps that fail and are tried again, and an external event that led nowhere.
+//!
+//! SDKs report neither their retries nor the events that they wait for. So both are inferred from the order of events:
+//!
+//! ```text
+//!   scheduled ─► failed ─► (timer created ─► fired) ─► scheduled with the same name and input      a retry
+//!   event raised ─► no decision, in that turn or a later one                                       an ignored event
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use longhaul_types::Timestamp;
+
+use super::Frames;
+use super::read::{Stored, failure_of, kind_of, read, time_of};
+
+/// The field numbers of TaskFailed and SubOrchestrationInstanceFailed.
+const FAILURES: [u32; 2] = [8, 11];
+/// The field number of EventRaised.
+const RAISED: u32 = 17;
+/// The field numbers of the events that an orchestrator decides: its end, activities, children, timers, messages and locks.
+const DECISIONS: [u32; 9] = [4, 6, 9, 12, 16, 23, 24, 27, 29];
+
+/// What a history shows about the steps that have not succeeded.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The steps that have failed and are being tried again, those with the most failures first.
+    pub retries: Vec<(Step, NextAttempt)>,
+    /// The last step that has failed and was not tried again.
+    pub given_up: Option<Step>,
+    /// The name and time of the last external event, if no decision followed it or any other event of that name, and no
+    /// answer is outstanding.
+    pub ignored_event: Option<(Arc<str>, Timestamp)>,
+}
+
+/// An activity or sub-orchestration, with all its attempts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// What is called.
+    pub call: Call,
+    /// When its attempts have failed.
+    pub failures: Vec<Timestamp>,
+    /// Encoded `TaskFailureDetails` of the last of them.
+    pub error: Option<Bytes>,
+}
+
+/// The properties that all attempts of a step share.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Call {
+    /// Whether it is a sub-orchestration, and not an activity.
+    pub is_child: bool,
+    /// Its name.
+    pub name: Arc<str>,
+    input: Option<Bytes>,
+}
+
+/// The state of the attempt that follows a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextAttempt {
+    /// It is scheduled under this action id.
+    Scheduled(i32),
+    /// It waits for the timer with this action id. The orchestrator has created that in the turn of the failure.
+    AfterTimer(i32),
+}
+
+/// Returns whether these runs of framed events have a failed step, or an external event without a later decision. It costs
+/// much less than [`Progress::of`].
+pub fn shows_setback<'a>(runs: impl IntoIterator<Item = &'a Bytes>) -> bool {
+    let mut is_unanswered = false;
+    for event in runs.into_iter().cloned().flat_map(Frames::new).flatten() {
+        match kind_of(&event) {
+            kind if FAILURES.contains(&kind) => return true,
+            RAISED => is_unanswered = true,
+            kind => is_unanswered &= !DECISIONS.contains(&kind),
+        }
+    }
+    is_unanswered
+}
+
+impl Progress {
+    /// Reads runs of framed events: a whole history, or its end.
+    pub fn of(runs: impl IntoIterator<Item = Bytes>) -> Self {
+        let mut reader = Reader::default();
+        for event in runs.into_iter().flat_map(Frames::new).flatten() {
+            reader.read(&event);
+        }
+        reader.finish()
+    }
+}
+
+#[derive(Default)]
+struct Reader {
+    /// Steps with an attempt that has no result, by action id.
+    scheduled: BTreeMap<i32, Step>,
+    /// Steps that have failed in this turn, in order.
+    failed: VecDeque<Step>,
+    /// Steps that wait for a timer, by its action id.
+    sleeping: BTreeMap<i32, Step>,
+    /// Steps that have failed, and that the orchestrator may schedule again.
+    idle: BTreeMap<Call, Vec<Step>>,
+    /// Calls of entities and requests for locks without an answer.
+    unanswered: BTreeSet<Arc<str>>,
+    /// The last external event, until a decision follows.
+    raised: Option<(Arc<str>, Timestamp)>,
+    /// The external events of this turn.
+    raised_in_turn: Vec<Arc<str>>,
+    /// External events that a decision has followed in their turn.
+    effective: BTreeSet<Arc<str>>,
+}
+
+impl Reader {
+    fn read(&mut self, event: &Bytes) {
+        if DECISIONS.contains(&kind_of(event)) {
+            self.raised = None;
+            self.effective.extend(self.raised_in_turn.drain(..));
+        }
+        let at = || time_of(event).unwrap_or(Timestamp::EPOCH);
+        match read(event) {
+            Stored::TurnStarted => self.end_turn(),
+            Stored::TaskScheduled {
+                id, name, input, ..
+            } => self.schedule(
+                id,
+                Call {
+                    is_child: false,
+                    name,
+                    input,
+                },
+            ),
+            Stored::ChildCreated(child) => self.schedule(
+                child.id,
+                Call {
+                    is_child: true,
+                    name: child.name,
+                    input: child.input,
+                },
+            ),
+            Stored::TaskCompleted(id) | Stored::ChildCompleted(id) => {
+                drop(self.scheduled.remove(&id))
+            }
+            Stored::TaskFailed(id) | Stored::ChildFailed(id) => {
+                if let Some(mut step) = self.scheduled.remove(&id) {
+                    step.failures.push(at());
+                    step.error = failure_of(event);
+                    self.failed.push_back(step);
+                }
+            }
+            Stored::TimerCreated(id, _) => self
+                .sleeping
+                .extend(self.failed.pop_front().map(|step| (id, step))),
+            Stored::TimerFired(id) => {
+                if let Some(step) = self.sleeping.remove(&id) {
+                    self.rest(step);
+                }
+            }
+            Stored::OperationCalled { request_id: id, .. }
+            | Stored::LockRequested { section: id, .. } => drop(self.unanswered.insert(id)),
+            Stored::OperationCompleted(id)
+            | Stored::OperationFailed(id)
+            | Stored::LockGranted(id) => drop(self.unanswered.remove(&id)),
+            Stored::Raised(name) => {
+                self.raised_in_turn.push(name.clone());
+                self.raised = Some((name, at()));
+            }
+            // The attempts before a rewind do not count towards a retry policy.
+            Stored::Rewound => {
+                self.end_turn();
+                self.idle.clear();
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds an attempt to a step that has failed, or begins another step. Equal calls side by side are different steps.
+    fn schedule(&mut self, id: i32, call: Call) {
+        let earlier = self.idle.get_mut(&call).and_then(Vec::pop).or_else(|| {
+            let place = self.failed.iter().position(|step| step.call == call)?;
+            self.failed.remove(place)
+        });
+        let step = earlier.unwrap_or(Step {
+            call,
+            failures: Vec::new(),
+            error: None,
+        });
+        self.scheduled.insert(id, step);
+    }
+
+    fn rest(&mut self, step: Step) {
+        self.idle.entry(step.call.clone()).or_default().push(step);
+    }
+
+    fn end_turn(&mut self) {
+        self.raised_in_turn.clear();
+        while let Some(step) = self.failed.pop_front() {
+            self.rest(step);
+        }
+    }
+
+    fn finish(mut self) -> Progress {
+        self.end_turn();
+        let waits_for_nothing = self.scheduled.is_empty() && self.unanswered.is_empty();
+        let ignored_event = self
+            .raised
+            .filter(|(name, _)| waits_for_nothing && !self.effective.contains(name));
+        let scheduled = self
+            .scheduled
+            .into_iter()
+            .filter(|(_, step)| !step.failures.is_empty());
+        let scheduled = scheduled.map(|(id, step)| (step, NextAttempt::Scheduled(id)));
+        let sleeping = self
+            .sleeping
+            .into_iter()
+            .map(|(id, step)| (step, NextAttempt::AfterTimer(id)));
+        let mut retries = Vec::from_iter(scheduled.chain(sleeping));
+        retries.sort_by_key(|(step, _)| std::cmp::Reverse(step.failures.len()));
+        let given_up = self
+            .idle
+            .into_values()
+            .flatten()
+            .max_by_key(|step| step.failures.last().copied());
+        Progress {
+            retries,
+            given_up,
+            ignored_event,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

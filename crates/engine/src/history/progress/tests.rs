@@ -1,0 +1,107 @@
+//! Tests which retries and ignored events a history shows.
+
+use bytes::BytesMut;
+
+use super::*;
+use crate::history::{event, frame};
+use crate::instance::Tags;
+
+const AT: Timestamp = Timestamp::EPOCH;
+
+/// Encodes a history from words: `|` begins a turn, `Name:1` schedules an activity under an action id, `ok:1` and `failed:1` end
+/// it, `timer:1` and `fired:1` are a timer, and `event:Name` is an external event.
+fn history(words: &str) -> Bytes {
+    let mut run = BytesMut::new();
+    for word in words.split(' ') {
+        let (kind, argument) = word.split_once(':').unwrap_or((word, ""));
+        let id = argument.parse().unwrap_or(0);
+        let event = match kind {
+            "|" => event::orchestrator_started(AT),
+            "ok" => event::task_completed(AT, id, None),
+            "failed" => event::task_failed(AT, id, &event::failure_details("Error", word)),
+            "timer" => event::timer_created(id, AT, AT),
+            "fired" => event::timer_fired(AT, id, AT),
+            "event" => event::event_raised(AT, argument, None),
+            "rewound" => event::execution_rewound(AT, None),
+            name => event::task_scheduled(id, AT, name, None, None, None, &Tags::new()),
+        };
+        frame(&mut run, &event);
+    }
+    run.freeze()
+}
+
+#[test]
+fn attempts_of_one_step_are_counted_while_another_one_follows() {
+    use NextAttempt::{AfterTimer, Scheduled};
+    let cases: [(&str, &[(usize, NextAttempt)]); 9] = [
+        ("| Charge:1 | failed:1 timer:2", &[(1, AfterTimer(2))]),
+        (
+            "| Charge:1 | failed:1 timer:2 | fired:2 Charge:3 | failed:3 timer:4",
+            &[(2, AfterTimer(4))],
+        ),
+        // Python uses the action id again.
+        (
+            "| Charge:1 | failed:1 timer:2 | fired:2 Charge:1",
+            &[(1, Scheduled(1))],
+        ),
+        (
+            "| Charge:1 | failed:1 Charge:2 | failed:2 Charge:3",
+            &[(2, Scheduled(3))],
+        ),
+        (
+            "| Charge:1 Charge:2 | failed:1 failed:2 timer:3 timer:4",
+            &[(1, AfterTimer(3)), (1, AfterTimer(4))],
+        ),
+        ("| Charge:1 | failed:1 Charge:2 | ok:2 Charge:3", &[]),
+        ("| Charge:1 | failed:1 Refund:2 | ok:2 timer:3", &[]),
+        ("| Charge:1 | failed:1 timer:2 | fired:2 Ship:3", &[]),
+        ("| Charge:1 | failed:1 | rewound Charge:1", &[]),
+    ];
+    for (words, expected) in cases {
+        let retries = Progress::of([history(words)]).retries;
+        let found = Vec::from_iter(
+            retries
+                .iter()
+                .map(|(step, next)| (step.failures.len(), *next)),
+        );
+        assert_eq!(found, expected, "{words}");
+        assert!(shows_setback([&history(words)]), "{words}");
+    }
+}
+
+#[test]
+fn a_step_that_is_given_up_keeps_its_last_error() {
+    let step = Progress::of([history("| Charge:1 | failed:1 Charge:2 | failed:2")]).given_up;
+    let step = step.expect("it has failed");
+    assert_eq!((&*step.call.name, step.failures.len()), ("Charge", 2));
+    assert_eq!(
+        step.error,
+        Some(event::failure_details("Error", "failed:2"))
+    );
+}
+
+#[test]
+fn an_event_is_ignored_if_nothing_follows_and_its_name_never_had_an_effect() {
+    for (words, expected) in [
+        ("| timer:1 | event:Aproval", Some("Aproval")),
+        ("| Check:1 | event:Aproval | ok:1", Some("Aproval")),
+        ("| Check:1 | event:Approval", None),
+        ("| Check:1 | event:Approval | ok:1 timer:2", None),
+        ("| | event:Aproval | event:Approval timer:1", None),
+        ("| | event:Vote timer:1 | event:Vote", None),
+    ] {
+        let ignored = Progress::of([history(words)]).ignored_event;
+        assert_eq!(
+            ignored.as_ref().map(|(name, _)| &**name),
+            expected,
+            "{words}"
+        );
+        assert!(
+            expected.is_none() || shows_setback([&history(words)]),
+            "{words}"
+        );
+    }
+    assert!(!shows_setback([&history(
+        "| Check:1 | event:Approval ok:1 timer:2"
+    )]));
+}

@@ -1,0 +1,27 @@
+//! Route that counts the instances that need attention.
+
+use axum::extract::{Path, State};
+use longhaul_api::Attention;
+
+use super::{Answer, answer};
+use crate::attention::shown;
+use crate::state::Dashboard;
+
+/// Counts the instances that will probably not finish by themselves, by reason. If a partition has thousands of them, its numbers
+/// may be up to 30 s old.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/attention", tag = "orchestrations",
+    params(("hub" = String, Path)), responses((status = 200, body = Attention)))]
+pub(super) async fn attention(
+    State(dashboard): State<Dashboard>,
+    Path(hub): Path<String>,
+) -> Answer<Attention> {
+    let hub = dashboard.hub(&hub)?;
+    let as_of = dashboard.now();
+    let summary = dashboard.router().attention(Some(hub.id)).await;
+    let mut attention = shown(&summary, as_of, |_| Some(hub.name.clone()));
+    attention
+        .groups
+        .iter_mut()
+        .for_each(|group| group.hub = None);
+    answer(attention)
+}

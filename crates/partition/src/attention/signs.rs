@@ -1,0 +1,178 @@
+//! The reasons for attention that the records of instances show: a suspension, a step that keeps failing, an ignored event.
+//!
+//! A commit only glances at the last turns. If they show a setback, it marks the instance, and its history is examined later.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+
+use bytes::Bytes;
+use longhaul_engine::attention::{Flag, Reason};
+use longhaul_engine::history::progress::{Progress, shows_setback};
+use longhaul_engine::{Dialect, Instance, InstanceKey, Status, TableFault, Tables};
+
+use super::Patience;
+
+/// Number of turns at which a commit glances. A retry takes two.
+const RECENT_TURNS: usize = 4;
+
+/// Number of sealed runs at the end of a history that are examined. Each has 32 KiB or more.
+const RUNS_MAX: u32 = 16;
+
+/// Bytes of history that are examined at a time, and the least that one instance counts for.
+const PAGE_BYTES: usize = 256 << 10;
+const INSTANCE_BYTES_MIN: usize = 2 << 10;
+
+/// The flags that follow from records, including those that are not raised yet.
+#[derive(Debug, Default)]
+pub(crate) struct Signs {
+    flags: BTreeMap<InstanceKey, Flag>,
+    /// Instances whose histories have to be examined.
+    marked: BTreeSet<InstanceKey>,
+    /// The last one that was examined in this round. Instances that are marked again wait for the next round.
+    examined: Option<InstanceKey>,
+}
+
+impl Signs {
+    pub(super) fn get(&self, key: &InstanceKey) -> Option<&Flag> {
+        self.flags.get(key)
+    }
+
+    /// Returns the instances with a flag after a key, in order.
+    pub(super) fn after(&self, key: Option<&InstanceKey>) -> impl Iterator<Item = &InstanceKey> {
+        self.flags
+            .range::<InstanceKey, _>((key.map_or(Unbounded, Excluded), Unbounded))
+            .map(|(key, _)| key)
+    }
+
+    /// Follows a committed turn or a change of status, or reads an instance for a new leader. Reads no history from storage.
+    pub(crate) fn follow(&mut self, key: &InstanceKey, instance: Option<&Instance>) {
+        let Some(instance) = instance.filter(|it| !it.status.is_terminal()) else {
+            self.flags.remove(key);
+            self.marked.remove(key);
+            return;
+        };
+        if is_suspended(instance) {
+            let flag = Flag {
+                reason: Reason::Suspended,
+                since: instance.updated_at,
+                name: instance.name.clone(),
+            };
+            return self.set(key, Some(flag));
+        }
+        let known = self.flags.get(key).map(|flag| flag.reason);
+        // A step that keeps failing stays flagged from turn to turn, until the history shows otherwise.
+        if known.is_some_and(|it| it != Reason::Retrying) {
+            self.flags.remove(key);
+        }
+        let tail = &instance.history.tail;
+        let recent = &tail[tail.len().saturating_sub(RECENT_TURNS)..];
+        let is_just_sealed = instance.history.sealed > 0 && recent.len() < RECENT_TURNS;
+        if known.is_some() || is_just_sealed || shows_setback(recent) {
+            self.marked.insert(key.clone());
+        }
+    }
+
+    pub(super) fn are_examined(&self) -> bool {
+        self.marked.is_empty()
+    }
+
+    pub(super) fn begin_round(&mut self) {
+        self.examined = None;
+    }
+
+    /// Examines the next marked histories. Returns false at the end of a round.
+    pub(super) fn examine_page(
+        &mut self,
+        tables: &mut dyn Tables,
+        patience: Patience,
+    ) -> Result<bool, TableFault> {
+        let mut bytes = 0;
+        if self.next_marked().is_none() {
+            self.begin_round();
+        }
+        while bytes < PAGE_BYTES {
+            self.examined = self.next_marked();
+            let Some(key) = self.examined.clone() else {
+                return Ok(false);
+            };
+            self.marked.remove(&key);
+            bytes += self
+                .examine(tables, &key, patience)?
+                .max(INSTANCE_BYTES_MIN);
+        }
+        Ok(self.next_marked().is_some())
+    }
+
+    fn next_marked(&self) -> Option<InstanceKey> {
+        let range = (
+            self.examined.as_ref().map_or(Unbounded, Excluded),
+            Unbounded,
+        );
+        self.marked.range::<InstanceKey, _>(range).next().cloned()
+    }
+
+    /// Sets the flag of an instance from its history. Returns the number of bytes that it has read.
+    fn examine(
+        &mut self,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+        patience: Patience,
+    ) -> Result<usize, TableFault> {
+        let Some(instance) = tables.instance(key)?.filter(|it| !is_suspended(it)) else {
+            return Ok(0);
+        };
+        // This dialect gets the results of entities as external events.
+        let has_own_events = instance.dialect != Dialect::ClassicFramework;
+        let is_idle = instance.activities.is_empty() && instance.children.is_empty();
+        let (execution, sealed) = (instance.execution.clone(), instance.history.sealed);
+        let mut runs = instance.history.tail.clone();
+        for number in (sealed.saturating_sub(RUNS_MAX)..sealed).rev() {
+            runs.insert(0, tables.history(key, &execution, number)?);
+            if number + 1 == sealed && !self.flags.contains_key(key) && !shows_setback(&runs) {
+                break;
+            }
+        }
+        let bytes = runs.iter().map(Bytes::len).sum();
+        let progress = Progress::of(runs);
+        let retrying = progress.retries.into_iter().filter_map(|(step, _)| {
+            let since = *step
+                .failures
+                .get(patience.attempts.saturating_sub(1) as usize)?;
+            Some(Flag {
+                reason: Reason::Retrying,
+                since,
+                name: step.call.name,
+            })
+        });
+        let ignored = progress.ignored_event.filter(|_| has_own_events && is_idle);
+        let ignored = ignored.map(|(name, since)| Flag {
+            reason: Reason::IgnoredEvent,
+            since,
+            name,
+        });
+        self.set(key, retrying.chain(ignored).min());
+        Ok(bytes)
+    }
+
+    /// Replaces the flag of an instance. A problem that goes on keeps its time.
+    fn set(&mut self, key: &InstanceKey, flag: Option<Flag>) {
+        let Some(flag) = flag else {
+            self.flags.remove(key);
+            return;
+        };
+        if self
+            .flags
+            .get(key)
+            .is_none_or(|it| (it.reason, &it.name) != (flag.reason, &flag.name))
+        {
+            self.flags.insert(key.clone(), flag);
+        }
+    }
+}
+
+/// Returns whether an instance is suspended. A pending one keeps its status until its first turn.
+fn is_suspended(instance: &Instance) -> bool {
+    instance
+        .queued_suspension()
+        .unwrap_or(instance.status == Status::Suspended)
+}

@@ -1,0 +1,111 @@
+//! Visits the instances that need attention, a page at a time.
+
+use std::collections::BTreeSet;
+
+use longhaul_engine::InstanceKey;
+use longhaul_engine::attention::{Flag, Reason, Selector};
+use longhaul_types::{HubId, Timestamp};
+
+use super::Patience;
+use crate::dispatch::{Source, StuckWork};
+use crate::leader::Leader;
+
+/// Number of instances in a page.
+const PAGE: usize = 512;
+
+/// A visit of the instances that a selector selects, each once.
+#[derive(Debug)]
+pub(super) struct Survey {
+    stuck: StuckWork,
+    patience: Patience,
+    now: Timestamp,
+    hub: Option<HubId>,
+    selector: Selector,
+    /// The signs after this key are left; `None` if none are.
+    signs: Option<Option<InstanceKey>>,
+    sources: Vec<Source>,
+    /// An instance can be in several sources.
+    visited: BTreeSet<InstanceKey>,
+}
+
+impl Survey {
+    pub(super) fn new(
+        stuck: StuckWork,
+        patience: Patience,
+        now: Timestamp,
+        hub: Option<HubId>,
+        selector: &Selector,
+    ) -> Self {
+        let has_signs = [Reason::Suspended, Reason::Retrying, Reason::IgnoredEvent]
+            .into_iter()
+            .any(|it| selector.may_admit(it, None));
+        Self {
+            sources: stuck.sources(hub, selector),
+            signs: has_signs.then_some(None),
+            stuck,
+            patience,
+            now,
+            hub,
+            selector: selector.clone(),
+            visited: BTreeSet::new(),
+        }
+    }
+
+    /// Returns why an instance needs attention. Reads no records.
+    pub(super) fn flag_of(&self, leader: &Leader, key: &InstanceKey) -> Option<Flag> {
+        let flags = leader
+            .signs
+            .get(key)
+            .cloned()
+            .into_iter()
+            .chain(leader.dispatcher.flag_of(&self.stuck, key));
+        let is_raised = |flag: &Flag| match self.selector.as_of {
+            Some(as_of) => self.patience.ends(flag) <= as_of,
+            // The leader keeps an ignored event before it counts.
+            None => flag.reason != Reason::IgnoredEvent || self.patience.ends(flag) <= self.now,
+        };
+        flags.filter(is_raised).min()
+    }
+
+    /// Calls `visit` for the selected instances of the next page. Returns whether there are more pages.
+    pub(super) fn read_page(
+        &mut self,
+        leader: &Leader,
+        mut visit: impl FnMut(InstanceKey, Flag),
+    ) -> bool {
+        let mut room = PAGE;
+        while room > 0 {
+            let Some(keys) = self.next_keys(leader, room) else {
+                return false;
+            };
+            room -= keys.len();
+            for key in keys {
+                if self.hub.is_none_or(|hub| hub == key.hub)
+                    && let Some(flag) = self.flag_of(leader, &key)
+                    && self.selector.admits(Some(&flag))
+                    && self.visited.insert(key.clone())
+                {
+                    visit(key, flag);
+                }
+            }
+        }
+        true
+    }
+
+    /// Returns up to `limit` instances of the current source, and moves to the next one if there are none. Returns `None` after
+    /// the last one.
+    fn next_keys(&mut self, leader: &Leader, limit: usize) -> Option<Vec<InstanceKey>> {
+        if let Some(after) = self.signs.take() {
+            let keys = Vec::from_iter(leader.signs.after(after.as_ref()).take(limit).cloned());
+            self.signs = keys.last().cloned().map(Some);
+            return Some(keys);
+        }
+        let keys = leader
+            .dispatcher
+            .list_stuck(&self.stuck, self.sources.last_mut()?, limit);
+        if keys.is_empty() {
+            self.sources.pop();
+        }
+        Some(keys)
+    }
+}

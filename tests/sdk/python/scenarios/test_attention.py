@@ -1,0 +1,180 @@
+"""Instances that will not finish by themselves are counted, listed and explained, on any node and under any leader."""
+
+import json
+import threading
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+from urllib.request import urlopen
+
+import pytest
+from durabletask import task
+from durabletask.internal import orchestrator_service_pb2 as pb
+from support.hub import Hub, Program, quick_reconnect
+from support.server import Node, binary
+from support.waiting import eventually
+
+pytestmark = [pytest.mark.own_server, pytest.mark.timeout(300)]
+
+SETTINGS = {"LONGHAUL_ATTENTION__WAITING_AFTER": "1s", "LONGHAUL_ATTENTION__HANGING_AFTER": "3s",
+            "LONGHAUL_ATTENTION__ATTEMPTS": "3"}
+program = Program()
+is_mended = threading.Event()
+
+
+@program.activity
+def charge(_, __) -> None:
+    if not is_mended.is_set():
+        raise ValueError("gateway down")
+
+
+@program.activity
+def export(_, __) -> None:
+    is_mended.wait(240)
+
+
+@program.orchestrator
+def pay(ctx: task.OrchestrationContext, _):
+    yield ctx.call_activity(charge, retry_policy=task.RetryPolicy(
+        first_retry_interval=timedelta(milliseconds=500), max_number_of_attempts=10_000))
+
+
+@program.orchestrator
+def order(ctx: task.OrchestrationContext, _):
+    yield ctx.call_sub_orchestrator(pay, instance_id=f"{ctx.instance_id}-pay")
+
+
+@program.orchestrator
+def call(ctx: task.OrchestrationContext, name: str):
+    yield ctx.call_activity(name)
+
+
+@program.orchestrator
+def approve(ctx: task.OrchestrationContext, _):
+    yield ctx.wait_for_external_event("Approval")
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[list[Node]]:
+    nodes = [Node(tmp_path, f"node-{number + 1}", binary()) for number in range(3)]
+    try:
+        for node in nodes:
+            node.configure(nodes)
+            node.environment |= SETTINGS
+            node.spawn()
+        for node in nodes:
+            node.wait_ready()
+        yield nodes
+    finally:
+        is_mended.set()
+        for node in nodes:
+            node.kill()
+
+
+def get(node: Node, path: str, **query: Any) -> Any:
+    with urlopen(f"http://127.0.0.1:{node.dashboard_port}/api/v1/hubs/default/{path}?{urlencode(query)}") as response:
+        return json.load(response)
+
+
+def listed(node: Node, q: str, limit: int = 500) -> list[str]:
+    """Returns the ids on all pages of a list, as the dashboard asks for it."""
+    ids, cursor = [], {}
+    while True:
+        page = get(node, "orchestrations", q=q, root="true", limit=limit, **cursor)
+        ids += [row["id"] for row in page["items"]]
+        if not page.get("next"):
+            return sorted(ids)
+        cursor = {"cursor": page["next"]}
+
+
+def shows(node: Node, expected: dict[str, list[str]]) -> None:
+    """Waits for the groups, and requires that the filter of each one finds what it has counted."""
+    def counts() -> dict[str, int] | None:
+        attention = get(node, "attention")
+        assert attention["total"] == sum(it["count"] for it in attention["groups"])
+        return {it["q"]: it["count"] for it in attention["groups"]} if attention["complete"] else None
+    wanted = {f"attention:{term}": len(ids) for term, ids in expected.items()}
+    eventually(lambda: counts() == wanted, within=60, every=0.2, what=lambda: f"{wanted} in {counts()}")
+    for term, ids in expected.items():
+        assert listed(node, f"attention:{term}") == sorted(ids)
+    everything = sorted(it for ids in expected.values() for it in ids)
+    assert listed(node, "attention:any", limit=max(2, len(everything) // 20)) == everything
+
+
+def succeeds(node: Node, command: str) -> str:
+    done = node.cli(f"longhaul {command}")
+    assert done.returncode == 0, f"{command}: {done.stderr}"
+    return done.stdout
+
+
+def test_stuck_instances_are_found_under_any_leader_and_repaired(nodes: list[Node]):
+    is_mended.clear()
+    first, second, third = nodes
+    hub = Hub(first.address)
+    try:
+        hub.worker(orchestrators=program.orchestrators, activities=program.activities, filters="auto", **quick_reconnect())
+        hub.start("ordr", instance_id="misspelt")
+        hub.start("order", instance_id="order")
+        for instance, name in [("missing", "ship it"), ("ended", "ship it"), ("hanging", "export")]:
+            hub.start("call", instance_id=instance, input=json.dumps(name))
+        for instance in ("unheard", "held", "fine"):
+            hub.start("approve", instance_id=instance)
+        for instance in ("ended", "unheard", "held"):
+            hub.reaches(instance, pb.ORCHESTRATION_STATUS_RUNNING)
+        hub.terminate("ended")
+        hub.raise_event("unheard", "Aproval")
+        hub.suspend("held")
+        hub.start("later", instance_id="held-early")
+        hub.suspend("held-early")
+        stuck = {"no-worker=ordr": ["misspelt"], 'no-worker="ship it"': ["missing"], "retrying=charge": ["order-pay"],
+                 "hanging=export": ["hanging"], "ignored-event=Aproval": ["unheard"], "suspended=approve": ["held"],
+                 "suspended=later": ["held-early"]}
+        for node in nodes:
+            shows(node, stuck)
+        assert listed(second, "-attention:any") == ["ended", "fine", "order"]
+        assert [listed(second, f"id:{it} attention:hanging") for it in ("hanging", "fine")] == [["hanging"], []]
+        assert get(second, "orchestrations/order-pay")["attention"]["text"] == "charge fails again and again"
+        for instance, words in [("order-pay", "gateway down"), ("unheard", "Aproval"), ("hanging", "export")]:
+            why = get(second, f"orchestrations/{instance}/why")
+            assert why["severity"] == "attention" and words in why["summary"], why
+        findings = json.loads(second.cli("longhaul cluster health -o json").stdout)["findings"]
+        [advice] = [it["advice"] for it in findings if it["kind"] == "instances-retrying"]
+        assert "order-pay" in succeeds(second, advice.split("`")[1].removeprefix("longhaul "))
+
+        succeeds(first, "partition split 0")
+        third.kill()
+        shows(second, stuck)
+
+        is_mended.set()
+        hub.raise_event("unheard", "Approval")
+        succeeds(second, "batch create --op resume -q attention:suspended --yes --wait")
+        shows(first, {"no-worker=ordr": ["misspelt"], 'no-worker="ship it"': ["missing"], "no-worker=later": ["held-early"]})
+        succeeds(second, "batch create --op terminate -q attention:any --yes --wait")
+        shows(first, {})
+        assert listed(first, "status:running") == ["fine", "held"]
+    finally:
+        is_mended.set()
+        hub.close()
+
+
+def test_thousands_in_one_partition_are_counted_and_listed_also_at_a_task_queue(tmp_path: Path):
+    node = Node(tmp_path, "node-1", binary())
+    node.configure([node])
+    node.environment |= SETTINGS | {"LONGHAUL_CLUSTER__PARTITIONS": "1"}
+    node.start()
+    hub = Hub(node.address)
+    try:
+        stuck = {"no-worker=many": [f"many-{number}" for number in range(2_600)], "no-worker=few": ["few-1", "few-2"]}
+        hub.calls("StartInstance", [pb.CreateInstanceRequest(instanceId=it, name=it.split("-")[0])
+                                    for ids in stuck.values() for it in ids])
+        shows(node, stuck)
+        succeeds(node, "queue set few --orchestrations few --instances 1")
+        shows(node, stuck)
+        # Work that is paused waits on purpose.
+        succeeds(node, "queue pause few")
+        shows(node, {"no-worker=many": stuck["no-worker=many"]})
+    finally:
+        hub.close()
+        node.kill()
