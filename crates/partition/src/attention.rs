@@ -31,7 +31,7 @@ use crate::partition::Partition;
 /// Pause between two pages.
 const PAGE_PAUSE: Duration = Duration::from_millis(1);
 
-/// How often the leader examines the histories that it has marked, if nobody asks earlier.
+/// How often the leader examines the histories that it has marked, unless a request does so earlier.
 const EXAMINE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long after its election a leader may not know the workers of other nodes.

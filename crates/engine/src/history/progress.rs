@@ -23,7 +23,7 @@ const RAISED: u32 = 17;
 /// The field numbers of the events that an orchestrator decides: its end, activities, children, timers, messages and locks.
 const DECISIONS: [u32; 9] = [4, 6, 9, 12, 16, 23, 24, 27, 29];
 
-/// What a history shows about the steps that have not succeeded.
+/// The steps of a history that have not succeeded, and its ignored event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// The steps that have failed and are being tried again, those with the most failures first.
@@ -38,7 +38,7 @@ pub struct Progress {
 /// An activity or sub-orchestration, with all its attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// What is called.
+    /// Its kind, name and input.
     pub call: Call,
     /// When its attempts have failed.
     pub failures: Vec<Timestamp>,

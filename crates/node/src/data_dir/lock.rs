@@ -118,6 +118,7 @@ mod tests {
         flock(&probe, FlockOperation::LockShared).expect("it can be locked");
         assert!(!DirLock::is_held(dir.path()));
         let ending = std::thread::spawn(move || {
+            // tidy: the lock is asked for meanwhile, and cannot tell that it waits
             std::thread::sleep(10 * PROBE_WAIT);
             drop(probe);
         });

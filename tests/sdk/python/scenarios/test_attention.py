@@ -83,7 +83,7 @@ def listed(node: Node, q: str, limit: int = 500) -> list[str]:
     ids, cursor = [], {}
     while True:
         page = get(node, "orchestrations", q=q, root="true", limit=limit, **cursor)
-        ids += [row["id"] for row in page["items"]]
+        ids += [row["instanceId"] for row in page["items"]]
         if not page.get("next"):
             return sorted(ids)
         cursor = {"cursor": page["next"]}
