@@ -88,7 +88,6 @@ export function BulkDialog({
                 query: which.q.trim(),
                 all: which.q.trim() === "",
                 root: which.root && !includesChildren(which.q),
-                children: !which.root,
               }
             : { ids: which.instanceIds }),
           reason,

@@ -10,10 +10,8 @@ test.each([
     "longhaul instance causes -q 'ended>-1h'",
     { to: LIST, search: { q: "ended>-1h", group: "cause", children: false } },
   ],
-  [
-    "longhaul instance list --children -q -status:failed",
-    { to: LIST, search: { q: "-status:failed", children: true } },
-  ],
+  ["longhaul instance list -q -status:failed", { to: LIST, search: { q: "-status:failed", children: true } }],
+  ["longhaul batch create --op rewind --root -q a-", { to: LIST, search: { q: "a-", children: false } }],
   ["longhaul queue resume mail --hub other", { to: "/hubs/other/queues/mail" }],
   ["longhaul backlog", { to: "/hubs/shop/workers" }],
   ["longhaul cluster health", { to: "/cluster" }],

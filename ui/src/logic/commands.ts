@@ -21,12 +21,12 @@ export function placeOf(line: string, hub = "default"): Place | undefined {
   const q = options["--query"] ?? options["-q"];
   const list = (more: Place["search"]) => ({
     to: at("orchestrations"),
-    search: { q, children: "--children" in options, ...more },
+    search: { q, children: !("--root" in options), ...more },
   });
   switch (noun) {
     case "instance":
       if (verb === "list") return list({});
-      if (verb === "causes") return list({ group: "cause" });
+      if (verb === "causes") return list({ group: "cause", children: "--children" in options });
       if (verb === "attention") return list({ q: withTerms(q ?? "", ANY_ATTENTION) });
       if (id === undefined) return undefined;
       if (SHOWN_ON_INSTANCE.includes(verb)) return { to: at("orchestrations", id) };
