@@ -196,3 +196,15 @@ def test_an_emptied_bucket_gets_new_bases(rig: Rig):
     directory.rename(directory.with_name("away"))
     until(lambda: any(it["windows"] for it in rig.bucket.backups()), "a restorable time")
     assert rig.hub(rig.restored("copy", rig.bucket)).state("kept")
+
+
+def test_an_unfinished_base_that_no_time_needs_is_no_damage(rig: Rig):
+    node = rig.backed_up("n1")
+    cluster = rig.bucket_directory / node.cluster_id()
+    node.stop()
+    rows = cluster / min(objects(cluster, "base/*/*/0001"))
+    # This is what the first base of a new half leaves if its leader is killed.
+    unfinished = cluster / "base" / "00004" / rows.parent.name
+    unfinished.mkdir(parents=True)
+    shutil.copy(rows, unfinished)
+    assert "missing" not in printed(longhaul("backup", "verify", rig.bucket.url))

@@ -20,7 +20,7 @@ use crate::data_dir::DataDir;
 use crate::disk::Disk;
 use crate::machine::Machine;
 
-/// How long a transfer of leadership waits for the upload of the log.
+/// How long a transfer of leadership or a change of voters waits for the upload of the log.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lets the controller change the groups that this node leads. Has no partitions at first, because the meta group
@@ -130,7 +130,12 @@ impl ReplicaOps for LeaderOps {
         partition: PartitionId,
         voters: Vec<NodeId>,
     ) -> BoxFuture<'static, Result<(), String>> {
+        let backup = self.backup.get().cloned();
         self.change(partition, move |it| async move {
+            // A new voter can be elected at any time.
+            if let Some(backup) = backup {
+                backup.try_upload(UPLOAD_TIMEOUT).await;
+            }
             change_voters(it.group(), voters).await
         })
     }

@@ -282,6 +282,9 @@ impl Node {
     /// Transfers the leadership of partitions to other nodes, as far as their replicas accept it, because this one stops.
     pub async fn hand_over(&self) {
         self.led.announce_stop();
+        if let Some(backup) = &self.backup {
+            backup.try_upload(LAST_UPLOAD_TIMEOUT).await;
+        }
         let partitions = self.partitions.all_hosted();
         let groups = partitions.iter().map(Partition::group);
         // The meta group transfers its leadership when it stops.

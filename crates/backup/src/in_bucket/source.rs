@@ -145,7 +145,7 @@ impl Source {
     }
 
     /// Reads the manifests of all bases. Returns the damaged ones, too. A base without a manifest may be incomplete, so it
-    /// counts as damaged only if its partition has no other.
+    /// counts as damaged only if the newest times cannot be restored without it.
     ///
     /// # Errors
     /// A request has failed.
@@ -181,7 +181,7 @@ impl Source {
             }
         }
         let timeline = Timeline::new(self.description.partitions, bases);
-        if damage.is_empty() {
+        if damage.is_empty() && timeline.bases_for(Millis::MAX).is_none() {
             folders.retain(|partition, _| timeline.newest(*partition).is_none());
             let lacking = folders.values().map(|it| names::manifest(it));
             damage.extend(lacking.map(|name| missing(&self.id, &name)));
