@@ -149,6 +149,7 @@ CONNECT = {
     "javascript": (lambda install: install + "\n", "greet.mjs", "node greet.mjs"),
     "java": (maven, "Greet.java", "java -cp 'target/dependency/*' Greet.java"),
     "dotnet": (nuget, "Program.cs", "dotnet run"),
+    "rust": (lambda install: install + "\n", "src/main.rs", "cargo run"),
 }
 for snippet in json.load(urlopen(f"http://{address}/api/v1/connect"))["snippets"]:
     if snippet["language"] in CONNECT:
@@ -173,7 +174,7 @@ follow() {
         [ -e "$scratch/venv" ] || python3 -m venv "$scratch/venv"
         export PATH="$scratch/venv/bin:$PATH"
         ;;
-    Rust)
+    Rust | Connect-rust)
         # The directory has the dependencies that tests/sdk/rust has compiled.
         export LONGHAUL="$root" CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$root/target}/new-project"
         ;;
