@@ -1,6 +1,7 @@
 //! Finds problems of the applications on the cluster: work that waits for workers, work that workers give back,
 //! activities that fail, and instances that need attention.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -108,13 +109,23 @@ fn age(work: &wire::WaitingWork, now_ms: u64) -> Duration {
     Duration::from_secs(now_ms.saturating_sub(work.oldest_ms) / 1_000)
 }
 
-/// Returns a finding for each name that has waited for long although workers are connected, because none of them accepts it.
+/// Returns a finding for each name that has waited for long although workers are connected, because none of them accepts it. Those
+/// with the most work come first.
 fn unaccepted(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding> {
-    let old = hub
-        .unaccepted
-        .iter()
-        .filter(|it| age(it, now_ms) > UNATTENDED_MAX);
-    let found = old.take(NAMES_MAX).map(|it| {
+    let mut old = hub.unaccepted.clone();
+    old.retain(|it| age(it, now_ms) > UNATTENDED_MAX);
+    old.sort_by_key(|it| Reverse(it.queued));
+    let rest = (old.len() > NAMES_MAX).then(|| {
+        let more = items(old[NAMES_MAX..].iter().map(|it| it.queued).sum());
+        let what = format!("no worker of task hub {name} accepts {more} with other names");
+        warning(
+            name,
+            "work-not-accepted",
+            what,
+            format!("`longhaul backlog --hub {name}` lists all that waits"),
+        )
+    });
+    let found = old.iter().take(NAMES_MAX).map(|it| {
         let work = it.version.as_ref().map_or_else(|| it.name.clone(), |version| format!("{} {version}", it.name));
         let (items, shown) = (items(it.queued), humantime::format_duration(age(it, now_ms)));
         warning(name, "work-not-accepted",
@@ -122,7 +133,7 @@ fn unaccepted(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding> {
             format!("start a worker that has registered {work}, or correct the name; `longhaul backlog --hub {name}` lists all that waits"),
         )
     });
-    found.collect()
+    found.chain(rest).collect()
 }
 
 /// Returns the findings about instances that need attention, for the reasons that the waiting work does not show.
@@ -146,7 +157,7 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
             1 => "1 instance".to_owned(),
             count => format!("{count} instances"),
         };
-        let what = format!("{}, in {instances} of task hub {hub}", group.text);
+        let what = format!("in {instances} of task hub {hub}, {}", group.text);
         let advice = format!(
             "`longhaul instance list --hub {hub} -q {}` lists them, and `{}` explains one",
             shell_word(&group.q),

@@ -65,7 +65,9 @@ pub struct BatchRequest {
     /// later are not changed, and `restart`, `rewind` and `purge` do not change those that ended later. Default, and
     /// latest value: now.
     pub as_of: Option<Time>,
-    /// Whether to leave out sub-orchestrations.
+    /// `eligible` of the plan that was shown. If the action is now possible for more instances, the request is refused.
+    pub at_most: Option<u64>,
+    /// Whether to leave out sub-orchestrations, unless the filter has a term `root`, `parent` or `attention`.
     pub root: Option<bool>,
     /// Time zone of the days and local times in the filter, such as `Europe/Berlin`. Default: UTC.
     pub zone: Option<String>,

@@ -55,8 +55,8 @@ const STAND_IN_MAX: Duration = Duration::from_secs(120);
 /// A search reads up to this many flagged instances by their keys. With more, it walks the index and meets them often enough.
 const LISTED_MAX: usize = 2_000;
 
-/// Number of instances that such a walk checks at a time, and how often it does that for one page.
-const WALK: (usize, usize) = (512, 16);
+/// Maximum number of instances that such a walk checks in a step, and its maximum number of steps for one page.
+const WALK: (usize, usize) = (512, 20);
 
 /// From when on an instance needs attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,13 +146,12 @@ impl Shared {
         leader.signs.examine_page(tables, patience)?;
         let knows_workers = leader.surveys.knows_workers();
         let streams = self.worker_streams.upgrade().filter(|_| knows_workers);
-        let has_workers = |hub, kind, class: &_| {
-            streams
-                .as_ref()
-                .is_none_or(|it| it.has_native(hub, kind, class))
-        };
+        let lacks_workers_for =
+            |hub, kind, class: &_| streams.as_ref()?.lacks_native_for(hub, kind, class);
         let now = self.now();
-        let stuck = leader.dispatcher.stuck_work(now, patience, has_workers);
+        let stuck = leader
+            .dispatcher
+            .stuck_work(now, patience, lacks_workers_for);
         Ok(Survey::new(stuck, patience, now.real(), hub, selector))
     }
 
@@ -283,11 +282,13 @@ impl Partition {
             found: Vec::new(),
             reached: beyond,
         };
-        for _ in 0..WALK.1 {
+        for step in 0..WALK.1 {
             let (search, beyond) = (wanted.clone(), page.reached.take());
+            // If most instances match, the first and smallest step fills the page.
+            let length = (limit.clamp(1, WALK.0) << step).min(WALK.0);
             let walked = self
                 .read_snapshot(move |snapshot| {
-                    snapshot.search(&search, direction, beyond.as_ref(), WALK.0)
+                    snapshot.search(&search, direction, beyond.as_ref(), length)
                 })
                 .await?;
             let keys = Vec::from_iter(walked.found.iter().map(|view| view.key.clone()));

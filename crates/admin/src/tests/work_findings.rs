@@ -163,7 +163,7 @@ fn each_name_that_no_connected_worker_accepts_is_reported_after_a_minute() {
         named("Refund", 12),
         named("Young", 1),
     ];
-    let text = check(work, vec![picky], &["work-not-accepted"; 2]);
+    let text = check(work, vec![picky.clone()], &["work-not-accepted"; 2]);
     assert!(
         text.starts_with(
             "no worker of task hub orders accepts Ordr: 2 work items, the oldest has waited for 2m;"
@@ -171,4 +171,18 @@ fn each_name_that_no_connected_worker_accepts_is_reported_after_a_minute() {
         "{text}"
     );
     assert!(text.contains("accepts Refund"), "{text}");
+
+    let many = (1..=12).map(|queued| wire::WaitingWork {
+        queued,
+        ..named(&format!("Name{queued}"), 2)
+    });
+    let text = check(many.collect(), vec![picky], &["work-not-accepted"; 11]);
+    assert!(
+        text.starts_with("no worker of task hub orders accepts Name12:"),
+        "{text}"
+    );
+    assert!(
+        text.contains("accepts 3 work items with other names"),
+        "{text}"
+    );
 }

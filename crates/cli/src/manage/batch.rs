@@ -222,7 +222,10 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         action: args.op.action(),
         reason: args.reason,
         recursive: args.recursive.then_some(true),
-        q: args.query.or_else(|| args.all.then(String::new)),
+        q: args
+            .query
+            .map(|it| selection::with_root(&it, args.root))
+            .or_else(|| args.all.then(String::new)),
         root: args.root.then_some(true),
         instance_ids: listed.or(args.ids),
         // Servers of earlier releases refuse fields that they do not know.
@@ -230,6 +233,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         new_instance_ids: args.same_id.then_some(false),
         from: args.from,
         as_of: None,
+        at_most: None,
         dry_run: Some(true),
         confirm: None,
     };
@@ -262,6 +266,8 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         );
         session.confirm(&what, &api.hub, output).await?;
         request.as_of = plan.as_of;
+        // Servers that send no time know neither field.
+        request.at_most = (plan.complete && plan.as_of.is_some()).then_some(plan.eligible);
     }
     request.dry_run = None;
     request.confirm = Some(api.hub.clone());
@@ -293,8 +299,14 @@ async fn for_job<T>(
     id: &str,
     request: impl AsyncFn(&str) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
+    if id.is_empty() {
+        return Err(Failure::new(
+            FailureKind::NotFound,
+            "the id of the job is empty; `longhaul batch list` shows the ids",
+        ));
+    }
     let missing = match request(id).await {
-        Err(failure) if failure.kind == FailureKind::NotFound && !id.is_empty() => failure,
+        Err(failure) if failure.kind == FailureKind::NotFound => failure,
         answered => return answered,
     };
     let jobs: BatchList = api.get(&api.in_hub(&["batches"]), &[]).await?;

@@ -124,7 +124,7 @@ async fn find(
     let mut changes = BTreeMap::new();
     let mut as_of = None;
     for field in ["created", "ended"] {
-        let query = format!("{} {field}>{bound}", args.selection.query);
+        let query = args.selection.filter_with(&format!("{field}>{bound}"));
         let mut cursor = String::new();
         loop {
             let parameters = [

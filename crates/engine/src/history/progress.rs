@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_types::Timestamp;
@@ -22,6 +23,10 @@ const FAILURES: [u32; 2] = [8, 11];
 const RAISED: u32 = 17;
 /// The field numbers of the events that an orchestrator decides: its end, activities, children, timers, messages and locks.
 const DECISIONS: [u32; 9] = [4, 6, 9, 12, 16, 23, 24, 27, 29];
+
+/// A pause before a retry is at most this multiple of the one before it, plus this time. After a longer one, the orchestrator
+/// has given up, and waits for something else.
+const BACKOFF_MAX: (u32, Duration) = (10, Duration::from_secs(60));
 
 /// The steps of a history that have not succeeded, and its ignored event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +49,8 @@ pub struct Step {
     pub failures: Vec<Timestamp>,
     /// Encoded `TaskFailureDetails` of the last of them.
     pub error: Option<Bytes>,
+    /// The pause before its last attempt.
+    pause: Duration,
 }
 
 /// The properties that all attempts of a step share.
@@ -147,9 +154,7 @@ impl Reader {
                     self.failed.push_back(step);
                 }
             }
-            Stored::TimerCreated(id, _) => self
-                .sleeping
-                .extend(self.failed.pop_front().map(|step| (id, step))),
+            Stored::TimerCreated(id, fire_at) => self.pause(id, fire_at.since(at())),
             Stored::TimerFired(id) => {
                 if let Some(step) = self.sleeping.remove(&id) {
                     self.rest(step);
@@ -174,7 +179,9 @@ impl Reader {
     }
 
     /// Adds an attempt to a step that has failed, or begins another step. Equal calls side by side are different steps.
-    fn schedule(&mut self, id: i32, call: Call) {
+    fn schedule(&mut self, id: i32, mut call: Call) {
+        // Python's SDK sends no input with the first attempt, and an empty one with the others.
+        call.input.take_if(|it| it.is_empty());
         let earlier = self.idle.get_mut(&call).and_then(Vec::pop).or_else(|| {
             let place = self.failed.iter().position(|step| step.call == call)?;
             self.failed.remove(place)
@@ -183,8 +190,22 @@ impl Reader {
             call,
             failures: Vec::new(),
             error: None,
+            pause: Duration::ZERO,
         });
         self.scheduled.insert(id, step);
+    }
+
+    /// Takes a timer for the pause before the next attempt of a step that has just failed.
+    fn pause(&mut self, id: i32, pause: Duration) {
+        let Some(mut step) = self.failed.pop_front() else {
+            return;
+        };
+        let (factor, slack) = BACKOFF_MAX;
+        if step.failures.len() > 1 && pause > step.pause * factor + slack {
+            return self.rest(step);
+        }
+        step.pause = pause;
+        self.sleeping.insert(id, step);
     }
 
     fn rest(&mut self, step: Step) {

@@ -19,12 +19,12 @@ use longhaul_types::{HubId, InstanceId};
 
 use super::hubs::confirm;
 use super::{Answer, answer, orchestrations};
+use crate::attention;
 use crate::audit;
 use crate::batches::{self, HUB, HUB_TAG, Job, ORCHESTRATION, Operation, Target, selection};
 use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
-use crate::render;
 use crate::search::{self, search};
 use crate::state::{Dashboard, Hub, to_hub};
 
@@ -66,6 +66,15 @@ pub(super) async fn create(
     }
     if matches!(target, Target::Found { .. }) {
         confirm(&hub.name, request.confirm.as_deref())?;
+    }
+    if let Some(shown) = request.at_most.filter(|it| plan.eligible > *it) {
+        let message = format!(
+            "nothing was changed, because the action would now take {} instances instead of {shown}",
+            plan.eligible
+        );
+        return Err(
+            Refusal::new(ErrorCode::FailedPrecondition, message).hint("look at the matches again")
+        );
     }
     let operation = Operation::of(&request);
     audit::notes().object(operation.verb(), format!("a batch job for {selection}"));
@@ -180,7 +189,7 @@ async fn plan(
         }
     }
     plan.matches = matches.len() as u64;
-    plan.sample = matches.iter().take(SAMPLE).map(render::row).collect();
+    plan.sample = attention::rows(dashboard, &matches[..matches.len().min(SAMPLE)]).await;
     let (action, as_of) = (request.action, plan.as_of);
     let permits = matches
         .into_iter()

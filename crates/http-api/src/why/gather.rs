@@ -96,7 +96,7 @@ fn awaited(why: &Why) -> Option<InstanceId> {
                 | ReasonKind::LockHeld
         )
     });
-    InstanceId::parse(another?.instance_id.as_ref()?).ok()
+    InstanceId::parse_any(another?.instance_id.as_ref()?).ok()
 }
 
 /// Explains why an instance or entity is waiting, without the causes that other ones have.

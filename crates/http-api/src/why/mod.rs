@@ -149,22 +149,23 @@ impl Facts<'_> {
             let text = format!("It has ended: {name}.");
             return vec![reason(ReasonKind::Ended, text)];
         }
+        let mut reasons = Vec::new();
+        // A pending instance has this status until its first turn, even if it is suspended.
+        if status == Status::Suspended || record.suspension.is_some() {
+            reasons.push(self.suspended());
+        }
         let begins = record.scheduled_start;
         if let Some(start) = begins.filter(|start| *start > self.inspection.at)
             && status == Status::Pending
         {
-            return vec![Reason {
+            reasons.push(Reason {
                 until: Some(render::time(start)),
                 ..reason(
                     ReasonKind::ScheduledStart,
                     format!("It is scheduled to start {}.", self.when(start)),
                 )
-            }];
-        }
-        let mut reasons = Vec::new();
-        // A pending instance has this status until its first turn, even if it is suspended.
-        if status == Status::Suspended || record.suspension.is_some() {
-            reasons.push(self.suspended());
+            });
+            return reasons;
         }
         reasons.extend(self.retries());
         let crew = WorkerPool::of(self);

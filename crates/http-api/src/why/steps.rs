@@ -56,12 +56,13 @@ impl Facts<'_> {
     fn retry(&self, step: &Step, next: NextAttempt) -> Reason {
         let failures = u32::try_from(step.failures.len()).unwrap_or(u32::MAX);
         let error = step.error.as_deref().and_then(error_text);
-        let mut text = format!("{} {} has failed ", kind_of(step), step.call.name);
+        let mut text = format!("{} {} has failed", kind_of(step), step.call.name);
+        // Calls with other inputs may have failed, too, so this is not called the only failure.
         text += &match (failures, &error) {
-            (1, Some(error)) => format!("once, with {}", sentence(error)),
-            (1, None) => "once.".to_owned(),
-            (_, Some(error)) => format!("{failures} times, last with {}", sentence(error)),
-            (_, None) => format!("{failures} times."),
+            (1, Some(error)) => format!(" with {}", sentence(error)),
+            (1, None) => ".".to_owned(),
+            (_, Some(error)) => format!(" {failures} times, last with {}", sentence(error)),
+            (_, None) => format!(" {failures} times."),
         };
         let until = self
             .inspection
@@ -114,7 +115,7 @@ impl Facts<'_> {
     pub(super) fn ignored_event(&self) -> Option<Reason> {
         let (name, at) = self.progress.ignored_event.as_ref()?;
         let text = format!(
-            "It waits for an external event. The last one, `{name}`, arrived {} ago and led to no step.",
+            "The last external event, `{name}`, arrived {} ago and led to no step.",
             self.ago(*at)
         );
         Some(Reason {

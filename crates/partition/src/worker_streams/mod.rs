@@ -7,10 +7,12 @@
 //!   claim.rs    takes a stream's share of the ready items, the oldest first
 //!   remote.rs   work of partitions that other nodes lead, and streams of other nodes that take work from here
 //!   arrivals.rs callers that wait for work without taking it, such as autoscalers
+//!   departures.rs  the work that streams accepted that have ended
 //! ```
 
 mod arrivals;
 mod claim;
+mod departures;
 mod remote;
 mod stream;
 mod wake;
@@ -18,12 +20,14 @@ mod wake;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use longhaul_types::{HubId, NodeId, PartitionId};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use self::arrivals::AwaitedWork;
+use self::departures::{Departures, Offer};
 use self::remote::SubscriptionState;
 pub use self::remote::{
     ClaimResult, PollSeq, RemotePoller, RemoteStream, RemoteWork, StreamHandle, WorkListener,
@@ -60,6 +64,7 @@ struct Registry {
     draining: AtomicBool,
     remote_work: OnceLock<Arc<dyn RemoteWork>>,
     leases: StreamLeases,
+    departures: Mutex<Departures>,
     /// Notified when work has become ready about which other nodes were not told, because a stream here is about to
     /// take it.
     kept_here: Notify,
@@ -184,9 +189,23 @@ impl WorkerStreams {
     }
 
     fn unwatch(&self, watch: &Arc<SubscriptionState>) {
+        self.0.departures.lock().record(Offer {
+            hub: watch.hub,
+            filters: watch.filters.clone(),
+            capabilities: watch.capabilities,
+        });
         self.remove(watch.hub, |takers| {
             takers.watches.retain(|other| !Arc::ptr_eq(other, watch));
             takers.wake_streams_of_other_kind(watch.capabilities);
+        });
+    }
+
+    /// Must be called before the stream stops taking work.
+    fn record_departure(&self, spec: &StreamSpec) {
+        self.0.departures.lock().record(Offer {
+            hub: spec.hub,
+            filters: spec.filters.clone(),
+            capabilities: spec.capabilities,
         });
     }
 
@@ -277,6 +296,7 @@ impl WorkerStreams {
             self.0.leases.reconnect_stream(state.id);
         }
         self.0.leases.end_stream(state.id);
+        self.record_departure(&state.spec);
         self.remove(state.spec.hub, |takers| {
             takers.streams.retain(|other| other.id != state.id);
             takers.wake_streams_of_other_kind(state.spec.capabilities);
@@ -363,6 +383,17 @@ impl WorkerStreams {
         })
     }
 
+    /// Returns for how long there has been no such stream; `None` if there is one.
+    pub(crate) fn lacks_native_for(
+        &self,
+        hub: HubId,
+        kind: WorkKind,
+        class: &Class,
+    ) -> Option<Duration> {
+        let is_lacking = !self.has_native(hub, kind, class);
+        is_lacking.then(|| self.0.departures.lock().since_last(hub, kind, class))
+    }
+
     /// Gives no new items to the streams of a worker. They stay open, and their items stay leased. Returns whether
     /// there are such streams.
     #[must_use]
@@ -395,6 +426,7 @@ impl WorkerStreams {
         let streams = takers.streams.iter().filter(|it| is_meant(it));
         let streams: Vec<Arc<StreamState>> = streams.cloned().collect();
         for state in &streams {
+            self.record_departure(&state.spec);
             state.drain();
             state.waker.wake();
             takers.wake_streams_of_other_kind(state.spec.capabilities);

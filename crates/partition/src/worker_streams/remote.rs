@@ -154,7 +154,7 @@ pub struct WorkSubscription {
 
 pub(super) struct SubscriptionState {
     pub(super) hub: HubId,
-    filters: Option<Filters>,
+    pub(super) filters: Option<Filters>,
     pub(super) capabilities: Capabilities,
     listener: Box<dyn WorkListener>,
     /// Whether the listener has to be notified, by kind.

@@ -6,11 +6,12 @@ from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from urllib.error import HTTPError
 from urllib.parse import urlencode
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 import pytest
-from durabletask import task
+from durabletask import entities, task
 from durabletask.internal import orchestrator_service_pb2 as pb
 from support.hub import Hub, Program, quick_reconnect
 from support.server import Node, binary
@@ -49,6 +50,10 @@ def order(ctx: task.OrchestrationContext, _):
 @program.orchestrator
 def call(ctx: task.OrchestrationContext, name: str):
     yield ctx.call_activity(name)
+
+
+def count(ctx: task.OrchestrationContext, _):
+    yield ctx.call_entity(entities.EntityInstanceId("missing", "key"), "add")
 
 
 @program.orchestrator
@@ -133,6 +138,8 @@ def test_stuck_instances_are_found_under_any_leader_and_repaired(nodes: list[Nod
                  "suspended=later": ["held-early"]}
         for node in nodes:
             shows(node, stuck)
+        roots = succeeds(second, "instance list --attention --root -o name").split()
+        assert "hanging" in roots and "order-pay" not in roots
         assert listed(second, "-attention:any") == ["ended", "fine", "order"]
         assert [listed(second, f"id:{it} attention:hanging") for it in ("hanging", "fine")] == [["hanging"], []]
         assert get(second, "orchestrations/order-pay")["attention"]["text"] == "charge fails again and again"
@@ -178,3 +185,50 @@ def test_thousands_in_one_partition_are_counted_and_listed_also_at_a_task_queue(
     finally:
         hub.close()
         node.kill()
+
+
+def test_a_job_takes_no_more_than_its_plan_has_shown(tmp_path: Path):
+    node = Node(tmp_path, "node-1", binary())
+    node.configure([node])
+    node.environment |= SETTINGS | {"LONGHAUL_CLUSTER__PARTITIONS": "1"}
+    node.start()
+    hub = Hub(node.address)
+
+    def post(**request: Any) -> Any:
+        body = json.dumps({"action": "terminate", "confirm": "default", **request}).encode()
+        url = f"http://127.0.0.1:{node.dashboard_port}/api/v1/hubs/default/batches"
+        with urlopen(Request(url, body, {"Content-Type": "application/json"})) as response:
+            return json.load(response)
+
+    try:
+        # This worker takes one turn and keeps it, so the others wait for a free slot.
+        worker = hub.raw_worker(orchestrations=["busy"], maxConcurrentOrchestrationWorkItems=1)
+        busy = [hub.start("busy") for _ in range(3)]
+        hub.start("other", instance_id="held")
+        hub.suspend("held")
+        eventually(lambda: listed(node, "attention:hanging"), within=60, every=0.2, what="a turn that hangs")
+        plan = post(q="attention:no-worker", dryRun=True)
+        worker.close()
+        shows(node, {"no-worker=busy": busy, "suspended=other": ["held"]})
+        assert (plan["matches"], post(q="attention:no-worker", asOf=plan["asOf"], dryRun=True)["matches"]) == (0, 0)
+
+        plan = post(q="-attention:suspended", dryRun=True)
+        hub.resume("held")
+        with pytest.raises(HTTPError) as refused:
+            post(q="-attention:suspended", asOf=plan["asOf"], atMost=plan["eligible"])
+        assert "4 instances instead of 3" in refused.value.read().decode()
+        assert get(node, "batches")["items"] == []
+    finally:
+        hub.close()
+        node.kill()
+
+
+def test_why_follows_the_call_of_an_entity_that_no_worker_has(nodes: list[Node]):
+    hub = Hub(nodes[0].address)
+    try:
+        hub.worker(orchestrators=[count], filters="auto")
+        hub.start("count", instance_id="count")
+        chain = eventually(lambda: get(nodes[1], "orchestrations/count/why").get("chain"), within=60, every=0.2, what="a chain")
+        assert [link["instanceId"] for link in chain] == ["count", "@missing@key"]
+    finally:
+        hub.close()

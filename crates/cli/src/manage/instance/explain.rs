@@ -149,7 +149,10 @@ fn planned(plan: &RewindPlan) -> Document {
     if let Some(more) = plan.more {
         document.push(format!("and {more} more\n"));
     }
-    document.push(format!("{} results are kept.\n", plan.kept));
+    document.push(match plan.kept {
+        1 => "1 result is kept.\n".to_owned(),
+        kept => format!("{kept} results are kept.\n"),
+    });
     if !plan.steps.is_empty() {
         let steps = crate::text::one_line(&plan.steps.join(", "));
         document.push(format!("Steps for --from: {steps}\n"));

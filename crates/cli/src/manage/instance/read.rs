@@ -42,7 +42,7 @@ async fn find(api: &Api, args: &ListArgs, zone: &str) -> Result<Orchestrations, 
     };
     let path = api.in_hub(&["orchestrations"]);
     let attention = if args.attention { "attention:any" } else { "" };
-    let query = format!("{} {attention}", args.selection.query);
+    let query = args.selection.filter_with(attention);
     let mut found: Option<Orchestrations> = None;
     loop {
         let so_far = found.as_ref().map_or(0, |found| found.items.len());

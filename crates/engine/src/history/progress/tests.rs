@@ -9,7 +9,7 @@ use crate::instance::Tags;
 const AT: Timestamp = Timestamp::EPOCH;
 
 /// Encodes a history from words: `|` begins a turn, `Name:1` schedules an activity under an action id, `ok:1` and `failed:1` end
-/// it, `timer:1` and `fired:1` are a timer, and `event:Name` is an external event.
+/// it, `timer:1` and `fired:1` are a timer, `day:1` is a long one, and `event:Name` is an external event.
 fn history(words: &str) -> Bytes {
     let mut run = BytesMut::new();
     for word in words.split(' ') {
@@ -20,6 +20,7 @@ fn history(words: &str) -> Bytes {
             "ok" => event::task_completed(AT, id, None),
             "failed" => event::task_failed(AT, id, &event::failure_details("Error", word)),
             "timer" => event::timer_created(id, AT, AT),
+            "day" => event::timer_created(id, AT, AT + Duration::from_secs(86_400)),
             "fired" => event::timer_fired(AT, id, AT),
             "event" => event::event_raised(AT, argument, None),
             "rewound" => event::execution_rewound(AT, None),
@@ -33,7 +34,15 @@ fn history(words: &str) -> Bytes {
 #[test]
 fn attempts_of_one_step_are_counted_while_another_one_follows() {
     use NextAttempt::{AfterTimer, Scheduled};
-    let cases: [(&str, &[(usize, NextAttempt)]); 9] = [
+    let cases: [(&str, &[(usize, NextAttempt)]); 11] = [
+        (
+            "| Charge:1 | failed:1 day:2 | fired:2 Charge:3 | failed:3 day:4",
+            &[(2, AfterTimer(4))],
+        ),
+        (
+            "| Charge:1 | failed:1 timer:2 | fired:2 Charge:3 | failed:3 day:4",
+            &[],
+        ),
         ("| Charge:1 | failed:1 timer:2", &[(1, AfterTimer(2))]),
         (
             "| Charge:1 | failed:1 timer:2 | fired:2 Charge:3 | failed:3 timer:4",

@@ -22,9 +22,19 @@ pub(crate) struct StuckWork {
     waiting: Duration,
     hanging: BTreeMap<InstanceKey, Flag>,
     /// Classes in the ordinary queues that no worker accepts.
-    queued: Vec<(HubId, WorkKind, Class)>,
+    queued: Vec<Unaccepted>,
     /// The same at the gates of task queues.
-    gated: Vec<(HubId, WorkKind, Class)>,
+    gated: Vec<Unaccepted>,
+}
+
+/// A class that no worker accepts.
+#[derive(Debug)]
+struct Unaccepted {
+    hub: HubId,
+    kind: WorkKind,
+    class: Class,
+    /// When its last worker has left.
+    since: Timestamp,
 }
 
 /// Instances that may need attention because of their work items, and how far they have been listed.
@@ -39,17 +49,15 @@ pub(crate) enum Source {
 impl StuckWork {
     /// Returns the sources of all instances that `selector` may select, of one hub or of all.
     pub(crate) fn sources(&self, hub: Option<HubId>, selector: &Selector) -> Vec<Source> {
-        let is_wanted = |(of, _, class): &&(HubId, WorkKind, Class)| {
-            hub.is_none_or(|hub| hub == *of)
-                && selector.may_admit(Reason::NoWorker, Some(&class.name))
+        let is_wanted = |it: &&Unaccepted| {
+            hub.is_none_or(|hub| hub == it.hub)
+                && selector.may_admit(Reason::NoWorker, Some(&it.class.name))
         };
+        let queued = self.queued.iter().filter(is_wanted);
         let mut sources = Vec::from_iter(
-            self.queued
-                .iter()
-                .filter(is_wanted)
-                .map(|it| Source::Queued(it.clone(), None)),
+            queued.map(|it| Source::Queued((it.hub, it.kind, it.class.clone()), None)),
         );
-        let mut gated = Vec::from_iter(self.gated.iter().filter(is_wanted).map(|(hub, ..)| *hub));
+        let mut gated = Vec::from_iter(self.gated.iter().filter(is_wanted).map(|it| it.hub));
         gated.dedup();
         sources.extend(gated.into_iter().map(|hub| Source::Gated(hub, None)));
         if selector.may_admit(Reason::Parked, None) || selector.may_admit(Reason::Refused, None) {
@@ -76,12 +84,12 @@ impl StuckWork {
 }
 
 impl Dispatcher {
-    /// Finds the long leases, and the classes for which `has_workers` returns false.
+    /// Finds the long leases, and the classes for which `lacks_workers_for` returns a long time.
     pub(crate) fn stuck_work(
         &self,
         now: Now,
         patience: Patience,
-        has_workers: impl Fn(HubId, WorkKind, &Class) -> bool,
+        lacks_workers_for: impl Fn(HubId, WorkKind, &Class) -> Option<Duration>,
     ) -> StuckWork {
         let mut stuck = StuckWork {
             now,
@@ -104,23 +112,30 @@ impl Dispatcher {
             *first = flag.min(first.clone());
         }
         // Entities are no instances, and the work of a paused hub waits on purpose.
-        let lacks_workers = |(hub, kind, class): &(HubId, WorkKind, Class)| {
-            *kind != WorkKind::Entity
-                && !self.task_queues.is_paused(*hub)
-                && !class.is_given_back()
-                && !has_workers(*hub, *kind, class)
+        let unaccepted = |(hub, kind, class): (HubId, WorkKind, Class)| {
+            if kind == WorkKind::Entity || self.task_queues.is_paused(hub) || class.is_given_back()
+            {
+                return None;
+            }
+            let time = lacks_workers_for(hub, kind, &class).filter(|it| *it >= patience.waiting)?;
+            Some(Unaccepted {
+                hub,
+                kind,
+                class,
+                since: now.at - time,
+            })
         };
         for ((hub, kind), waiting) in &self.queues {
             let classes = waiting
                 .queue
                 .classes()
                 .map(|(class, ..)| (*hub, *kind, class.clone()));
-            stuck.queued.extend(classes.filter(lacks_workers));
+            stuck.queued.extend(classes.filter_map(unaccepted));
         }
         for (hub, gate) in self.task_queues.gates() {
             let lanes = gate.lanes().filter(|lane| lane.items > 0);
             let classes = lanes.map(|lane| (hub, lane.key.class.0, lane.key.class.1.clone()));
-            stuck.gated.extend(classes.filter(lacks_workers));
+            stuck.gated.extend(classes.filter_map(unaccepted));
         }
         stuck
     }
@@ -193,19 +208,11 @@ impl Dispatcher {
             };
             stuck.flag(reason, it.since, it.name)
         });
-        let queued = stuck
-            .queued
-            .iter()
-            .filter(|(hub, ..)| *hub == key.hub)
-            .filter_map(|(hub, kind, class)| {
-                Some((
-                    self.queues
-                        .get(&(*hub, *kind))?
-                        .queue
-                        .waits_since(class, key)?,
-                    class,
-                ))
-            });
+        let of_hub = stuck.queued.iter().filter(|it| it.hub == key.hub);
+        let queued = of_hub.filter_map(|it| {
+            let queue = &self.queues.get(&(it.hub, it.kind))?.queue;
+            Some((queue.waits_since(&it.class, key)?.max(it.since), &it.class))
+        });
         let unaccepted = queued
             .chain(self.first_gated(stuck, key))
             .filter(|(since, _)| stuck.is_long(*since));
@@ -226,11 +233,13 @@ impl Dispatcher {
         gate.items((key.clone(), 0)..=(key.clone(), u64::MAX))
             .find_map(|((_, ticket), lane)| {
                 let (kind, class) = &lane?.class;
-                stuck
-                    .gated
-                    .iter()
-                    .find(|it| (it.0, it.1, &it.2) == (key.hub, *kind, class))?;
-                Some((self.tracker.queued_since(key, *ticket)?, class))
+                let mut gated = stuck.gated.iter();
+                let found =
+                    gated.find(|it| (it.hub, it.kind, &it.class) == (key.hub, *kind, class))?;
+                Some((
+                    self.tracker.queued_since(key, *ticket)?.max(found.since),
+                    class,
+                ))
             })
     }
 
