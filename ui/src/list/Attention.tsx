@@ -8,7 +8,7 @@ import { ListLink } from "../parts/Count";
 import { type Column, DataTable } from "../parts/DataTable";
 import { Time } from "../parts/Time";
 
-/** Number of groups that are shown initially. */
+/** Number of groups that are shown initially: the largest. */
 const FIRST = 8;
 
 export function attentionText({ total, complete }: Attention): string {
@@ -28,7 +28,8 @@ export function AttentionGroups({ attention: { groups, total }, hub, q }: Props)
   const [all, setAll] = useState(false);
   if (groups.length === 0) return null;
   const rows = groups.map((group) => ({ ...group, hub: group.hub ?? hub }));
-  const shown = all ? rows : rows.slice(0, FIRST);
+  const largest = [...rows].sort((a, b) => b.count - a.count).slice(0, FIRST);
+  const shown = all ? rows : rows.filter((row) => largest.includes(row));
   const unlisted = total - groups.reduce((sum, group) => sum + group.count, 0);
   return (
     <>

@@ -58,7 +58,13 @@ export function BulkDialog({
   });
   const begin = useMutation({
     mutationFn: () =>
-      change<Batch>("POST", url, { ...request, ...(byFilter && { confirm, asOf: plan.data?.asOf ?? which.asOf }) }),
+      change<Batch>("POST", url, {
+        ...request,
+        ...(byFilter && { confirm, asOf: plan.data?.asOf ?? which.asOf }),
+        ...(byFilter && plan.data?.complete && plan.data.asOf && { atMost: plan.data.eligible }),
+      }),
+    // The matches may have become more.
+    onError: () => void plan.refetch(),
     onSuccess: ({ id }) => void navigate({ to: "/hubs/$hub/batches/$id", params: { hub, id } }),
   });
 
@@ -145,6 +151,7 @@ function Plan({ plan }: { plan: BatchPlan }) {
           {count(plan.eligible)}
         </strong>{" "}
         of {count(plan.matches)} will be changed.
+        {!plan.complete && " Only these were counted, but the job takes all matches."}
         {plan.matches > plan.eligible && " The others are skipped, because their status does not allow it."}
       </p>
       <ul className="sample">

@@ -78,12 +78,12 @@ export function past(events: HistoryEvent[]): Past {
     more?: Partial<Bar>,
   ) => {
     if (failures.size === 0) return begin(key, event, kind, name, more);
-    const work = JSON.stringify([kind, name, input]);
+    const work = JSON.stringify([kind, name, input ?? ""]);
     begin(key, event, kind, name, { ...more, attempt: (failures.get(work) ?? 0) + 1 });
     failures.delete(work);
   };
   const failed = (bar: Bar | undefined, input: string | undefined) => {
-    if (bar) failures.set(JSON.stringify([bar.kind, bar.name, input]), bar.attempt);
+    if (bar) failures.set(JSON.stringify([bar.kind, bar.name, input ?? ""]), bar.attempt);
   };
   const inputOf = (bar: Bar | undefined) => {
     const event = bar && events[bar.index - (events[0]?.index ?? 0)];

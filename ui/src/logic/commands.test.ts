@@ -11,6 +11,7 @@ test.each([
     { to: LIST, search: { q: "ended>-1h", group: "cause", children: false } },
   ],
   ["longhaul instance list -q -status:failed", { to: LIST, search: { q: "-status:failed", children: true } }],
+  [String.raw`longhaul instance list -q "name:\"a b\""`, { to: LIST, search: { q: 'name:"a b"', children: true } }],
   ["longhaul batch create --op rewind --root -q a-", { to: LIST, search: { q: "a-", children: false } }],
   ["longhaul queue resume mail --hub other", { to: "/hubs/other/queues/mail" }],
   ["longhaul backlog", { to: "/hubs/shop/workers" }],

@@ -62,8 +62,12 @@ function isPlaceholder(word: string): boolean {
 
 /** Splits a command as a POSIX shell does, into options and other words. */
 function parse(line: string): { subjects: string[]; options: Record<string, string | undefined> } {
-  const words = (line.match(/(?:'[^']*'|\\.|[^\s'\\])+/gs) ?? []).map((word) =>
-    word.replace(/'([^']*)'|\\(.)/gs, "$1$2"),
+  const words = (line.match(/(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s'"\\])+/gs) ?? []).map((word) =>
+    word.replace(
+      /'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.)/gs,
+      (_, single?: string, double?: string, escaped?: string) =>
+        single ?? escaped ?? double!.replace(/\\([$`"\\])/g, "$1"),
+    ),
   );
   const subjects: string[] = [];
   const options: Record<string, string | undefined> = {};

@@ -25,7 +25,8 @@ export function Names({ names, since, hidden }: Props) {
       <div className="section-head">
         <h2>Orchestrations by name</h2>
         <span className="soft">
-          With sub-orchestrations. Each end {since ? `since ${since}` : "in this period"} counts, also before a rewind
+          With sub-orchestrations. Each end {since ? `since ${since}` : "in this period"} counts, also before a rewind,
+          unless its node is down{since && "; earlier ones count in part"}
         </span>
       </div>
       <DataTable

@@ -44,6 +44,12 @@ export function ListPage() {
     refetchInterval: isLive && every(isAttention ? SOON : LATER),
   });
   const numbers = useQuery(breakdown(hub, { q: withField(q, "status"), root: !children, zone }));
+  // If the instances of all statuses are too many to count, the failed ones are counted alone.
+  const countsFailed = group === "cause" && numbers.data?.complete === false;
+  const failed = useQuery({
+    ...breakdown(hub, { q: withField(q, "status", "status:failed"), root: !children, zone }),
+    enabled: countsFailed,
+  });
   const problem = trouble(numbers);
   const isOld = problem instanceof ApiError && problem.passing;
   const live = useFollowing(hub, cursor === undefined);
@@ -91,10 +97,10 @@ export function ListPage() {
       <Filter hub={hub} search={search} show={show} />
       <StatusFilter search={search} numbers={numbers.data} isOld={isOld} show={show} />
       {group === "cause" ? (
-        <Loaded query={numbers}>
+        <Loaded query={countsFailed ? failed : numbers}>
           {(data) => (
             <>
-              <Terms terms={data.terms} show={show} />
+              <Terms terms={(numbers.data ?? data).terms} show={show} />
               <Causes
                 hub={hub}
                 numbers={data}

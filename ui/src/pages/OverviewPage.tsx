@@ -70,10 +70,14 @@ const STEPS_MIN = 3;
 /** Number of failed instances of a task hub after which the server stops counting causes. */
 const CAUSES_COUNTED = 2_000;
 
+/** Kinds of findings that only repeat a group of the instances that need attention. */
+const REPEATING = new Set(["instances-retrying", "instances-hanging", "events-ignored"]);
+
 function Figures({ data }: { data: Overview }) {
   const hidden = data.hubs.filter(({ counts }) => counts?.total !== 0).length > 1 ? [] : ["hub"];
   const mayBeCut = data.hubs.some(({ counts }) => (counts?.byStatus.Failed ?? 0) > CAUSES_COUNTED);
   const { oldest, failing, causes = [] } = data;
+  const findings = data.health.findings.filter(({ kind }) => !(data.attention && REPEATING.has(kind)));
   const style = usePreference("time");
   const since = data.knownSince === undefined ? undefined : Date.parse(data.knownSince);
   const series = useMemo(
@@ -83,8 +87,9 @@ function Figures({ data }: { data: Overview }) {
   const charts = useMemo(() => chartsOf(series), [series]);
   return (
     <>
-      <Findings findings={data.health.findings} />
+      <Findings findings={findings.filter(({ hub }) => hub === undefined)} />
       <NeedsAttention data={data} />
+      <Findings findings={findings.filter(({ hub }) => hub !== undefined)} label="Problems of task hubs" />
       {oldest && (
         <p className="oldest">
           <span className="soft">Longest in queue</span>{" "}

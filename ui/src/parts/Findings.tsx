@@ -3,10 +3,10 @@ import { Advice } from "./Advice";
 import { Prose } from "./Prose";
 import type { Finding } from "../api/types";
 
-export function Findings({ findings }: { findings: Finding[] }) {
+export function Findings({ findings, label = "Problems" }: { findings: Finding[]; label?: string }) {
   if (findings.length === 0) return null;
   return (
-    <ul className="findings" aria-label="Problems">
+    <ul className="findings" aria-label={label}>
       {findings.map((finding, index) => (
         <li key={index} className={`note wrap ${finding.severity}`}>
           <strong>

@@ -8,5 +8,6 @@ export function Prose({ text }: { text: string }) {
 export function sentence(text: string): string {
   const whole = text.trim();
   const stop = whole === "" || /[.!?:…”"]$/.test(whole) ? "" : ".";
-  return whole.charAt(0).toUpperCase() + whole.slice(1) + stop;
+  // A first word such as `n3` or `longhaul-0` is a name, which keeps its case.
+  return (/^\S*[\d_]/.test(whole) ? whole : whole.charAt(0).toUpperCase() + whole.slice(1)) + stop;
 }

@@ -33,6 +33,8 @@ export function Axis({ line, view }: { line: Scale; view: View }) {
     if (b - a > DRAG_LEAST) view.show(view.from + a * part, view.from + b * part);
     setDrag(undefined);
   };
+  const marks = ticks(line, view.from, view.to, Math.max(2, Math.floor(width / TICK_WIDTH)));
+  const labels = marks.map(({ time }) => (time === line.start ? "0" : round(duration(time - line.start))));
   return (
     <div className="tl-axis">
       <div
@@ -43,9 +45,9 @@ export function Axis({ line, view }: { line: Scale; view: View }) {
         onPointerMove={(event) => drag && setDrag({ ...drag, b: at(event) })}
         onPointerUp={finish}
       >
-        {ticks(line, view.from, view.to, Math.max(2, Math.floor(width / TICK_WIDTH))).map(({ time, part }) => (
+        {marks.map(({ time, part }, index) => (
           <span key={time} style={{ left: `${view.place(part) * 100}%` }}>
-            {time === line.start ? "0" : round(duration(time - line.start))}
+            {labels[index] !== labels[index - 1] && labels[index]}
           </span>
         ))}
         {line.folds.map((fold) => (

@@ -49,6 +49,8 @@ test("eight orchestrations that are stuck for six reasons are found and repaired
     await page.getByText(`${many} of ${many} changed`).waitFor();
   };
 
+  await page.getByRole("link", { name: "8 need attention" }).waitFor();
+  expect(await page.getByText("fail_with fails again and again").count()).toBe(1);
   await page.getByRole("link", { name: "8 need attention" }).click();
   await expect.poll(() => rows.count()).toBe(8);
   await expect.poll(() => reasons.locator("tbody tr").count()).toBe(6);
