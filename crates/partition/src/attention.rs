@@ -268,27 +268,17 @@ impl Partition {
             self.shared.survey_wanted.notify_one();
             tokio::time::sleep(NEW_LEADER_POLL).await;
         }
-        if selector.needs_flag() {
-            self.barrier().await?;
-            if let Some(keys) = self.list_flagged(wanted.hub, &selector).await? {
-                return self
-                    .read_local_snapshot(move |snapshot| {
-                        snapshot.search_among(&keys, &wanted, direction, beyond.as_ref(), limit)
-                    })
-                    .await;
-            }
-        }
         let mut page = SearchPage {
             found: Vec::new(),
-            reached: beyond,
+            reached: beyond.clone(),
         };
         for step in 0..WALK.1 {
-            let (search, beyond) = (wanted.clone(), page.reached.take());
+            let (search, from) = (wanted.clone(), page.reached.take());
             // If most instances match, the first and smallest step fills the page.
             let length = (limit.clamp(1, WALK.0) << step).min(WALK.0);
             let walked = self
                 .read_snapshot(move |snapshot| {
-                    snapshot.search(&search, direction, beyond.as_ref(), length)
+                    snapshot.search(&search, direction, from.as_ref(), length)
                 })
                 .await?;
             let keys = Vec::from_iter(walked.found.iter().map(|view| view.key.clone()));
@@ -304,6 +294,17 @@ impl Partition {
             page.reached = walked.reached;
             if page.reached.is_none() || page.found.len() >= limit {
                 break;
+            }
+            // Listing comes second, because it takes ten times as long as the first step to find that they are too many.
+            if step == 0
+                && selector.needs_flag()
+                && let Some(keys) = self.list_flagged(wanted.hub, &selector).await?
+            {
+                return self
+                    .read_local_snapshot(move |snapshot| {
+                        snapshot.search_among(&keys, &wanted, direction, beyond.as_ref(), limit)
+                    })
+                    .await;
             }
         }
         Ok(page.cut(wanted.order, limit))
