@@ -53,6 +53,16 @@ impl LeaderOps {
         self.backup.get_or_init(|| backup);
     }
 
+    /// Tries for at most `time` to upload the logs that this node leads, if it has a continuous backup.
+    pub(crate) fn upload_log(&self, time: Duration) -> impl Future<Output = ()> + use<> {
+        let backup = self.backup.get().cloned();
+        async move {
+            if let Some(backup) = backup {
+                backup.try_upload(time).await;
+            }
+        }
+    }
+
     /// Tells the controller to move no leadership to this node any more.
     pub(crate) fn announce_stop(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
@@ -130,12 +140,10 @@ impl ReplicaOps for LeaderOps {
         partition: PartitionId,
         voters: Vec<NodeId>,
     ) -> BoxFuture<'static, Result<(), String>> {
-        let backup = self.backup.get().cloned();
+        let upload = self.upload_log(UPLOAD_TIMEOUT);
         self.change(partition, move |it| async move {
             // A new voter can be elected at any time.
-            if let Some(backup) = backup {
-                backup.try_upload(UPLOAD_TIMEOUT).await;
-            }
+            upload.await;
             change_voters(it.group(), voters).await
         })
     }
@@ -145,11 +153,9 @@ impl ReplicaOps for LeaderOps {
         partition: PartitionId,
         to: NodeId,
     ) -> BoxFuture<'static, Result<(), String>> {
-        let backup = self.backup.get().cloned();
+        let upload = self.upload_log(UPLOAD_TIMEOUT);
         self.change(partition, move |it| async move {
-            if let Some(backup) = backup {
-                backup.try_upload(UPLOAD_TIMEOUT).await;
-            }
+            upload.await;
             it.group().transfer_leader(to).await
         })
     }

@@ -282,10 +282,13 @@ impl Node {
     /// Transfers the leadership of partitions to other nodes, as far as their replicas accept it, because this one stops.
     pub async fn hand_over(&self) {
         self.led.announce_stop();
-        if let Some(backup) = &self.backup {
-            backup.try_upload(LAST_UPLOAD_TIMEOUT).await;
-        }
         let partitions = self.partitions.all_hosted();
+        if partitions
+            .iter()
+            .any(|it| it.leadership().borrow().is_leader)
+        {
+            self.led.upload_log(LAST_UPLOAD_TIMEOUT).await;
+        }
         let groups = partitions.iter().map(Partition::group);
         // The meta group transfers its leadership when it stops.
         join_all(groups.map(hand_over)).await;
@@ -299,9 +302,7 @@ impl Node {
 
     /// Finishes the commands in progress, writes a last checkpoint and closes the log.
     pub async fn stop(self) {
-        if let Some(backup) = &self.backup {
-            backup.try_upload(LAST_UPLOAD_TIMEOUT).await;
-        }
+        self.led.upload_log(LAST_UPLOAD_TIMEOUT).await;
         self.background.stop().await;
         self.following.abort();
         // Wait, so that the job cannot start a replica after the others have stopped.
