@@ -67,7 +67,7 @@ pub struct BatchRequest {
     pub as_of: Option<Time>,
     /// `eligible` of the plan that was shown. If the action is now possible for more instances, the request is refused.
     pub at_most: Option<u64>,
-    /// Whether to leave out sub-orchestrations, unless the filter has a term `root`, `parent` or `attention`.
+    /// Whether to leave out sub-orchestrations, unless the filter has a term `root` or `parent`.
     pub root: Option<bool>,
     /// Time zone of the days and local times in the filter, such as `Europe/Berlin`. Default: UTC.
     pub zone: Option<String>,

@@ -74,6 +74,8 @@ pub struct Step {
     pub scheduled_at: Option<Time>,
     /// Time at which a worker received the activity, if it is known.
     pub started_at: Option<Time>,
+    /// `true` if a worker may have had the activity before `startedAt`, so that the time until then is not all queue time.
+    pub redelivered: Option<bool>,
     /// Time at which it ended.
     pub ended_at: Option<Time>,
     /// How it ended.

@@ -41,6 +41,8 @@ pub struct HistoryEvent {
     /// Time at which a worker received the activity, on the event with its result. Absent if it is not known, as for
     /// activities that ended under an earlier release.
     pub started_at: Option<Time>,
+    /// `true` if a worker may have had the activity before `startedAt`, so that the time until then is not all queue time.
+    pub redelivered: Option<bool>,
     /// Type of the event.
     #[serde(rename = "type")]
     pub kind: HistoryEventType,

@@ -420,6 +420,9 @@ pub struct PendingItem {
     pub since: Option<Time>,
     /// `true` if the partition has got another leader while a worker had the item. It was then leased before `since`.
     pub taken_over: Option<bool>,
+    /// `true` for an activity that a worker may have had before `since`: it has come back, or has waited while the partition got
+    /// another leader.
+    pub redelivered: Option<bool>,
     /// Time at which the timer fires, or at which the item is offered to workers again.
     pub until: Option<Time>,
     /// Number of the current delivery attempt; absent for the first one.

@@ -451,6 +451,7 @@ impl Partition {
         let now = self.shared.now();
         let ActivityOut {
             leased_at,
+            is_redelivered,
             name,
             version: _,
             key,
@@ -462,6 +463,7 @@ impl Partition {
         let executed = Executed {
             at,
             took: leased_at.map(|leased_at| now.at.since(leased_at)),
+            is_redelivered,
         };
         let (event, failure) = match result {
             ActivityResult::Completed(result) => {

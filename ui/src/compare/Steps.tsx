@@ -2,7 +2,7 @@
 import { Link } from "@tanstack/react-router";
 import { useEffect, useMemo, useRef, useState } from "react";
 import type { ComparedStep, Comparison, Difference, OrchestrationRow, Step } from "../api/types";
-import { split } from "../logic/attempts";
+import { endOfQueueTime, split } from "../logic/attempts";
 import { count, plural } from "../logic/numbers";
 import { duration } from "../logic/time";
 import { Button } from "../parts/Button";
@@ -118,12 +118,9 @@ function Run({ hub, of, step }: { hub: string; of: OrchestrationRow; step: Step 
   );
 }
 
-function timeOf({ scheduledAt, startedAt, endedAt }: Step): string {
+function timeOf(step: Step): string {
+  const { scheduledAt, endedAt } = step;
   if (!scheduledAt || !endedAt) return "";
-  const { total, queued, ran } = split(
-    Date.parse(scheduledAt),
-    startedAt === undefined ? undefined : Date.parse(startedAt),
-    Date.parse(endedAt),
-  );
+  const { total, queued, ran } = split(Date.parse(scheduledAt), endOfQueueTime(step), Date.parse(endedAt));
   return queued === undefined ? duration(total) : `${duration(ran!)} at the worker, ${duration(queued)} queued`;
 }

@@ -7,7 +7,6 @@ import { useState } from "react";
 import { change, path } from "../api/client";
 import type { Batch, BatchAction, BatchPlan, BatchRequest } from "../api/types";
 import { command, inZone } from "../logic/cli";
-import { includesChildren } from "../logic/filter";
 import { count, plural } from "../logic/numbers";
 import { FormDialog } from "../parts/Dialog";
 import { ErrorNote, Loading } from "../parts/ErrorNote";
@@ -93,7 +92,7 @@ export function BulkDialog({
             ? {
                 query: which.q.trim(),
                 all: which.q.trim() === "",
-                root: which.root && !includesChildren(which.q),
+                root: which.root,
               }
             : { ids: which.instanceIds }),
           reason,
@@ -159,7 +158,7 @@ function Plan({ plan }: { plan: BatchPlan }) {
           <li key={row.instanceId} className="line">
             <StatusSign status={row.status} />
             <span className="mono clip grow">{row.instanceId}</span>
-            <span className="faint clip">{row.name}</span>
+            <span className="faint clip">{row.attention?.text ?? row.cause ?? row.name}</span>
           </li>
         ))}
         {rest > 0 && <li className="faint">and {count(rest)} more</li>}

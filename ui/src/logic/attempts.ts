@@ -1,5 +1,5 @@
 /** Splits the time of one attempt at a work item into the time in the queue and the time at a worker, whose SDK has its own queue. */
-import type { HistoryEvent, Time } from "../api/types";
+import type { HistoryEvent, Step, Time } from "../api/types";
 import { duration } from "./time";
 
 /** Times in milliseconds. `queued` and `ran` are absent if it is not known when a worker received the work item. */
@@ -9,9 +9,16 @@ export interface Attempt {
   ran?: number;
 }
 
+export type Delivery = Pick<Step, "startedAt" | "redelivered">;
+
 export function attemptOf(scheduledAt: Time, result: HistoryEvent): Attempt {
-  const startedAt = "startedAt" in result && result.startedAt ? Date.parse(result.startedAt) : undefined;
-  return split(Date.parse(scheduledAt), startedAt, Date.parse(result.timestamp));
+  const started = "startedAt" in result ? endOfQueueTime(result) : undefined;
+  return split(Date.parse(scheduledAt), started, Date.parse(result.timestamp));
+}
+
+/** Returns until when an activity was only queued. That is not known if another worker may have had it before. */
+export function endOfQueueTime({ startedAt, redelivered }: Delivery): number | undefined {
+  return startedAt === undefined || redelivered ? undefined : Date.parse(startedAt);
 }
 
 /** Clocks of nodes may differ, so no part is negative. */

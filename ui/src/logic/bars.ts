@@ -3,6 +3,7 @@
  * it ended. A retry is a bar of its own. Pure functions.
  */
 import type { HistoryEvent, Pending, PendingItem } from "../api/types";
+import { endOfQueueTime } from "./attempts";
 
 export type BarKind = "activity" | "timer" | "child" | "entity" | "lock" | "event" | "turn";
 export type BarState = "open" | "done" | "failed" | "left";
@@ -59,14 +60,14 @@ export function past(events: HistoryEvent[]): Past {
     };
     open.set(key, all.push(bar) - 1);
   };
-  const finish = (key: string, event: HistoryEvent, failed = false, startedAt?: string) => {
+  const finish = (key: string, event: HistoryEvent, failed = false, handed?: number) => {
     const bar = all[open.get(key) ?? -1];
     if (!bar) return undefined;
     open.delete(key);
     bar.end = Date.parse(event.timestamp);
     bar.state = failed ? "failed" : "done";
     bar.answer = event;
-    if (startedAt !== undefined) bar.handed = Date.parse(startedAt);
+    if (handed !== undefined) bar.handed = handed;
     return bar;
   };
   const retriable = (
@@ -78,12 +79,12 @@ export function past(events: HistoryEvent[]): Past {
     more?: Partial<Bar>,
   ) => {
     if (failures.size === 0) return begin(key, event, kind, name, more);
-    const work = JSON.stringify([kind, name, input ?? ""]);
+    const work = callKey(kind, name, input);
     begin(key, event, kind, name, { ...more, attempt: (failures.get(work) ?? 0) + 1 });
     failures.delete(work);
   };
   const failed = (bar: Bar | undefined, input: string | undefined) => {
-    if (bar) failures.set(JSON.stringify([bar.kind, bar.name, input ?? ""]), bar.attempt);
+    if (bar) failures.set(callKey(bar.kind, bar.name, input), bar.attempt);
   };
   const inputOf = (bar: Bar | undefined) => {
     const event = bar && events[bar.index - (events[0]?.index ?? 0)];
@@ -96,10 +97,10 @@ export function past(events: HistoryEvent[]): Past {
         retriable(`task ${event.eventId}`, event, "activity", event.name, event.input?.text);
         break;
       case "TaskCompleted":
-        finish(`task ${event.scheduledId}`, event, false, event.startedAt);
+        finish(`task ${event.scheduledId}`, event, false, endOfQueueTime(event));
         break;
       case "TaskFailed": {
-        const bar = finish(`task ${event.scheduledId}`, event, true, event.startedAt);
+        const bar = finish(`task ${event.scheduledId}`, event, true, endOfQueueTime(event));
         failed(bar, inputOf(bar));
         break;
       }
@@ -164,6 +165,11 @@ export function past(events: HistoryEvent[]): Past {
   return { all, open };
 }
 
+/** Returns what all attempts at the same work have in common. */
+function callKey(kind: BarKind, name: string, input = ""): string {
+  return JSON.stringify([kind, name, input]);
+}
+
 /** Adds a bar without a duration. */
 function moment(all: Bar[], event: HistoryEvent, name: string): void {
   const at = Date.parse(event.timestamp);
@@ -213,7 +219,8 @@ export function withPending({ all, open }: Past, pending: Pending | undefined): 
   return shown;
 }
 
-function leased({ state, takenOver }: PendingItem, since: number): Pick<Bar, "handed" | "heldSince"> {
+function leased({ state, takenOver, redelivered }: PendingItem, since: number): Pick<Bar, "handed" | "heldSince"> {
   if (state !== "at-worker") return {};
-  return takenOver ? { heldSince: since } : { handed: since };
+  if (takenOver) return { heldSince: since };
+  return redelivered ? {} : { handed: since };
 }

@@ -68,7 +68,7 @@ export function hasAttention(q: string): boolean {
   return words(q).some((word) => fieldOf(word) === "attention");
 }
 
-/** Whether a filter text finds sub-orchestrations, also if the request asks to leave them out. */
+/** Whether the list of a filter text has sub-orchestrations in any case. It is often one of them that needs attention. */
 export function includesChildren(q: string): boolean {
   return hasAttention(q) || words(q).some((word) => /^(parent[:=]|root[:=](false|no)$)/i.test(word));
 }

@@ -18,7 +18,7 @@ import { StatusFilter } from "../list/StatusFilter";
 import { Terms } from "../list/Terms";
 import type { ListSearch } from "../logic/address";
 import { causeTerm } from "../logic/causes";
-import { ANY_ATTENTION, hasAttention, shownBy, withField, withTerms } from "../logic/filter";
+import { ANY_ATTENTION, hasAttention, includesChildren, shownBy, withField, withTerms } from "../logic/filter";
 import { compact } from "../logic/numbers";
 import { prefer, usePreference } from "../logic/preferences";
 import { ChangeButton, Hint } from "../parts/Button";
@@ -35,19 +35,20 @@ export function ListPage() {
   const { q = "", children, sort, cursor, group } = search;
   const zone = useZone(q);
   const isAttention = hasAttention(q);
+  const root = !children && !includesChildren(q);
   const isLive = usePreference("live") && cursor === undefined;
   const stuck = useQuery(attention(hub)).data;
   const query = useQuery({
-    ...orchestrations(hub, { q, root: !children, zone, sort, ...(cursor && { cursor }) }),
+    ...orchestrations(hub, { q, root, zone, sort, ...(cursor && { cursor }) }),
     enabled: group === undefined,
     // An instance begins to need attention without a live event.
     refetchInterval: isLive && every(isAttention ? SOON : LATER),
   });
-  const numbers = useQuery(breakdown(hub, { q: withField(q, "status"), root: !children, zone }));
+  const numbers = useQuery(breakdown(hub, { q: withField(q, "status"), root, zone }));
   // If the instances of all statuses are too many to count, the failed ones are counted alone.
   const countsFailed = group === "cause" && numbers.data?.complete === false;
   const failed = useQuery({
-    ...breakdown(hub, { q: withField(q, "status", "status:failed"), root: !children, zone }),
+    ...breakdown(hub, { q: withField(q, "status", "status:failed"), root, zone }),
     enabled: countsFailed,
   });
   const problem = trouble(numbers);
@@ -193,7 +194,7 @@ function List({ hub, page, isPrevious, search, zone, show }: ListProps) {
         hub={hub}
         q={shownBy(q, order)}
         asOf={isPrevious ? undefined : page.asOf}
-        root={!children}
+        root={!children && !includesChildren(q)}
         zone={zone}
         rows={page.items}
         picked={picked}

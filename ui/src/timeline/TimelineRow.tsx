@@ -96,7 +96,8 @@ export function isWork({ kind }: Bar): boolean {
 /** Returns the end of the time in the queue; `Infinity` if the work is still queued. */
 export function queuedUntil(bar: Bar): number | undefined {
   if (bar.handed !== undefined) return bar.handed;
-  return bar.state === "open" && isWork(bar) && bar.live && bar.heldSince === undefined ? Infinity : undefined;
+  const isFirstWait = bar.live && !bar.live.redelivered && bar.heldSince === undefined;
+  return bar.state === "open" && isWork(bar) && isFirstWait ? Infinity : undefined;
 }
 
 interface Times {

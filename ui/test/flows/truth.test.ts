@@ -112,6 +112,21 @@ test("an activity that a new leader has taken over has no queue time", async () 
   await close();
 });
 
+test("the time at an earlier worker is not shown as queue time", async () => {
+  const { pending, events } = world.server.shop.find("tenant-aurora");
+  Object.assign(
+    events.find(({ type }) => type === "TaskCompleted")!,
+    { redelivered: true },
+  );
+  for (const state of ["at-worker", "queued"]) {
+    Object.assign(pending[0]!, { state, takenOver: undefined, redelivered: true });
+    const { page, close } = await open(`${LIST}/tenant-aurora`);
+    await page.getByRole("button", { name: /^RunMigrations, not finished, [^,]+ in all$/ }).waitFor();
+    await page.getByRole("button", { name: /^CreateDatabase, finished, [^,]+ in all$/ }).waitFor();
+    await close();
+  }
+});
+
 test("a failed orchestration shows its cause, and the advice leads to the rewind", async () => {
   const { page, close } = await open("/connect");
   const advice = "repair the cause, then run `longhaul instance rewind charge-48199 --hub default`";

@@ -222,10 +222,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         action: args.op.action(),
         reason: args.reason,
         recursive: args.recursive.then_some(true),
-        q: args
-            .query
-            .map(|it| selection::with_root(&it, args.root))
-            .or_else(|| args.all.then(String::new)),
+        q: args.query.or_else(|| args.all.then(String::new)),
         root: args.root.then_some(true),
         instance_ids: listed.or(args.ids),
         // Servers of earlier releases refuse fields that they do not know.

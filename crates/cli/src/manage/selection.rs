@@ -20,20 +20,12 @@ pub(super) struct Selection {
 impl Selection {
     /// Returns the parameter `q` of a request, with further terms.
     pub(super) fn filter_with(&self, terms: &str) -> String {
-        with_root(&format!("{} {terms}", self.query), self.root)
+        format!("{} {terms}", self.query)
     }
 
     /// Returns the parameter `root` of a request.
     pub(super) fn root_parameter(&self) -> &'static str {
         if self.root { "true" } else { "" }
-    }
-}
-
-/// Writes `--root` into a filter that may have a term `attention`, because the server ignores the parameter `root` then.
-pub(super) fn with_root(filter: &str, root: bool) -> String {
-    match root && filter.to_ascii_lowercase().contains("attention") {
-        true => format!("root:true {filter}"),
-        false => filter.to_owned(),
     }
 }
 

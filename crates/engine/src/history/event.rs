@@ -109,6 +109,9 @@ pub fn task_scheduled(
 /// not part of the SDKs' contract.
 pub(super) const EXECUTION_MICROS: u32 = 50_001;
 
+/// The number of the field that marks the result of an activity that another worker may have had before. Workers ignore it, too.
+pub(super) const REDELIVERED: u32 = 50_002;
+
 /// When an activity ended, and for how long a worker has had it.
 #[derive(Clone, Copy, Debug)]
 pub struct Executed {
@@ -116,11 +119,17 @@ pub struct Executed {
     pub at: Timestamp,
     /// Time since a worker received it; `None` if that is not known.
     pub took: Option<Duration>,
+    /// Whether a worker may have had it before that, so that the earlier time is not all queue time.
+    pub is_redelivered: bool,
 }
 
 impl From<Timestamp> for Executed {
     fn from(at: Timestamp) -> Self {
-        Self { at, took: None }
+        Self {
+            at,
+            took: None,
+            is_redelivered: false,
+        }
     }
 }
 
@@ -132,6 +141,10 @@ impl Executed {
             let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
             put_varint(&mut out, u64::from(EXECUTION_MICROS) << 3);
             put_varint(&mut out, micros);
+            if self.is_redelivered {
+                put_varint(&mut out, u64::from(REDELIVERED) << 3);
+                put_varint(&mut out, 1);
+            }
         }
         out.freeze()
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use longhaul_types::{InstanceId, Timestamp};
 
-use super::event::EXECUTION_MICROS;
+use super::event::{EXECUTION_MICROS, REDELIVERED};
 use super::fields::{Field, Fields, Value};
 use crate::instance::Tags;
 
@@ -135,6 +135,12 @@ pub fn execution_time(event: &[u8]) -> Option<Duration> {
         Value::Varint(micros) => Some(Duration::from_micros(micros)),
         Value::Bytes(_) | Value::Fixed => None,
     }
+}
+
+/// Returns whether a worker may have had an activity before its [`execution_time`], from the event with its result.
+#[must_use]
+pub fn is_redelivered(event: &[u8]) -> bool {
+    fields(event).any(|field| field.number == REDELIVERED)
 }
 
 /// Returns the field number of an event's kind, without decoding the event.

@@ -5,7 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::history::numbered_start;
-use longhaul_engine::history::read::{ChildCreated, Stored, execution_time, read, time_of};
+use longhaul_engine::history::read::{
+    ChildCreated, Stored, execution_time, is_redelivered, read, time_of,
+};
 use longhaul_proto::sidecar as wire;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_types::{InstanceId, Timestamp};
@@ -354,7 +356,19 @@ fn results_have_the_time_for_which_a_worker_has_had_the_activity() {
         nanos: 0,
     };
     let took = Some(Duration::from_micros(1_500));
-    let event = event::task_completed(Executed { at, took }, 3, Some(b"1"));
+    let result = |is_redelivered| {
+        event::task_completed(
+            Executed {
+                at,
+                took,
+                is_redelivered,
+            },
+            3,
+            Some(b"1"),
+        )
+    };
+    let event = result(true);
+    assert!(is_redelivered(&event) && !is_redelivered(&result(false)));
     assert_eq!(execution_time(&event), took);
     assert_eq!(time_of(&event), Some(at));
     assert_eq!(read(&event), Stored::TaskCompleted(3));

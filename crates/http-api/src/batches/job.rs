@@ -5,6 +5,7 @@ use longhaul_auth::Identity;
 use longhaul_engine::{InstanceView, Status};
 use serde::{Deserialize, Serialize};
 
+use super::selection::Counted;
 use crate::filter::{Clock, Filter};
 use crate::render;
 
@@ -122,6 +123,10 @@ pub(crate) enum Target {
         before: Time,
         /// Position from which the search continues.
         cursor: Option<String>,
+        /// The matches that were counted when the job was created. It takes no others. `None` if they were too many to count, or if
+        /// an earlier release has created the job or run a step.
+        #[serde(default)]
+        counted: Option<Counted>,
     },
 }
 

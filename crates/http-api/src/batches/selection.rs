@@ -1,14 +1,44 @@
 //! Decides which instances a batch job takes. The plan and the job use the same rules, so that they agree.
 
+use std::collections::BTreeSet;
+
 use longhaul_api::{ActionPermit, BatchAction, Time, Zone};
 use longhaul_engine::search::InstanceSearch;
 use longhaul_engine::{InstanceView, Status};
+use longhaul_types::InstanceId;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::allowed_actions;
 use crate::filter::{Clock, Filter};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::state::Dashboard;
+
+/// The counted matches that a job has not reached yet. Every step stores them again, so they are hashes of 48 bits instead of ids:
+/// among 20,000, another instance is taken for one of them with a chance of less than one in ten billion.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Counted(BTreeSet<u64>);
+
+impl Counted {
+    pub(crate) fn of(matches: &[InstanceView]) -> Self {
+        Self(
+            matches
+                .iter()
+                .map(|view| Self::hash(&view.key.id))
+                .collect(),
+        )
+    }
+
+    /// Removes an instance. Returns whether it was counted.
+    pub(crate) fn take(&mut self, id: &InstanceId) -> bool {
+        self.0.remove(&Self::hash(id))
+    }
+
+    fn hash(id: &InstanceId) -> u64 {
+        xxh3_64(id.as_str().as_bytes()) >> 16
+    }
+}
 
 /// Parses the filter of a job as it was meant at the time `as_of`.
 pub(crate) fn filter(q: &str, root: bool, zone: &Zone, as_of: Time) -> Result<Filter, Refusal> {

@@ -153,34 +153,33 @@ async fn next_lot(
             zone,
             before,
             cursor,
+            counted,
         } => {
             let filter = selection::filter(q, *root, zone, *before)?;
             let wanted = filter.wanted(hub.id);
-            if filter.only().is_some() {
+            let views = if filter.only().is_some() {
                 // The filter names one id, so a lookup replaces the search.
                 job.over = true;
-                let view = search::only(dashboard.router(), hub.id, &filter).await?;
-                return Ok(view
-                    .into_iter()
-                    .filter(|view| selection::has_matched(&wanted, view, *before))
-                    .map(|view| (view.key.id.as_str().to_owned(), Some(view)))
-                    .collect());
-            }
-            let beyond = cursor.as_deref().map(cursor::position).transpose()?;
-            // Oldest first, so instances that are created meanwhile do not shift the position.
-            let found = search(
-                dashboard.router(),
-                &wanted,
-                Direction::Forwards,
-                beyond,
-                LOT,
-            );
-            let found = found.await?;
-            *cursor = found.next.as_ref().map(cursor::of_position);
-            job.over = found.next.is_none();
-            let views = found.views.into_iter();
+                Vec::from_iter(search::only(dashboard.router(), hub.id, &filter).await?)
+            } else {
+                let beyond = cursor.as_deref().map(cursor::position).transpose()?;
+                // Oldest first, so instances that are created meanwhile do not shift the position.
+                let found = search(
+                    dashboard.router(),
+                    &wanted,
+                    Direction::Forwards,
+                    beyond,
+                    LOT,
+                );
+                let found = found.await?;
+                *cursor = found.next.as_ref().map(cursor::of_position);
+                job.over = found.next.is_none();
+                found.views
+            };
             Ok(views
+                .into_iter()
                 .filter(|view| selection::has_matched(&wanted, view, *before))
+                .filter(|view| counted.as_mut().is_none_or(|it| it.take(&view.key.id)))
                 .map(|view| (view.key.id.as_str().to_owned(), Some(view)))
                 .collect())
         }

@@ -6,16 +6,16 @@ use longhaul_api::{ComparedStep, Difference, Time};
 use longhaul_proto::sidecar::HistoryEvent;
 use similar::{Algorithm, DiffOp, capture_diff_slices};
 
+use crate::history::Delivery;
 use steps::{Label, Taken, steps};
 
 /// Minimum difference between the durations of two steps, in milliseconds.
 const SLOWER_MS: i64 = 100;
 
-/// Returns the steps of both histories side by side. Each event has the time at which a worker received the activity that it
-/// ends.
+/// Returns the steps of both histories side by side. Each event has the delivery of the activity that it ends.
 pub(crate) fn compare(
-    left: impl Iterator<Item = (HistoryEvent, Option<Time>)>,
-    right: impl Iterator<Item = (HistoryEvent, Option<Time>)>,
+    left: impl Iterator<Item = (HistoryEvent, Delivery)>,
+    right: impl Iterator<Item = (HistoryEvent, Delivery)>,
 ) -> Vec<ComparedStep> {
     let (left, right) = (steps(left), steps(right));
     let labels =

@@ -7,6 +7,7 @@ use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::history::Delivery;
 use crate::render;
 
 /// A step, with all that is compared.
@@ -43,16 +44,16 @@ struct Reader {
 }
 
 /// Returns the steps in the order in which they were scheduled.
-pub(super) fn steps(events: impl Iterator<Item = (HistoryEvent, Option<Time>)>) -> Vec<Taken> {
+pub(super) fn steps(events: impl Iterator<Item = (HistoryEvent, Delivery)>) -> Vec<Taken> {
     let mut reader = Reader::default();
-    for (index, (event, started_at)) in events.enumerate() {
-        reader.take(index as u64, event, started_at);
+    for (index, (event, delivery)) in events.enumerate() {
+        reader.take(index as u64, event, delivery);
     }
     reader.steps
 }
 
 impl Reader {
-    fn take(&mut self, index: u64, event: HistoryEvent, started_at: Option<Time>) {
+    fn take(&mut self, index: u64, event: HistoryEvent, delivery: Delivery) {
         let at = event
             .timestamp
             .map(|at| render::time(render::from_wire(at)));
@@ -67,6 +68,7 @@ impl Reader {
                     task_id: Some(id).filter(|id| *id >= 0),
                     scheduled_at: at,
                     started_at: None,
+                    redelivered: None,
                     ended_at: None,
                     outcome: StepOutcome::Pending,
                     failure: None,
@@ -133,12 +135,12 @@ impl Reader {
             }
             EventType::TaskCompleted(it) => {
                 let request = Request::Task(it.task_scheduled_id);
-                self.started(&request, started_at);
+                self.started(&request, delivery);
                 self.end(&request, at, Ok(it.result.as_deref()));
             }
             EventType::TaskFailed(it) => {
                 let request = Request::Task(it.task_scheduled_id);
-                self.started(&request, started_at);
+                self.started(&request, delivery);
                 self.end(&request, at, Err(it.failure_details));
             }
             EventType::SubOrchestrationInstanceCompleted(it) => {
@@ -170,9 +172,10 @@ impl Reader {
         }
     }
 
-    fn started(&mut self, request: &Request, at: Option<Time>) {
+    fn started(&mut self, request: &Request, delivery: Delivery) {
         if let Some(position) = self.open.get(request) {
-            self.steps[*position].step.started_at = at;
+            let step = &mut self.steps[*position].step;
+            (step.started_at, step.redelivered) = (delivery.started_at, delivery.redelivered);
         }
     }
 

@@ -60,8 +60,8 @@ fn good() -> Vec<HistoryEvent> {
     ]
 }
 
-fn untimed(events: Vec<HistoryEvent>) -> impl Iterator<Item = (HistoryEvent, Option<Time>)> {
-    events.into_iter().map(|event| (event, None))
+fn untimed(events: Vec<HistoryEvent>) -> impl Iterator<Item = (HistoryEvent, Delivery)> {
+    events.into_iter().map(|event| (event, Delivery::default()))
 }
 
 fn differences(other: Vec<HistoryEvent>) -> (Vec<(String, Option<Difference>)>, Option<u64>) {

@@ -12,9 +12,10 @@ const REASONS: &str = "write attention:any, or reasons such as attention:no-work
 
 /// Returns the term that selects the instances with a reason and a name.
 pub(crate) fn attention_term(reason: AttentionReason, name: &str) -> String {
-    let is_plain = name
-        .chars()
-        .all(|it| it.is_alphanumeric() || "._-".contains(it));
+    let is_plain = !name.is_empty()
+        && name
+            .chars()
+            .all(|it| it.is_alphanumeric() || "._-".contains(it));
     match is_plain {
         true => format!("attention:{}={name}", reason.name()),
         false => format!(
@@ -35,6 +36,9 @@ pub(super) fn parse(word: &Word) -> Result<Parsed, BadFilter> {
             Some((wanted, name)) => (wanted, Some(name)),
             None => (listed.value.as_str(), None),
         };
+        if name == Some("") && !word.written.contains('"') {
+            return Err(bad(word, "the name is missing after =", REASONS));
+        }
         let is_wanted = |it: &Reason| {
             ["any", reason(*it).name()]
                 .iter()

@@ -67,11 +67,10 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Leaves out sub-orchestrations, unless the text has a term `root` or `parent`, or selects instances that need attention: it is
-    /// often the sub-orchestration that does.
+    /// Leaves out sub-orchestrations, unless the text has a term `root` or `parent`.
     #[must_use]
     pub(crate) fn of_roots(mut self) -> Self {
-        if self.root.is_none() && self.parent.is_none() && !self.attention.needs_flag() {
+        if self.root.is_none() && self.parent.is_none() {
             self.root = Some(true);
         }
         self

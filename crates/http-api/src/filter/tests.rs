@@ -309,6 +309,7 @@ fn terms_have_labels_and_can_be_joined_to_the_same_filter() {
 fn sub_orchestrations_are_left_out_by_default() {
     let roots = |text| parse(text).of_roots().wanted(HUB).parent;
     assert_eq!(roots(""), Parent::None);
+    assert_eq!(roots("attention:any"), Parent::None);
     assert_eq!(roots("root:false"), Parent::Any);
     assert_eq!(roots("parent:p"), Parent::Is(InstanceId::trusted("p")));
 }
@@ -334,6 +335,7 @@ fn errors_name_the_term_and_the_correct_syntax() {
         ("duration>10", "not a valid duration", "duration>10s"),
         ("duration>-1s", "not a valid duration", "duration>10s"),
         ("duration:10s", "compare durations", "duration>10s"),
+        ("attention:retrying=", "name is missing", "retrying=Charge"),
         ("input:", "text is missing", "input:acme"),
         ("custom:", "text is missing", "custom:packing"),
         ("ended>25:00", "not a valid time", "ended>23:00"),
@@ -364,7 +366,7 @@ fn the_term_of_a_group_selects_its_reason_and_exactly_its_name() {
             "<ö>:",
         ] {
             let term = attention_term(crate::attention::reason(reason), name);
-            let search = parse(&term).of_roots().wanted(HUB);
+            let search = parse(&term).wanted(HUB);
             assert_eq!(
                 search.attention.terms[0].any_of,
                 [(reason, Some(name.to_owned()))],

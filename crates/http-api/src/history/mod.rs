@@ -5,7 +5,7 @@ mod event;
 use bytes::Bytes;
 use longhaul_api::Time;
 use longhaul_engine::history::Frames;
-use longhaul_engine::history::read::{execution_time, time_of};
+use longhaul_engine::history::read::{execution_time, is_redelivered, time_of};
 use longhaul_proto::sidecar::HistoryEvent;
 use prost::Message;
 
@@ -19,12 +19,12 @@ pub(crate) fn events(runs: Vec<Bytes>) -> impl Iterator<Item = HistoryEvent> {
     encoded(runs).filter_map(|event| HistoryEvent::decode(event).ok())
 }
 
-/// Decodes the events as [`events`] does, each with the time at which a worker received the activity that it ends.
-pub(crate) fn timed_events(runs: Vec<Bytes>) -> impl Iterator<Item = (HistoryEvent, Option<Time>)> {
+/// Decodes the events as [`events`] does, each with the delivery of the activity that it ends.
+pub(crate) fn timed_events(runs: Vec<Bytes>) -> impl Iterator<Item = (HistoryEvent, Delivery)> {
     encoded(runs).filter_map(|event| {
         Some((
             HistoryEvent::decode(event.clone()).ok()?,
-            started_at(&event),
+            Delivery::of(&event),
         ))
     })
 }
@@ -36,16 +36,33 @@ pub(crate) fn render(
     context: Context<'_>,
 ) -> Option<longhaul_api::HistoryEvent> {
     let decoded = HistoryEvent::decode(event.clone()).ok()?;
+    let Delivery {
+        started_at,
+        redelivered,
+    } = Delivery::of(event);
     Some(longhaul_api::HistoryEvent {
-        started_at: started_at(event),
+        started_at,
+        redelivered,
         ..event::render(index, decoded, context)
     })
 }
 
-/// Returns when a worker received the activity that an event ends.
-fn started_at(event: &[u8]) -> Option<Time> {
-    let ended_at = time_of(event)?;
-    Some(render::time(ended_at - execution_time(event)?))
+/// When a worker received an activity, and whether one may have had it before.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Delivery {
+    pub(crate) started_at: Option<Time>,
+    pub(crate) redelivered: Option<bool>,
+}
+
+impl Delivery {
+    /// Reads it from the event with the activity's result.
+    fn of(event: &[u8]) -> Self {
+        let started_at = execution_time(event).and_then(|took| Some(time_of(event)? - took));
+        Self {
+            started_at: started_at.map(render::time),
+            redelivered: is_redelivered(event).then_some(true),
+        }
+    }
 }
 
 /// Returns the encoded events of stored segments, in order, without decoding them.

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use futures::StreamExt;
 use futures::future::join_all;
 use longhaul_api::{
     Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, ErrorCode,
@@ -21,6 +20,7 @@ use super::hubs::confirm;
 use super::{Answer, answer, orchestrations};
 use crate::attention;
 use crate::audit;
+use crate::batches::selection::Counted;
 use crate::batches::{self, HUB, HUB_TAG, Job, ORCHESTRATION, Operation, Target, selection};
 use crate::json::Body;
 use crate::permissions::Permitted;
@@ -51,8 +51,8 @@ pub(super) async fn create(
     if request.from.is_some() && request.action != BatchAction::Rewind {
         return Err(Refusal::invalid("from goes with the action rewind").about("from"));
     }
-    let target = target(&dashboard, &request)?;
-    let plan = plan(&dashboard, &hub, &request, &target).await?;
+    let mut target = target(&dashboard, &request)?;
+    let (mut plan, matches) = plan(&dashboard, &hub, request.action, &target).await?;
     let respond = |status, value: serde_json::Result<serde_json::Value>| {
         (status, Json(value.expect("API types are serializable")))
     };
@@ -62,10 +62,12 @@ pub(super) async fn create(
     };
     if request.dry_run.unwrap_or(false) {
         audit::notes().object("plan a batch job", selection);
+        plan.sample = attention::rows(&dashboard, &matches[..matches.len().min(SAMPLE)]).await;
         return Ok(respond(StatusCode::OK, serde_json::to_value(plan)));
     }
-    if matches!(target, Target::Found { .. }) {
+    if let Target::Found { counted, .. } = &mut target {
         confirm(&hub.name, request.confirm.as_deref())?;
+        *counted = plan.complete.then(|| Counted::of(&matches));
     }
     if let Some(shown) = request.at_most.filter(|it| plan.eligible > *it) {
         let message = format!(
@@ -134,18 +136,19 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<Target, Refus
                 zone: orchestrations::zone(request.zone.as_deref())?,
                 before: as_of,
                 cursor: None,
+                counted: None,
             })
         }
     }
 }
 
-/// Counts the matching instances, as [`search::each`] finds them.
+/// Counts the matching instances, as [`search::each`] finds them. Returns them beside a plan without a sample.
 async fn plan(
     dashboard: &Dashboard,
     hub: &Hub,
-    request: &BatchRequest,
+    action: BatchAction,
     target: &Target,
-) -> Result<BatchPlan, Refusal> {
+) -> Result<(BatchPlan, Vec<InstanceView>), Refusal> {
     let mut plan = BatchPlan {
         as_of: target.as_of(),
         matches: 0,
@@ -189,16 +192,16 @@ async fn plan(
         }
     }
     plan.matches = matches.len() as u64;
-    plan.sample = attention::rows(dashboard, &matches[..matches.len().min(SAMPLE)]).await;
-    let (action, as_of) = (request.action, plan.as_of);
-    let permits = matches
-        .into_iter()
-        .map(|view| async move { selection::permit(dashboard, action, &view, as_of).await });
-    let mut permits = futures::stream::iter(permits).buffer_unordered(CHECKED_AT_ONCE);
-    while let Some(permit) = permits.next().await {
-        plan.eligible += u64::from(permit?.allowed);
+    let as_of = plan.as_of;
+    for lot in matches.chunks(CHECKED_AT_ONCE) {
+        let permits = lot
+            .iter()
+            .map(|view| selection::permit(dashboard, action, view, as_of));
+        for permit in join_all(permits).await {
+            plan.eligible += u64::from(permit?.allowed);
+        }
     }
-    Ok(plan)
+    Ok((plan, matches))
 }
 
 /// Returns the match at a position without the payloads that a plan does not show.

@@ -262,6 +262,7 @@ fn bare(kind: PendingKind, state: PendingState) -> PendingItem {
         state,
         since: None,
         taken_over: None,
+        redelivered: None,
         until: None,
         attempt: None,
         worker: None,
@@ -298,6 +299,7 @@ fn item(
     PendingItem {
         since: Some(render::time(item_status.since)),
         taken_over: item_status.is_taken_over.then_some(true),
+        redelivered: item_status.is_redelivered.then_some(true),
         until: until.map(render::time),
         attempt: (item_status.setbacks > 0).then_some(item_status.setbacks + 1),
         worker,

@@ -67,6 +67,7 @@ fn at(place: ItemLocation, setbacks: u32) -> ItemStatus {
         place,
         since: earlier(180),
         is_taken_over: false,
+        is_redelivered: false,
         setbacks,
         parked: setbacks > 20,
         overlong_bytes: None,
@@ -428,8 +429,14 @@ fn a_pending_instance_can_be_suspended() {
     let mut inspection = with_status(Status::Pending);
     inspection.record.suspension = Some(bytes::Bytes::new());
     inspection.work = Some(queued());
-    let why = why(&inspection, &[worker(0, None)]);
-    assert_eq!(why.reasons[0].kind, Kind::Suspended);
+    assert_eq!(
+        why(&inspection, &[worker(0, None)]).reasons[0].kind,
+        Kind::Suspended
+    );
+    inspection.record.scheduled_start = Some(later(600));
+    let reasons = why(&inspection, &[worker(0, None)]).reasons;
+    let kinds = Vec::from_iter(reasons.iter().map(|it| it.kind));
+    assert_eq!(kinds, [Kind::Suspended, Kind::ScheduledStart]);
 }
 
 #[test]

@@ -68,6 +68,7 @@ impl<'a> WorkerPool<'a> {
                 place: ItemLocation::Queued,
                 since: *scheduled_at,
                 is_taken_over: false,
+                is_redelivered: false,
                 setbacks: 0,
                 parked: false,
                 overlong_bytes: None,

@@ -85,6 +85,8 @@ pub struct BatchLease {
 pub(crate) struct ActivityOut {
     /// When a worker received it, in the partition's time; `None` if an earlier leader gave the lease.
     pub(crate) leased_at: Option<Timestamp>,
+    /// Whether a worker may have had it before that.
+    pub(crate) is_redelivered: bool,
     /// Name.
     pub(crate) name: Arc<str>,
     /// Version.

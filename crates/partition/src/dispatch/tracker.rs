@@ -54,6 +54,8 @@ pub(super) struct Entry {
     pub(super) place: ItemState,
     /// When it entered this state.
     since: Timestamp,
+    /// Whether it has come back from a worker, or is older than this leadership.
+    is_redelivered: bool,
     /// Recent failures. Few items have any.
     failures: Option<Box<FailureHistory>>,
 }
@@ -116,11 +118,13 @@ impl Entry {
         Self {
             place,
             since,
+            is_redelivered: false,
             failures: None,
         }
     }
 
     fn go_to(&mut self, place: ItemState, now: Timestamp) {
+        self.is_redelivered |= matches!(self.place, ItemState::Leased { .. });
         self.place = place;
         self.since = now;
     }
@@ -192,6 +196,18 @@ impl ItemTracker {
     /// Returns when the item entered its state.
     pub(super) fn since(&self, item: &Item) -> Option<Timestamp> {
         self.get(item).map(|entry| entry.since)
+    }
+
+    /// Returns whether the item is an activity that a worker may have had before it entered its state.
+    pub(super) fn is_redelivered(&self, item: &Item) -> bool {
+        matches!(item, Item::Activity(..)) && self.get(item).is_some_and(|it| it.is_redelivered)
+    }
+
+    /// Records that an earlier leader may have leased the item.
+    pub(super) fn inherit(&mut self, item: &Item) {
+        if let Some(entry) = self.get_mut(item) {
+            entry.is_redelivered = true;
+        }
     }
 
     /// Returns how often in a row the item was abandoned or lost, and whether it is parked.

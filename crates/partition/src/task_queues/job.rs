@@ -91,10 +91,11 @@ async fn fail(
     }: Failure,
 ) {
     let shared = &partition.shared;
-    let Some(activity) = shared
-        .with_leader(|_, tables, _| map::get::<Activity>(tables, &key, seq))
-        .flatten()
-    else {
+    let found = shared.with_leader(|leader, tables, _| {
+        let is_redelivered = leader.dispatcher.is_redelivered(&key, seq);
+        Ok(map::get::<Activity>(tables, &key, seq)?.map(|it| (it, is_redelivered)))
+    });
+    let Some((activity, is_redelivered)) = found.flatten() else {
         return;
     };
     let (details, took) = match cause {
@@ -118,7 +119,12 @@ async fn fail(
         }
     };
     let at = shared.now().real();
-    let event = event::task_failed(Executed { at, took }, activity.task_id, &details);
+    let executed = Executed {
+        at,
+        took,
+        is_redelivered,
+    };
+    let event = event::task_failed(executed, activity.task_id, &details);
     let command = Command::CompleteActivity {
         key: key.clone(),
         execution: activity.execution,

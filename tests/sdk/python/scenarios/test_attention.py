@@ -87,7 +87,7 @@ def listed(node: Node, q: str, limit: int = 500) -> list[str]:
     """Returns the ids on all pages of a list, as the dashboard asks for it."""
     ids, cursor = [], {}
     while True:
-        page = get(node, "orchestrations", q=q, root="true", limit=limit, **cursor)
+        page = get(node, "orchestrations", q=q, limit=limit, **cursor)
         ids += [row["instanceId"] for row in page["items"]]
         if not page.get("next"):
             return sorted(ids)

@@ -7,10 +7,16 @@ use super::{Api, shown};
 use crate::clock::Clock;
 use crate::document::Document;
 use crate::exit_code::{Failure, Outcome};
+use crate::output::Output;
 use crate::session::Session;
 use crate::target::WatchedHub;
 
 pub(super) async fn show(args: WatchedHub, session: &mut Session<'_>) -> Result<Outcome, Failure> {
+    if matches!(args.target.target.output, Output::Name) {
+        return Err(Failure::mistyped(
+            "this command shows groups; `longhaul instance list --attention -o name` prints the ids",
+        ));
+    }
     let api = Api::open_hub(&args.target)?;
     let path = api.in_hub(&["attention"]);
     let look = async |clock| {

@@ -48,7 +48,7 @@ pub(super) async fn causes(
 fn overrides_root(term: &Term) -> bool {
     match term.field {
         Field::Root => true,
-        Field::Parent | Field::Attention => !term.text.starts_with('-'),
+        Field::Parent => !term.text.starts_with('-'),
         _ => false,
     }
 }

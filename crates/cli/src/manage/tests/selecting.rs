@@ -94,6 +94,18 @@ async fn the_list_shows_why_instances_need_attention() {
 }
 
 #[tokio::test]
+async fn attention_names_the_command_that_prints_ids() {
+    let api = FakeApi::start().await;
+    let printed = typed(&api, &["instance", "attention", "-o", "name"]).await;
+    assert_eq!((printed.code, api.asked().len()), (2, 0));
+    assert!(
+        printed
+            .message
+            .contains("instance list --attention -o name")
+    );
+}
+
+#[tokio::test]
 async fn attention_tells_none_from_unknown() {
     let api = FakeApi::start().await;
     for complete in [true, false] {

@@ -9,7 +9,7 @@ use crate::instance::Tags;
 const AT: Timestamp = Timestamp::EPOCH;
 
 /// Encodes a history from words: `|` begins a turn, `Name:1` schedules an activity under an action id, `ok:1` and `failed:1` end
-/// it, `timer:1` and `fired:1` are a timer, `day:1` is a long one, and `event:Name` is an external event.
+/// it, `timer:1` and `fired:1` are a timer, `day:1` is a long one, and `event:Name` is an external event. `Charge():1` has an empty input.
 fn history(words: &str) -> Bytes {
     let mut run = BytesMut::new();
     for word in words.split(' ') {
@@ -24,6 +24,9 @@ fn history(words: &str) -> Bytes {
             "fired" => event::timer_fired(AT, id, AT),
             "event" => event::event_raised(AT, argument, None),
             "rewound" => event::execution_rewound(AT, None),
+            "Charge()" => {
+                event::task_scheduled(id, AT, "Charge", None, Some(b""), None, &Tags::new())
+            }
             name => event::task_scheduled(id, AT, name, None, None, None, &Tags::new()),
         };
         frame(&mut run, &event);
@@ -34,7 +37,7 @@ fn history(words: &str) -> Bytes {
 #[test]
 fn attempts_of_one_step_are_counted_while_another_one_follows() {
     use NextAttempt::{AfterTimer, Scheduled};
-    let cases: [(&str, &[(usize, NextAttempt)]); 11] = [
+    let cases: [(&str, &[(usize, NextAttempt)]); 12] = [
         (
             "| Charge:1 | failed:1 day:2 | fired:2 Charge:3 | failed:3 day:4",
             &[(2, AfterTimer(4))],
@@ -47,6 +50,11 @@ fn attempts_of_one_step_are_counted_while_another_one_follows() {
         (
             "| Charge:1 | failed:1 timer:2 | fired:2 Charge:3 | failed:3 timer:4",
             &[(2, AfterTimer(4))],
+        ),
+        // Python sends an empty input instead of none from the second attempt on.
+        (
+            "| Charge:1 | failed:1 timer:2 | fired:2 Charge():1",
+            &[(1, Scheduled(1))],
         ),
         // Python uses the action id again.
         (

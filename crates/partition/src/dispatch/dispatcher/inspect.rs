@@ -61,6 +61,8 @@ pub struct ItemStatus {
     pub since: Timestamp,
     /// Whether an earlier leader has leased it. The lease is then older than `since`.
     pub is_taken_over: bool,
+    /// Whether it is an activity that a worker may have had before `since`.
+    pub is_redelivered: bool,
     /// How often in a row it was abandoned, or lost with its worker.
     pub setbacks: u32,
     /// Whether it is parked, because that happened too often.
@@ -269,6 +271,7 @@ impl Dispatcher {
             hold,
             ignored_priority: None,
             is_taken_over,
+            is_redelivered: self.tracker.is_redelivered(item),
             place,
             since,
             setbacks,

@@ -104,6 +104,7 @@ pub(super) fn delivered_activity(
     let activity = activity.filter(|it| fingerprint::of_activity(&it.execution, seq) == id.nonce);
     Ok(activity.map(|activity| ActivityOut {
         leased_at: None,
+        is_redelivered: false,
         name: activity.name.clone(),
         version: activity.version.clone(),
         key: key.clone(),

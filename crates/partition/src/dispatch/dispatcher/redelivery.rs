@@ -66,6 +66,12 @@ impl Dispatcher {
         }
     }
 
+    /// Returns whether a worker may have had an activity before it was last queued or leased.
+    pub(crate) fn is_redelivered(&self, key: &InstanceKey, seq: u64) -> bool {
+        self.tracker
+            .is_redelivered(&Item::Activity(key.clone(), seq))
+    }
+
     pub(crate) fn set_abandon_reason(&mut self, id: LeaseId, reason: &str) {
         let item = self.lease_mut(id).map(|lease| lease.item.clone());
         if let Some(entry) = item.and_then(|item| self.tracker.get_mut(&item)) {

@@ -48,6 +48,7 @@ impl Dispatcher {
         let place = ItemState::Delayed { ticket, lost: None };
         self.tracker
             .put(&item, place, self.ready_since.unwrap_or(self.now));
+        self.tracker.inherit(&item);
         Some(Offer {
             item,
             class,

@@ -121,6 +121,7 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
         .prop_map(
             |(place, since, setbacks, parked, overlong_bytes)| ItemStatus {
                 is_taken_over: setbacks % 2 == 1,
+                is_redelivered: setbacks > 0,
                 hold: parked.then(|| longhaul_limiter::Hold {
                     account: longhaul_limiter::Account {
                         queue: "payments".into(),

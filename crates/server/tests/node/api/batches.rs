@@ -82,6 +82,32 @@ async fn a_job_takes_no_instance_that_began_or_ended_after_its_plan() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_job_takes_no_instance_that_begins_to_match_while_it_runs() {
+    const MATCHES: usize = 300;
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    for number in 0..MATCHES {
+        begin(&node, "A", &format!("shown-{number}")).await;
+    }
+    // The job reaches the newest instance last.
+    begin(&node, "A", "held").await;
+    change(&node, "held", "suspend").await;
+    let request =
+        json!({ "action": "terminate", "q": "-attention:suspended", "confirm": "default" });
+    let job = done(&node, &format!("{HUB}/batches"), request).await;
+    change(&node, "held", "resume").await;
+    let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
+    let job = until(&node, &path, |it| it["state"] != "running").await;
+    assert_eq!(
+        json!([job["expected"], job["done"], job["skipped"]]),
+        json!([MATCHES, MATCHES, 0])
+    );
+    let held = get(&node, &format!("{HUB}/orchestrations/held")).await;
+    assert_eq!(held["status"], "Pending");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_instance_that_is_suspended_before_its_first_turn_is_resumed() {
     let dir = new_dir();
     let node = start_in(&dir).await;

@@ -144,3 +144,41 @@ fn a_turn_is_handed_out_again_at_once() {
     fixture.claim_turns(&stream);
     assert!(fixture.change_leader().is_empty());
 }
+
+#[test]
+fn the_result_tells_whether_a_worker_may_have_had_the_activity_before() {
+    for before in ["nothing", "abandoned", "lost", "withheld", "restart"] {
+        let mut fixture = Fixture::new();
+        let (first, second) = (fixture.stream(10, None), fixture.stream(10, None));
+        let mut lease = fixture.lease_activity("a", &first);
+        match before {
+            "abandoned" => assert!(fixture.dispatcher.abandon(lease, false).is_none()),
+            "lost" => assert!(fixture.dispatcher.stream_lost(first.state.id).is_empty()),
+            "withheld" => {
+                fixture.change_leader();
+                let offer = fixture.withhold("a");
+                fixture.dispatcher.offer_withheld(offer);
+            }
+            "restart" => {
+                let seq = fixture
+                    .dispatcher
+                    .begin_activity(lease)
+                    .expect("leased")
+                    .seq;
+                fixture.change_leader();
+                fixture.dispatcher.ready_since(Some(Timestamp::EPOCH));
+                fixture.dispatcher.offer_activity(
+                    Fixture::key("a"),
+                    seq,
+                    Class::new("X".into(), None, None),
+                );
+            }
+            _ => {}
+        }
+        if before != "nothing" {
+            lease = lease_of(&fixture.claim(&second, WorkKind::Activity)[0]);
+        }
+        let activity = fixture.dispatcher.begin_activity(lease).expect("leased");
+        assert_eq!(activity.is_redelivered, before != "nothing", "{before}");
+    }
+}
