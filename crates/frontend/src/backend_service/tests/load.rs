@@ -20,6 +20,23 @@ pub(super) async fn drain(client: &mut BackendClient, worker_id: &'static str) -
     drained.expect("answered").into_inner().worker_found
 }
 
+/// Waits until a node counts this many workers. Its link to a neighbour may come up later than the neighbour's link to it.
+async fn until_counted(client: &mut BackendClient, workers: i32) {
+    let is_counted = async {
+        while metrics(client)
+            .await
+            .connected_workers
+            .expect("there")
+            .count
+            < workers
+        {
+            tokio::task::yield_now().await;
+        }
+    };
+    let counted = tokio::time::timeout(std::time::Duration::from_secs(30), is_counted).await;
+    counted.expect("the workers are counted");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_worker_that_goes_is_given_nothing_more_and_keeps_what_it_has() {
     let (node, neighbour) = Node::start_beside(Config::default()).await;
@@ -34,6 +51,7 @@ async fn a_worker_that_goes_is_given_nothing_more_and_keeps_what_it_has() {
 
     let mut going = Host::named(neighbour.backend(), "going").await;
     let held = [going.turn().await, going.turn().await];
+    until_counted(&mut client, 1).await;
     assert!(drain(&mut client, "going").await, "on another node");
     assert!(drain(&mut client, "going").await);
     assert!(!drain(&mut client, "missing").await);
