@@ -127,6 +127,7 @@ export function ListPage() {
               page={page}
               isPrevious={query.isPlaceholderData}
               search={search}
+              root={root}
               zone={zone}
               show={show}
             />
@@ -150,11 +151,13 @@ interface ListProps {
   /** Whether `page` is still that of the previous filter. */
   isPrevious: boolean;
   search: ListSearch;
+  /** Whether sub-orchestrations are left out. */
+  root: boolean;
   zone: string | undefined;
   show: Show;
 }
 
-function List({ hub, page, isPrevious, search, zone, show }: ListProps) {
+function List({ hub, page, isPrevious, search, root, zone, show }: ListProps) {
   const [picked, setPicked] = useState<ReadonlySet<string>>(new Set());
   const hidden = usePreference("hidden");
   const { q = "", sort, children } = search;
@@ -194,7 +197,7 @@ function List({ hub, page, isPrevious, search, zone, show }: ListProps) {
         hub={hub}
         q={shownBy(q, order)}
         asOf={isPrevious ? undefined : page.asOf}
-        root={!children && !includesChildren(q)}
+        root={root}
         zone={zone}
         rows={page.items}
         picked={picked}

@@ -310,6 +310,7 @@ fn sub_orchestrations_are_left_out_by_default() {
     let roots = |text| parse(text).of_roots().wanted(HUB).parent;
     assert_eq!(roots(""), Parent::None);
     assert_eq!(roots("attention:any"), Parent::None);
+    assert_eq!(wanted("attention:any").parent, Parent::Any);
     assert_eq!(roots("root:false"), Parent::Any);
     assert_eq!(roots("parent:p"), Parent::Is(InstanceId::trusted("p")));
 }
@@ -372,7 +373,6 @@ fn the_term_of_a_group_selects_its_reason_and_exactly_its_name() {
                 [(reason, Some(name.to_owned()))],
                 "{term}"
             );
-            assert_eq!(search.parent, Parent::Any, "{term}");
         }
     }
     assert!(!wanted("-attention:any").attention.needs_flag());

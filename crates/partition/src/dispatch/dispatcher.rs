@@ -355,9 +355,9 @@ impl Dispatcher {
         let ticket = self.next_number();
         let place = ItemState::Queued { ticket, lost };
         let since = self.ready_since.unwrap_or(self.now);
-        self.tracker.put(&item, place, since);
+        let tracked = self.tracker.put(&item, place, since);
         if self.ready_since.is_some() {
-            self.tracker.inherit(&item);
+            tracked.inherit();
         }
         let class = class.for_all_streams();
         self.enqueue(Entry {
@@ -460,10 +460,7 @@ impl Dispatcher {
     pub(crate) fn begin_activity(&mut self, id: LeaseId) -> Option<ActivityOut> {
         let is_own = self.is_own(id);
         self.note_late_answer(id);
-        let is_redelivered = self
-            .tracker
-            .is_redelivered(&self.leases.get(&id.number)?.item);
-        let lease = self.lease_mut(id)?;
+        let lease = self.leases.get_mut(&id.number).filter(|it| it.id == id)?;
         let (Body::Activity { execution, task_id }, Item::Activity(key, seq)) =
             (&lease.body, &lease.item)
         else {
@@ -471,7 +468,7 @@ impl Dispatcher {
         };
         let found = ActivityOut {
             leased_at: is_own.then_some(lease.since),
-            is_redelivered,
+            is_redelivered: self.tracker.is_redelivered(&lease.item),
             name: lease.class.name.clone(),
             version: lease.class.version.clone(),
             key: key.clone(),

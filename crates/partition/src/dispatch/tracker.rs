@@ -123,10 +123,16 @@ impl Entry {
         }
     }
 
-    fn go_to(&mut self, place: ItemState, now: Timestamp) {
+    fn go_to(&mut self, place: ItemState, now: Timestamp) -> &mut Self {
         self.is_redelivered |= matches!(self.place, ItemState::Leased { .. });
         self.place = place;
         self.since = now;
+        self
+    }
+
+    /// Records that an earlier leader may have leased the item.
+    pub(super) fn inherit(&mut self) {
+        self.is_redelivered = true;
     }
 
     /// Counts that the item was abandoned or lost. Returns how often in a row that has happened.
@@ -203,13 +209,6 @@ impl ItemTracker {
         matches!(item, Item::Activity(..)) && self.get(item).is_some_and(|it| it.is_redelivered)
     }
 
-    /// Records that an earlier leader may have leased the item.
-    pub(super) fn inherit(&mut self, item: &Item) {
-        if let Some(entry) = self.get_mut(item) {
-            entry.is_redelivered = true;
-        }
-    }
-
     /// Returns how often in a row the item was abandoned or lost, and whether it is parked.
     pub(super) fn failures(&self, item: &Item) -> (u32, bool) {
         let failures = self.get(item).and_then(|entry| entry.failures.as_ref());
@@ -224,7 +223,7 @@ impl ItemTracker {
     }
 
     /// Sets the state that the item enters now. Its failures are kept.
-    pub(super) fn put(&mut self, item: &Item, place: ItemState, now: Timestamp) {
+    pub(super) fn put(&mut self, item: &Item, place: ItemState, now: Timestamp) -> &mut Entry {
         if !self.instances.contains_key(item.key()) {
             self.instances.insert(item.key().clone(), Items::default());
         }
@@ -232,13 +231,11 @@ impl ItemTracker {
         match item {
             Item::Turn(_) | Item::Batch(_) => match &mut items.turn {
                 Some(entry) => entry.go_to(place, now),
-                None => items.turn = Some(Entry::new(place, now)),
+                vacant => vacant.insert(Entry::new(place, now)),
             },
             Item::Activity(_, seq) => match items.activities.entry(*seq) {
                 btree_map::Entry::Occupied(entry) => entry.into_mut().go_to(place, now),
-                btree_map::Entry::Vacant(entry) => {
-                    entry.insert(Entry::new(place, now));
-                }
+                btree_map::Entry::Vacant(entry) => entry.insert(Entry::new(place, now)),
             },
         }
     }

@@ -6,23 +6,16 @@ use std::time::Duration;
 use longhaul_types::HubId;
 use tokio::time::Instant;
 
-use crate::dispatch::{Capabilities, Class, Filters, WorkKind};
+use super::accepted_work::AcceptedWork;
+use crate::dispatch::{Class, WorkKind};
 
 /// Number of different workers that are remembered.
 const REMEMBERED_MAX: usize = 256;
 
-/// The work that a worker accepts.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Offer {
-    pub(super) hub: HubId,
-    pub(super) filters: Option<Filters>,
-    pub(super) capabilities: Capabilities,
-}
-
 #[derive(Debug)]
 pub(super) struct Departures {
-    /// The last time that each offer has ended, oldest first.
-    offers: VecDeque<(Offer, Instant)>,
+    /// When the last worker of each kind has left, oldest first.
+    left: VecDeque<(AcceptedWork, Instant)>,
     /// Any worker may have been there until this time: the start of the node, or the newest departure that is forgotten.
     known_since: Instant,
 }
@@ -30,30 +23,27 @@ pub(super) struct Departures {
 impl Default for Departures {
     fn default() -> Self {
         Self {
-            offers: VecDeque::new(),
+            left: VecDeque::new(),
             known_since: Instant::now(),
         }
     }
 }
 
 impl Departures {
-    pub(super) fn record(&mut self, offer: Offer) {
-        self.offers.retain(|(it, _)| *it != offer);
-        self.offers.push_back((offer, Instant::now()));
-        if self.offers.len() > REMEMBERED_MAX
-            && let Some((_, left)) = self.offers.pop_front()
+    pub(super) fn record(&mut self, accepted: AcceptedWork) {
+        self.left.retain(|(it, _)| *it != accepted);
+        self.left.push_back((accepted, Instant::now()));
+        if self.left.len() > REMEMBERED_MAX
+            && let Some((_, at)) = self.left.pop_front()
         {
-            self.known_since = left;
+            self.known_since = at;
         }
     }
 
     /// Returns the time that has at least passed since a worker left that accepted the class.
     pub(super) fn since_last(&self, hub: HubId, kind: WorkKind, class: &Class) -> Duration {
-        let last = self.offers.iter().rfind(|(it, _)| {
-            it.hub == hub
-                && class.is_spoken_by(it.capabilities)
-                && it.filters.as_ref().is_none_or(|it| it.admit(kind, class))
-        });
-        last.map_or(self.known_since, |(_, left)| *left).elapsed()
+        let mut left = self.left.iter();
+        let last = left.rfind(|(it, _)| it.hub == hub && it.is_native(kind, class));
+        last.map_or(self.known_since, |(_, at)| *at).elapsed()
     }
 }

@@ -10,6 +10,7 @@
 //!   departures.rs  the work that streams accepted that have ended
 //! ```
 
+mod accepted_work;
 mod arrivals;
 mod claim;
 mod departures;
@@ -26,8 +27,9 @@ use longhaul_types::{HubId, NodeId, PartitionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
+use self::accepted_work::AcceptedWork;
 use self::arrivals::AwaitedWork;
-use self::departures::{Departures, Offer};
+use self::departures::Departures;
 use self::remote::SubscriptionState;
 pub use self::remote::{
     ClaimResult, PollSeq, RemotePoller, RemoteStream, RemoteWork, StreamHandle, WorkListener,
@@ -93,7 +95,7 @@ impl HubStreams {
             state.wake_if_looking();
         }
         let watches = self.watches.iter();
-        for watch in watches.filter(|it| others(it.capabilities)) {
+        for watch in watches.filter(|it| others(it.accepted.capabilities)) {
             watch.wake_if_looking(WorkKind::Orchestration);
         }
     }
@@ -185,28 +187,24 @@ impl WorkerStreams {
 
     fn add_watch(&self, watch: Arc<SubscriptionState>) {
         let mut by_hub = self.0.by_hub.write();
-        by_hub.entry(watch.hub).or_default().watches.push(watch);
+        by_hub
+            .entry(watch.accepted.hub)
+            .or_default()
+            .watches
+            .push(watch);
     }
 
     fn unwatch(&self, watch: &Arc<SubscriptionState>) {
-        self.0.departures.lock().record(Offer {
-            hub: watch.hub,
-            filters: watch.filters.clone(),
-            capabilities: watch.capabilities,
-        });
-        self.remove(watch.hub, |takers| {
+        self.0.departures.lock().record(watch.accepted.clone());
+        self.remove(watch.accepted.hub, |takers| {
             takers.watches.retain(|other| !Arc::ptr_eq(other, watch));
-            takers.wake_streams_of_other_kind(watch.capabilities);
+            takers.wake_streams_of_other_kind(watch.accepted.capabilities);
         });
     }
 
     /// Must be called before the stream stops taking work.
     fn record_departure(&self, spec: &StreamSpec) {
-        self.0.departures.lock().record(Offer {
-            hub: spec.hub,
-            filters: spec.filters.clone(),
-            capabilities: spec.capabilities,
-        });
+        self.0.departures.lock().record(AcceptedWork::of(spec));
     }
 
     fn remove(&self, hub: HubId, remove: impl FnOnce(&mut HubStreams)) {
@@ -379,7 +377,7 @@ impl WorkerStreams {
             let mut streams = takers.streams.iter();
             let mut watches = takers.watches.iter();
             streams.any(|it| it.is_native(kind, class))
-                || watches.any(|it| it.is_native(kind, class))
+                || watches.any(|it| it.accepted.is_native(kind, class))
         })
     }
 

@@ -21,6 +21,7 @@ use longhaul_limiter::Priority;
 use longhaul_types::{HashRange, HubId, NodeId, PartitionId};
 
 use super::WorkerStreams;
+use super::accepted_work::AcceptedWork;
 use super::claim::first_priority;
 use crate::dispatch::{
     AbandonDelay, Capabilities, Claimed, Class, EncodedItem, Filters, Foreign, Share, StreamLease,
@@ -153,9 +154,7 @@ pub struct WorkSubscription {
 }
 
 pub(super) struct SubscriptionState {
-    pub(super) hub: HubId,
-    pub(super) filters: Option<Filters>,
-    pub(super) capabilities: Capabilities,
+    pub(super) accepted: AcceptedWork,
     listener: Box<dyn WorkListener>,
     /// Whether the listener has to be notified, by kind.
     looking: [AtomicBool; 3],
@@ -170,7 +169,7 @@ pub(super) struct SubscriptionState {
 
 impl std::fmt::Debug for SubscriptionState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "work subscription of hub {}", self.hub.0)
+        write!(f, "work subscription of hub {}", self.accepted.hub.0)
     }
 }
 
@@ -183,20 +182,10 @@ impl SubscriptionState {
         }
     }
 
-    /// Returns whether its streams accept the class and can replay its histories.
-    pub(super) fn is_native(&self, kind: WorkKind, class: &Class) -> bool {
-        class.is_spoken_by(self.capabilities) && self.admits(kind, class)
-    }
-
-    fn admits(&self, kind: WorkKind, class: &Class) -> bool {
-        let filters = self.filters.as_ref();
-        filters.is_none_or(|filters| filters.admit(kind, class))
-    }
-
     /// Notifies the listener of new work if it waits for work of this class. Returns whether it waits, and its streams can replay
     /// the history.
     pub(super) fn wake(&self, kind: WorkKind, class: &Class) -> bool {
-        if !self.admits(kind, class) {
+        if !self.accepted.admits(kind, class) {
             return false;
         }
         let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
@@ -205,7 +194,7 @@ impl SubscriptionState {
             self.set_priority(kind, class.priority);
             self.notify(kind);
         }
-        has_news && class.is_spoken_by(self.capabilities)
+        has_news && class.is_spoken_by(self.accepted.capabilities)
     }
 
     fn priority(&self, kind: WorkKind) -> Priority {
@@ -398,10 +387,12 @@ impl Partition {
         if !self.has_ready(kind) {
             return false;
         }
-        let admit = |class: &Class| watch.admits(kind, class);
-        let queued = self
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.has_queued(watch.hub, kind, admit)));
+        let admit = |class: &Class| watch.accepted.admits(kind, class);
+        let queued = self.shared.with_leader(|leader, _, _| {
+            Ok(leader
+                .dispatcher
+                .has_queued(watch.accepted.hub, kind, admit))
+        });
         queued.unwrap_or(false)
     }
 
@@ -508,9 +499,11 @@ impl WorkerStreams {
         listener: impl WorkListener,
     ) -> WorkSubscription {
         let state = Arc::new(SubscriptionState {
-            hub,
-            filters,
-            capabilities,
+            accepted: AcceptedWork {
+                hub,
+                filters,
+                capabilities,
+            },
             listener: Box::new(listener),
             looking: Default::default(),
             hungry: Default::default(),

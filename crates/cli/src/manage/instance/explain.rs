@@ -19,7 +19,7 @@ pub(super) async fn causes(
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&args.target)?;
     let path = api.in_hub(&["breakdown"]);
-    let query = format!("{} status:failed", args.selection.query);
+    let query = args.selection.filter_with("status:failed");
     let look = async |clock: Clock| {
         let parameters = [
             ("q", query.trim()),

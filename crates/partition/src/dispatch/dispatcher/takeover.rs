@@ -47,8 +47,8 @@ impl Dispatcher {
         let ticket = self.next_number();
         let place = ItemState::Delayed { ticket, lost: None };
         self.tracker
-            .put(&item, place, self.ready_since.unwrap_or(self.now));
-        self.tracker.inherit(&item);
+            .put(&item, place, self.ready_since.unwrap_or(self.now))
+            .inherit();
         Some(Offer {
             item,
             class,
