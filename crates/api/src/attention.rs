@@ -14,7 +14,7 @@ pub struct Attention {
     pub as_of: Time,
     /// Number of instances, also of those in groups that are not listed. The filter `attention:any` finds them.
     pub total: u64,
-    /// Whether all instances were examined. It is `false` while a partition has no leader, or its new leader reads its state.
+    /// Whether all instances were examined. It is `false` while a partition has no leader, or its leader still reads or counts.
     pub complete: bool,
     /// The groups by reason, and the largest first, at most 100.
     pub groups: Vec<AttentionGroup>,

@@ -40,17 +40,14 @@ const WORKERS_UNKNOWN: Duration = Duration::from_secs(3);
 /// How often a search checks whether a new leader knows all flags.
 const NEW_LEADER_POLL: Duration = Duration::from_millis(100);
 
-/// Number of pages that a request for the summary reads itself, before it takes an earlier result.
-const OWN_PAGES_MAX: usize = 4;
-
-/// How long a request for the summary waits if there is no earlier result.
+/// How long a request for the summary waits if there is no recent result.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A result is used again for this multiple of the time that its survey has held the lock, so surveys take a hundredth of it.
 const REUSE_FACTOR: u32 = 100;
 
-/// Maximum age of a result that stands in for one that is being computed.
-const STAND_IN_MAX: Duration = Duration::from_secs(120);
+/// Maximum time for which a result is used again.
+const REUSE_MAX: Duration = Duration::from_secs(30);
 
 /// A search reads up to this many flagged instances by their keys. With more, it walks the index and meets them often enough.
 const LISTED_MAX: usize = 2_000;
@@ -123,6 +120,28 @@ impl Surveys {
     fn knows_workers(&self) -> bool {
         self.led_since.elapsed() >= WORKERS_UNKNOWN
     }
+
+    /// Returns the last result if it has not expired, or is newer than the request.
+    fn current(&self, asked_at: Instant) -> Option<Arc<Summary>> {
+        let last = self.last.as_ref()?;
+        (asked_at < last.at + last.reused_for).then(|| last.summary.clone())
+    }
+
+    /// Returns the last result if it has only just expired. Callers that poll then never wait for a long survey, and a caller
+    /// that comes after a pause gets no outdated count.
+    fn recent(&self) -> Option<Arc<Summary>> {
+        let last = self.last.as_ref()?;
+        (last.at.elapsed() < last.reused_for * 3 / 2).then(|| last.summary.clone())
+    }
+
+    /// Returns the instances that the running survey has counted so far.
+    fn so_far(&self) -> Option<Arc<Summary>> {
+        let (_, summary, _) = self.running.as_ref()?;
+        Some(Arc::new(Summary {
+            is_partial: true,
+            ..summary.clone()
+        }))
+    }
 }
 
 impl Leader {
@@ -155,20 +174,12 @@ impl Shared {
         Ok(Survey::new(stuck, patience, now.real(), hub, selector))
     }
 
-    /// Reads a page of the shared survey, which it begins if necessary. Returns the summary once there is a current one.
+    /// Reads a page of the shared survey, which it begins if necessary. Returns the summary after the last page.
     fn summarize(
         &self,
         leader: &mut Leader,
         tables: &mut dyn Tables,
     ) -> Result<Option<Arc<Summary>>, TableFault> {
-        if let Some(last) = leader
-            .surveys
-            .last
-            .as_ref()
-            .filter(|it| it.at.elapsed() < it.reused_for)
-        {
-            return Ok(Some(last.summary.clone()));
-        }
         let began = Instant::now();
         let (mut survey, mut summary, spent) = match leader.surveys.running.take() {
             Some(running) => running,
@@ -187,7 +198,7 @@ impl Shared {
         }
         let summary = Arc::new(summary);
         // The last page does not count, so a survey of one page is never used again.
-        let reused_for = (spent * REUSE_FACTOR).min(STAND_IN_MAX / 4);
+        let reused_for = (spent * REUSE_FACTOR).min(REUSE_MAX);
         leader.surveys.last = Some(Surveyed {
             summary: summary.clone(),
             at: Instant::now(),
@@ -198,36 +209,32 @@ impl Shared {
 }
 
 impl Partition {
-    /// Counts the instances that need attention, of one hub or of all. If there are thousands, the result may be some seconds old.
+    /// Counts the instances that need attention, of one hub or of all. If there are many thousands, the result may be some
+    /// seconds old, or partial.
     ///
     /// # Errors
     /// [`ReadError`].
     pub async fn attention(&self, hub: Option<HubId>) -> Result<Summary, ReadError> {
         let (shared, began) = (&self.shared, Instant::now());
-        let mut pages = 0;
-        while began.elapsed() < WAIT_MAX {
-            pages += 1;
+        loop {
             let summary = shared.with_leader(|leader, tables, _| {
-                let current = shared.summarize(leader, tables)?;
-                let last = leader
-                    .surveys
-                    .last
-                    .as_ref()
-                    .filter(|it| pages >= OWN_PAGES_MAX && it.at.elapsed() < STAND_IN_MAX);
-                Ok(current.or_else(|| Some(last?.summary.clone())))
+                if let Some(current) = leader.surveys.current(began) {
+                    return Ok(Some(current));
+                }
+                if let Some(finished) = shared.summarize(leader, tables)? {
+                    return Ok(Some(finished));
+                }
+                let stand_in = match began.elapsed() < WAIT_MAX {
+                    true => leader.surveys.recent(),
+                    false => leader.surveys.so_far(),
+                };
+                Ok(stand_in.inspect(|_| shared.survey_wanted.notify_one()))
             });
-            if pages == OWN_PAGES_MAX {
-                shared.survey_wanted.notify_one();
-            }
             if let Some(summary) = summary.ok_or_else(|| self.not_leading())? {
                 return Ok(summary.of_hub(hub));
             }
             tokio::time::sleep(PAGE_PAUSE).await;
         }
-        Ok(Summary {
-            is_partial: true,
-            ..Summary::default()
-        })
     }
 
     /// Returns for each instance why it needs attention. With `as_of`, flags that were raised later do not count.
@@ -258,7 +265,6 @@ impl Partition {
         beyond: Option<TimePosition>,
         limit: usize,
     ) -> Result<SearchPage, ReadError> {
-        let selector = wanted.attention.clone();
         // A batch job would pass over the instances that a new leader has not flagged yet.
         while !self
             .shared
@@ -272,42 +278,53 @@ impl Partition {
             found: Vec::new(),
             reached: beyond.clone(),
         };
-        for step in 0..WALK.1 {
-            let (search, from) = (wanted.clone(), page.reached.take());
-            // If most instances match, the first and smallest step fills the page.
-            let length = (limit.clamp(1, WALK.0) << step).min(WALK.0);
-            let walked = self
-                .read_snapshot(move |snapshot| {
-                    snapshot.search(&search, direction, from.as_ref(), length)
+        // If most instances match, the first and smallest step fills the page.
+        let length = |step: usize| (limit.clamp(1, WALK.0) << step).min(WALK.0);
+        let is_done = |page: &SearchPage| page.reached.is_none() || page.found.len() >= limit;
+        self.walk_flagged(&wanted, direction, length(0), &mut page)
+            .await?;
+        // Listing comes second, because it takes ten times as long as the first step to find that they are too many.
+        if !is_done(&page)
+            && wanted.attention.needs_flag()
+            && let Some(keys) = self.list_flagged(wanted.hub, &wanted.attention).await?
+        {
+            return self
+                .read_local_snapshot(move |snapshot| {
+                    snapshot.search_among(&keys, &wanted, direction, beyond.as_ref(), limit)
                 })
-                .await?;
-            let keys = Vec::from_iter(walked.found.iter().map(|view| view.key.clone()));
-            let flagged = walked
-                .found
-                .into_iter()
-                .zip(self.flags(&keys, selector.as_of)?);
-            page.found.extend(
-                flagged
-                    .filter(|(_, flag)| selector.admits(flag.as_ref()))
-                    .map(|(view, _)| view),
-            );
-            page.reached = walked.reached;
-            if page.reached.is_none() || page.found.len() >= limit {
+                .await;
+        }
+        for step in 1..WALK.1 {
+            if is_done(&page) {
                 break;
             }
-            // Listing comes second, because it takes ten times as long as the first step to find that they are too many.
-            if step == 0
-                && selector.needs_flag()
-                && let Some(keys) = self.list_flagged(wanted.hub, &selector).await?
-            {
-                return self
-                    .read_local_snapshot(move |snapshot| {
-                        snapshot.search_among(&keys, &wanted, direction, beyond.as_ref(), limit)
-                    })
-                    .await;
-            }
+            self.walk_flagged(&wanted, direction, length(step), &mut page)
+                .await?;
         }
         Ok(page.cut(wanted.order, limit))
+    }
+
+    /// Reads up to `length` further instances from the index, and adds those with a selected flag to the page.
+    async fn walk_flagged(
+        &self,
+        wanted: &InstanceSearch,
+        direction: Direction,
+        length: usize,
+        page: &mut SearchPage,
+    ) -> Result<(), ReadError> {
+        let (search, from) = (wanted.clone(), page.reached.take());
+        let walked = self
+            .read_snapshot(move |snapshot| {
+                snapshot.search(&search, direction, from.as_ref(), length)
+            })
+            .await?;
+        let keys = Vec::from_iter(walked.found.iter().map(|view| view.key.clone()));
+        let flags = self.flags(&keys, wanted.attention.as_of)?;
+        let flagged = walked.found.into_iter().zip(flags);
+        let selected = flagged.filter(|(_, flag)| wanted.attention.admits(flag.as_ref()));
+        page.found.extend(selected.map(|(view, _)| view));
+        page.reached = walked.reached;
+        Ok(())
     }
 
     /// Returns the instances that a selector selects; `None` if they are too many.
@@ -368,3 +385,6 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -40,9 +40,7 @@ fn groups(found: &Attention, hub: &str, clock: &Clock) -> Document {
         }
     });
     if !found.complete {
-        document.push(
-            "Not all partitions were examined; `longhaul cluster health` shows their state.\n",
-        );
+        document.push("Not all are counted yet. If this lasts, run `longhaul cluster health`.\n");
     }
     for group in &found.groups {
         document.push("\n");
