@@ -170,6 +170,9 @@ fn what(event: &HistoryEvent, clock: &Clock) -> String {
         let took = ended.milliseconds() - started.milliseconds();
         parts.push(format!("{took} ms at the worker"));
     }
+    if event.redelivered == Some(true) {
+        parts.push("(may have run before)".to_owned());
+    }
     let payload = event.input.as_ref().or(event.result.as_ref());
     let payload = payload.or(event.reason.as_ref());
     parts.extend(payload.map(|payload| cut(&readable(&payload.text), CELL_MAX)));

@@ -145,7 +145,11 @@ async fn the_time_of_an_activity_is_that_at_the_worker() {
     let mut page = answer_to("instance history order-1");
     page["items"][0]["startedAt"] = json!("2026-12-18T12:00:00Z");
     page["items"][0]["timestamp"] = json!("2026-12-18T12:00:06Z");
-    api.answer(200, page);
+    api.answer(200, page.clone());
     let text = typed(&api, &["instance", "history", "a"]).await.results;
     assert!(text.ends_with("Flow 6000 ms at the worker\n"), "{text}");
+    page["items"][0]["redelivered"] = json!(true);
+    api.answer(200, page);
+    let text = typed(&api, &["instance", "history", "a"]).await.results;
+    assert!(text.ends_with("worker (may have run before)\n"), "{text}");
 }
