@@ -10,6 +10,7 @@ azurite_version=3.37.0
 scratch="$(mktemp -d)"
 trap 'rm -rf "$scratch"' EXIT
 
+export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 dotnet="$(../../tests/sdk/dotnet/dotnet.sh)"
 "$dotnet" build --configuration Release --verbosity quiet --output "$scratch/program" >&2
 npm install --silent --no-audit --no-fund --prefix "$scratch/azurite" "azurite@$azurite_version" >&2
