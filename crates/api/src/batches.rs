@@ -65,7 +65,7 @@ pub struct BatchRequest {
     /// later are not changed, and `restart`, `rewind` and `purge` do not change those that ended later. Default, and
     /// latest value: now.
     pub as_of: Option<Time>,
-    /// `eligible` of the plan that was shown. If the action is now possible for more instances, the request is refused.
+    /// `eligible` of the plan that was shown. The request is refused if there are more now, or too many matches to count.
     pub at_most: Option<u64>,
     /// Whether to leave out sub-orchestrations, unless the filter has a term `root` or `parent`.
     pub root: Option<bool>,
@@ -148,6 +148,10 @@ pub struct Batch {
     pub skipped: u64,
     /// Number of instances that were not changed because of an error. Instances that fail after the change are in `outcome`.
     pub failed: u64,
+    /// Number of expected instances that no longer matched when the job reached them. Absent until it has completed, and if there are none.
+    pub unmatched: Option<u64>,
+    /// `true` if the job may have changed more instances than `done`, because a cancellation or the stop of a node has interrupted it.
+    pub interrupted: Option<bool>,
     /// Error that made the job itself fail.
     pub error: Option<String>,
     /// The present state of the instances, once a job that rewinds or restarts them has ended. A list has it for the newest
@@ -208,6 +212,9 @@ pub struct BatchOutcome {
     pub as_of: Time,
     /// Number of instances that the job has changed or started so far.
     pub changed: u64,
+    /// `true` if it may have changed further ones, see `interrupted` of the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interrupted: Option<bool>,
     /// Number of these instances whose state is known: the first 10,000.
     pub followed: u64,
     /// Number of followed instances by their present status.

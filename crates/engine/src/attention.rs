@@ -41,6 +41,9 @@ impl Reason {
         Self::IgnoredEvent,
         Self::NoWorker,
     ];
+
+    /// The reasons that depend on times and counts in the leader's memory. A new leader may begin these from zero.
+    const IN_MEMORY: [Self; 4] = [Self::Parked, Self::Refused, Self::Hanging, Self::NoWorker];
 }
 
 /// Why an instance needs attention. The least of its flags counts.
@@ -61,6 +64,8 @@ pub struct Selector {
     pub terms: Vec<Term>,
     /// Flags that were raised after this time do not count. A batch job so takes no instance that its plan has not shown.
     pub as_of: Option<Timestamp>,
+    /// Whether the caller takes only instances that it has found with these terms and `as_of` before.
+    pub is_recheck: bool,
 }
 
 /// Matches instances that have one of some flags, or none of them.
@@ -85,6 +90,18 @@ impl Selector {
     #[must_use]
     pub fn needs_flag(&self) -> bool {
         !self.admits(None)
+    }
+
+    /// Returns `as_of` if this is a recheck of flags that a leader cannot know, because it was elected after that time. Such a
+    /// leader also selects the instances that have had no turn since then.
+    #[must_use]
+    pub fn unknown_since(&self, elected_at: Timestamp) -> Option<Timestamp> {
+        let is_in_memory = Reason::IN_MEMORY
+            .into_iter()
+            .any(|it| self.may_admit(it, None));
+        self.as_of.filter(|as_of| {
+            self.is_recheck && *as_of < elected_at && self.needs_flag() && is_in_memory
+        })
     }
 
     /// Returns false if it selects no instance with this reason and name; `None` stands for any name.
@@ -202,7 +219,7 @@ mod tests {
                 any_of: vec![(Reason::Retrying, name.map(str::to_owned))],
                 is_negated,
             }],
-            as_of: None,
+            ..Selector::default()
         };
         let flags = [
             Some(flag(Reason::Retrying, "Charge", 1)),
@@ -218,6 +235,32 @@ mod tests {
         ] {
             assert_eq!(
                 flags.each_ref().map(|it| selector.admits(it.as_ref())),
+                expected,
+                "{selector:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_later_leader_cannot_recheck_the_reasons_in_memory() {
+        let at = |seconds| Timestamp { seconds, nanos: 0 };
+        for (reason, is_negated, is_recheck, elected_at, expected) in [
+            (Reason::Hanging, false, true, 6, Some(at(5))),
+            (Reason::Hanging, false, true, 4, None),
+            (Reason::Hanging, false, false, 6, None),
+            (Reason::Hanging, true, true, 6, None),
+            (Reason::Suspended, false, true, 6, None),
+        ] {
+            let selector = Selector {
+                terms: vec![Term {
+                    any_of: vec![(reason, None)],
+                    is_negated,
+                }],
+                as_of: Some(at(5)),
+                is_recheck,
+            };
+            assert_eq!(
+                selector.unknown_since(at(elected_at)),
                 expected,
                 "{selector:?}"
             );

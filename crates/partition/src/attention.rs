@@ -247,8 +247,8 @@ impl Partition {
         as_of: Option<Timestamp>,
     ) -> Result<Vec<Option<Flag>>, ReadError> {
         let selector = Selector {
-            terms: Vec::new(),
             as_of,
+            ..Selector::default()
         };
         let flags = self.shared.with_leader(|leader, tables, _| {
             let survey = self.shared.begin_survey(leader, tables, None, &selector)?;
@@ -286,6 +286,7 @@ impl Partition {
         // Listing comes second, because it takes ten times as long as the first step to find that they are too many.
         if !is_done(&page)
             && wanted.attention.needs_flag()
+            && self.flags_unknown_since(&wanted.attention)?.is_none()
             && let Some(keys) = self.list_flagged(wanted.hub, &wanted.attention).await?
         {
             return self
@@ -321,10 +322,23 @@ impl Partition {
         let keys = Vec::from_iter(walked.found.iter().map(|view| view.key.clone()));
         let flags = self.flags(&keys, wanted.attention.as_of)?;
         let flagged = walked.found.into_iter().zip(flags);
-        let selected = flagged.filter(|(_, flag)| wanted.attention.admits(flag.as_ref()));
+        let unknown_since = self.flags_unknown_since(&wanted.attention)?;
+        let selected = flagged.filter(|(view, flag)| {
+            wanted.attention.admits(flag.as_ref())
+                || unknown_since.is_some_and(|it| view.updated_at <= it)
+        });
         page.found.extend(selected.map(|(view, _)| view));
         page.reached = walked.reached;
         Ok(())
+    }
+
+    /// Returns [`Selector::unknown_since`] for this leader.
+    fn flags_unknown_since(&self, selector: &Selector) -> Result<Option<Timestamp>, ReadError> {
+        let led_for = self
+            .shared
+            .with_leader(|leader, _, _| Ok(leader.surveys.led_since.elapsed()));
+        let led_for = led_for.ok_or_else(|| self.not_leading())?;
+        Ok(selector.unknown_since(self.shared.now().real() - led_for))
     }
 
     /// Returns the instances that a selector selects; `None` if they are too many.

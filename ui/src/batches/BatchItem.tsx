@@ -59,9 +59,11 @@ export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: 
       )}
       <div className="line soft small facts-line">
         <span>
+          {batch.interrupted && "at least "}
           {count(batch.done)}
           {batch.expected !== undefined && ` of ${count(batch.expected)}`} changed
         </span>
+        {batch.unmatched !== undefined && <span>{count(batch.unmatched)} no longer matched</span>}
         {batch.newInstanceIds === false && <span>old instances replaced</span>}
         {batch.from !== undefined && <span className="wrap">from step {batch.from}</span>}
         {odd > 0 && (
@@ -77,6 +79,9 @@ export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: 
         {batch.createdBy && <span className="wrap">by {batch.createdBy}</span>}
         {batch.reason && <span className="wrap">“{batch.reason}”</span>}
       </div>
+      {batch.interrupted && (
+        <p className="soft small">It was interrupted. Its changes just before that are not counted.</p>
+      )}
       {outcome && <p className={outcome.tone === "warning" ? "failed" : undefined}>{outcome.text}</p>}
       {(batch.error || cancel.error) && <ErrorNote error={cancel.error ?? new Error(batch.error)} />}
       {open && <Failures batch={batch} />}

@@ -40,3 +40,9 @@ test("a job without changes does not claim any", () => {
   expect(text({ changed: 0, followed: 0 })).toBe("Nothing was changed.");
   expect(text({ changed: 0, followed: 0 }, { ...ended, state: "running" })).toBe("No outcome is known yet.");
 });
+
+test("an interrupted job claims neither nothing nor all", () => {
+  const interrupted = { ...ended, interrupted: true };
+  expect(text({ changed: 0, followed: 0 }, interrupted)).toBe("No outcome is known.");
+  expect(text({ byStatus: { Completed: 50 } }, interrupted)).toBe("Of 50: 50 completed.");
+});

@@ -18,14 +18,15 @@ const ENDS: [status: Status, verb: string][] = [
 ];
 
 export function outcomeText(
-  { state, action }: Pick<Batch, "state" | "action">,
+  { state, action, interrupted }: Pick<Batch, "state" | "action" | "interrupted">,
   outcome: Omit<BatchOutcome, "items">,
 ): OutcomeText {
   const { changed, followed, byStatus, gone } = outcome;
+  if (changed === 0 && interrupted) return { text: "No outcome is known.", tone: "" };
   if (changed === 0)
     return { text: state === "running" ? "No outcome is known yet." : "Nothing was changed.", tone: "" };
   const completed = byStatus.Completed ?? 0;
-  if (completed === changed && state !== "running")
+  if (completed === changed && state !== "running" && !interrupted)
     return { text: changed === 1 ? "It has completed." : `All ${count(changed)} have completed.`, tone: "ok" };
   const isRetry = action === "rewind" || action === "restart";
   const parts = ENDS.filter(([status]) => byStatus[status]).map(

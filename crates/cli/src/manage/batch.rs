@@ -94,7 +94,7 @@ pub struct CreateArgs {
     yes: bool,
 
     /// Wait until the job has ended, and after a rewind or restart until the instances have, and print the outcome; exits
-    /// with 7 if the action was not applied to all instances
+    /// with 7 if the action was not applied to all instances that still matched
     #[arg(long)]
     wait: bool,
 

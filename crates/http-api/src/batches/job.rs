@@ -95,6 +95,9 @@ pub(crate) struct Job {
     /// The first instances that were changed or started, so that their ends can be reported.
     #[serde(default)]
     pub(crate) changed: Vec<String>,
+    /// Whether a step may have run twice. The changes of its first run are not counted as such.
+    #[serde(default)]
+    pub(crate) has_repeated: bool,
 }
 
 /// The instances that are still to be processed.
@@ -157,6 +160,7 @@ impl Job {
             failed: 0,
             failures: Vec::new(),
             changed: Vec::new(),
+            has_repeated: false,
         }
     }
 
@@ -190,6 +194,20 @@ impl Job {
         }
     }
 
+    /// Returns how many of the expected instances the job has not met, once it is over and if there are any.
+    fn unmatched(&self) -> Option<u64> {
+        let met = self.done + self.skipped + self.failed;
+        self.expected?
+            .checked_sub(met)
+            .filter(|it| self.over && *it > 0)
+    }
+
+    /// Returns whether the job may have made changes that it has not counted. A cancellation drops the result of the running step.
+    fn is_interrupted(&self, status: Status) -> bool {
+        let is_canceled = matches!(status, Status::Terminated | Status::Canceled);
+        (self.has_repeated || is_canceled) && self.expected != Some(self.done)
+    }
+
     /// Reads the job from its orchestration instance. Returns `None` if the instance is not a batch job.
     pub(crate) fn of_view(view: &InstanceView) -> Option<Self> {
         // The output of the last step is newer than its input.
@@ -220,6 +238,8 @@ impl Job {
         };
         let failure = view.failure.as_ref().and_then(|it| render::decoded(it));
         Batch {
+            unmatched: self.unmatched(),
+            interrupted: self.is_interrupted(view.status).then_some(true),
             id: view.key.id.as_str().to_owned(),
             hub: self.hub,
             created_by: self
@@ -295,6 +315,37 @@ mod tests {
         );
         job.record_change("short".to_owned());
         assert_eq!(job.changed.len(), CHANGED_BYTES_MAX / 40);
+    }
+
+    #[test]
+    fn the_numbers_of_a_job_add_up_and_say_when_they_are_lower_bounds() {
+        for (status, expected, done, has_repeated, reported) in [
+            (Status::Completed, Some(9), 9, false, (None, false)),
+            (Status::Completed, Some(9), 9, true, (None, false)),
+            (Status::Completed, Some(9), 7, false, (Some(2), false)),
+            (Status::Completed, Some(9), 7, true, (Some(2), true)),
+            (Status::Completed, None, 7, true, (None, true)),
+            (Status::Running, Some(9), 7, false, (None, false)),
+            (Status::Terminated, Some(9), 0, false, (None, true)),
+        ] {
+            let target = Target::Listed {
+                count: 0,
+                ids: Vec::new(),
+                before: None,
+            };
+            let job = Job {
+                over: status == Status::Completed,
+                expected,
+                done,
+                has_repeated,
+                ..Job::new("default".to_owned(), Operation::Purge, target)
+            };
+            assert_eq!(
+                (job.unmatched(), job.is_interrupted(status)),
+                reported,
+                "{status:?} {job:?}"
+            );
+        }
     }
 
     #[test]

@@ -9,7 +9,8 @@
 //! A job is a normal orchestration, so it is durable, and any node can read its progress from the input or run its next
 //! step. Terminating the instance cancels the job. If a node is lost during a step, the step runs again and may apply
 //! the action to an instance twice. A restart that replaces instances then finds the instance running and skips it. One
-//! that starts new instances derives their ids from the job, and finds that they exist.
+//! that starts new instances derives their ids from the job, and finds that they exist. The changes of the lost step are
+//! not counted, so the job then reports its number as a lower bound.
 //!
 //! No caller has rights in the internal task hub. A job runs only while the caller that created it may manage its task hub.
 

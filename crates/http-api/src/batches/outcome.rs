@@ -32,10 +32,14 @@ pub(crate) async fn read(
         .peek(&id)
         .is_some_and(|known| known.changed < job.done);
     let found = find(dashboard, hub, job);
-    match is_partial && batch.ended_at.is_some() {
+    let outcome = match is_partial && batch.ended_at.is_some() {
         true => cache.get(id, Duration::ZERO, found).await,
         false => cache.get_sparingly(id, found).await,
-    }
+    }?;
+    Ok(BatchOutcome {
+        interrupted: batch.interrupted,
+        ..outcome
+    })
 }
 
 /// Returns whether a job reports the counts of its outcome.
@@ -61,6 +65,7 @@ async fn find(dashboard: &Dashboard, hub: HubId, job: Job) -> Result<BatchOutcom
     let mut outcome = BatchOutcome {
         as_of: dashboard.now(),
         changed: job.done,
+        interrupted: None,
         followed: job.changed.len() as u64,
         by_status: BTreeMap::new(),
         gone: 0,

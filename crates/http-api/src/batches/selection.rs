@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use longhaul_api::{ActionPermit, BatchAction, Time, Zone};
+use longhaul_api::{ActionPermit, BatchAction, BatchPlan, ErrorCode, Time, Zone};
 use longhaul_engine::search::InstanceSearch;
 use longhaul_engine::{InstanceView, Status};
 use longhaul_types::InstanceId;
@@ -38,6 +38,30 @@ impl Counted {
     fn hash(id: &InstanceId) -> u64 {
         xxh3_64(id.as_str().as_bytes()) >> 16
     }
+}
+
+/// Refuses a job that may take more instances than the caller has confirmed.
+pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), Refusal> {
+    let (reason, hint) = if !plan.complete {
+        (
+            format!(
+                "there are too many matches to count, so the action might take more than {shown}"
+            ),
+            "narrow the filter, or look at the matches again and send no atMost",
+        )
+    } else if plan.eligible > shown {
+        (
+            format!(
+                "the action would now take {} instances instead of {shown}",
+                plan.eligible
+            ),
+            "look at the matches again",
+        )
+    } else {
+        return Ok(());
+    };
+    let message = format!("nothing was changed, because {reason}");
+    Err(Refusal::new(ErrorCode::FailedPrecondition, message).hint(hint))
 }
 
 /// Parses the filter of a job as it was meant at the time `as_of`.
@@ -92,4 +116,30 @@ pub(crate) async fn permit(
             false => permit,
         },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_is_refused_unless_it_is_known_to_take_no_more_than_was_shown() {
+        for (eligible, complete, is_accepted) in [
+            (4, true, true),
+            (5, true, true),
+            (6, true, false),
+            (5, false, false),
+        ] {
+            let plan = BatchPlan {
+                as_of: None,
+                matches: 20_000,
+                complete,
+                eligible,
+                sample: Vec::new(),
+                terms: Vec::new(),
+                not_found: Vec::new(),
+            };
+            assert_eq!(check_at_most(&plan, 5).is_ok(), is_accepted, "{plan:?}");
+        }
+    }
 }

@@ -6,6 +6,7 @@ use futures::StreamExt;
 use longhaul_api::{ErrorCode, Time};
 use longhaul_engine::search::Direction;
 use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_partition::Awaited;
 use longhaul_types::InstanceId;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
@@ -26,6 +27,8 @@ const STEP_TIME: Duration = Duration::from_secs(3);
 const AT_ONCE: usize = 8;
 /// Number of instances that are read at once. Before each such group, the step checks whether the job was canceled.
 const LOT: usize = 100;
+/// Pause before the next read while a partition has no leader.
+const UNAVAILABLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Result of the action for one instance.
 enum Outcome {
@@ -39,7 +42,7 @@ enum Outcome {
 /// Runs a step and returns the new state of the job.
 ///
 /// # Errors
-/// [`Refusal`]: the progress of the step is lost, although some instances may have been changed.
+/// [`Refusal`]: the job cannot continue. This step has changed nothing.
 pub(super) async fn take(
     dashboard: &Dashboard,
     id_of_job: &str,
@@ -57,7 +60,9 @@ pub(super) async fn take(
             format!("the job has ended with the rights of its creator: {reason}"),
         )
     })?;
+    job.has_repeated |= is_repeated(dashboard, id_of_job).await;
     let until = Instant::now() + STEP_TIME;
+    let mut has_progress = false;
     while !job.over && Instant::now() < until {
         // Without rights, the step keeps its progress, and the next one fails.
         if dashboard.stopping().is_cancelled()
@@ -66,7 +71,17 @@ pub(super) async fn take(
         {
             break;
         }
-        let lot = next_lot(dashboard, &hub, &mut job).await?;
+        let lot = match next_lot(dashboard, &hub, &mut job).await {
+            Ok(lot) => lot,
+            Err(refusal) if refusal.code() == ErrorCode::Unavailable => {
+                tokio::time::sleep(UNAVAILABLE_PAUSE).await;
+                continue;
+            }
+            // The step keeps its progress, and the next one meets the error again.
+            Err(_) if has_progress => break,
+            Err(refusal) => return Err(refusal),
+        };
+        has_progress = true;
         let work = lot.into_iter().map(|(id, view)| {
             let change = Change {
                 dashboard,
@@ -129,7 +144,20 @@ async fn is_wanted(dashboard: &Dashboard, job: &str) -> bool {
     })
 }
 
-/// Reads the next instances and advances the job's position past them.
+/// Returns whether a node may have begun the job's current step before.
+async fn is_repeated(dashboard: &Dashboard, job: &str) -> bool {
+    let Some(hub) = dashboard.jobs_hub() else {
+        return false;
+    };
+    let key = InstanceKey::new(hub, InstanceId::trusted(job));
+    let Ok(Some(inspection)) = dashboard.router().client(&key).inspect(&key).await else {
+        return true;
+    };
+    let is_first = |it: &Awaited| matches!(it, Awaited::Activity { standing: Some(it), .. } if !it.is_redelivered && it.setbacks == 0);
+    !inspection.awaited.iter().any(is_first)
+}
+
+/// Reads the next instances and advances the job's position past them. An error leaves the position as it was.
 async fn next_lot(
     dashboard: &Dashboard,
     hub: &Hub,
@@ -137,14 +165,13 @@ async fn next_lot(
 ) -> Result<Vec<(String, Option<InstanceView>)>, Refusal> {
     match &mut job.target {
         Target::Listed { ids, .. } => {
-            let lot: Vec<String> = ids.drain(..ids.len().min(LOT)).collect();
-            job.over = ids.is_empty();
-            let mut found = Vec::with_capacity(lot.len());
-            for id in lot {
+            let mut found = Vec::new();
+            for id in ids.iter().take(LOT) {
                 let key = InstanceKey::new(hub.id, InstanceId::trusted(id.as_str()));
-                let view = dashboard.look_up(&key).await?;
-                found.push((id, view));
+                found.push((id.clone(), dashboard.look_up(&key).await?));
             }
+            ids.drain(..found.len());
+            job.over = ids.is_empty();
             Ok(found)
         }
         Target::Found {
@@ -156,11 +183,13 @@ async fn next_lot(
             counted,
         } => {
             let filter = selection::filter(q, *root, zone, *before)?;
-            let wanted = filter.wanted(hub.id);
+            let mut wanted = filter.wanted(hub.id);
+            wanted.attention.is_recheck = counted.is_some();
             let views = if filter.only().is_some() {
                 // The filter names one id, so a lookup replaces the search.
+                let only = search::only(dashboard.router(), hub.id, &filter).await?;
                 job.over = true;
-                Vec::from_iter(search::only(dashboard.router(), hub.id, &filter).await?)
+                Vec::from_iter(only)
             } else {
                 let beyond = cursor.as_deref().map(cursor::position).transpose()?;
                 // Oldest first, so instances that are created meanwhile do not shift the position.

@@ -69,14 +69,8 @@ pub(super) async fn create(
         confirm(&hub.name, request.confirm.as_deref())?;
         *counted = plan.complete.then(|| Counted::of(&matches));
     }
-    if let Some(shown) = request.at_most.filter(|it| plan.eligible > *it) {
-        let message = format!(
-            "nothing was changed, because the action would now take {} instances instead of {shown}",
-            plan.eligible
-        );
-        return Err(
-            Refusal::new(ErrorCode::FailedPrecondition, message).hint("look at the matches again")
-        );
+    if let Some(shown) = request.at_most {
+        selection::check_at_most(&plan, shown)?;
     }
     let operation = Operation::of(&request);
     audit::notes().object(operation.verb(), format!("a batch job for {selection}"));

@@ -36,6 +36,7 @@ pub(crate) fn to_wire(search: &InstanceSearch) -> wire::Wanted {
             .map(attention::term_to_wire)
             .collect(),
         attention_as_of: search.attention.as_of.map(timestamp_to_wire),
+        attention_is_recheck: search.attention.is_recheck,
         tags: search.tags.iter().map(tag_to_wire).collect(),
         parent: match &search.parent {
             Parent::Any => None,
@@ -63,6 +64,7 @@ pub(crate) fn from_wire(search: wire::Wanted, order: Order) -> Result<InstanceSe
                 .map(attention::term)
                 .collect::<Result<_, _>>()?,
             as_of: optional_timestamp(search.attention_as_of)?,
+            is_recheck: search.attention_is_recheck,
         },
         tags: search.tags.iter().map(tag).collect::<Result<_, _>>()?,
         parent: match &search.parent {

@@ -223,6 +223,33 @@ def test_a_job_takes_no_more_than_its_plan_has_shown(tmp_path: Path):
         node.kill()
 
 
+def test_a_job_takes_its_counted_instances_after_a_crash_has_reset_their_waiting_times(nodes: list[Node]):
+    node, total = nodes[0], 3_000
+    hub = Hub(node.address)
+    try:
+        hub.calls("StartInstance", [pb.CreateInstanceRequest(instanceId=f"order-{it}", name="ordr") for it in range(total)])
+        hub.start("other", instance_id="other")
+    finally:
+        hub.close()
+    eventually(lambda: get(node, "attention")["total"] == total + 1, within=60, every=0.2, what="all instances")
+    job = json.loads(succeeds(node, "batch create --op terminate -q attention:no-worker=ordr --yes -o json"))
+    eventually(lambda: get(node, "orchestrations", q="status:terminated", limit=1)["items"], within=60, what="a change")
+    for it in nodes:
+        it.kill()
+    for it in nodes:
+        it.environment["LONGHAUL_ATTENTION__WAITING_AFTER"] = "1h"
+        it.spawn()
+
+    def ended() -> Any:
+        done = node.cli(f"longhaul batch get {job['id']} -o json")
+        return done.returncode == 0 and "endedAt" in done.stdout and json.loads(done.stdout)
+
+    job = eventually(ended, within=180, every=0.5, what="the end of the job")
+    assert (job["state"], listed(node, "status:pending")) == ("completed", ["other"])
+    assert job["done"] + job["skipped"] + job.get("unmatched", 0) == total, job
+    assert job.get("interrupted", False) == (job["done"] < total), job
+
+
 def test_why_follows_the_call_of_an_entity_that_no_worker_has(nodes: list[Node]):
     hub = Hub(nodes[0].address)
     try:

@@ -47,8 +47,9 @@ fn outcome_of(changed: u64, outcome: &BatchOutcomeCounts) -> String {
 
 /// `longhaul batch outcome`.
 pub(super) fn ends(outcome: &BatchOutcome, clock: &Clock) -> Document {
+    let changed = changed(outcome.changed, outcome.interrupted);
     let mut document = Document::facts([
-        ("changed", format!("{} instances", outcome.changed)),
+        ("changed", format!("{changed} instances")),
         ("now", outcome_of(outcome.changed, &outcome.counts())),
     ]);
     if !outcome.items.is_empty() {
@@ -129,12 +130,29 @@ pub(super) fn planned(
     text
 }
 
+/// Formats a number of changed instances, which is a lower bound if the job was interrupted.
+fn changed(count: u64, interrupted: Option<bool>) -> String {
+    match interrupted {
+        Some(true) => format!("at least {count}"),
+        _ => count.to_string(),
+    }
+}
+
+fn is_interrupted(job: &Batch) -> bool {
+    job.interrupted == Some(true)
+}
+
 pub(super) fn progress(job: &Batch) -> String {
     let expected = job.expected.map(|expected| format!(" of {expected}"));
-    let mut text = format!("{}{} changed", job.done, expected.unwrap_or_default());
+    let mut text = format!(
+        "{}{} changed",
+        changed(job.done, job.interrupted),
+        expected.unwrap_or_default()
+    );
     for (count, what) in [
         (job.skipped, "skipped"),
         (job.failed, "unchanged after an error"),
+        (job.unmatched.unwrap_or(0), "no longer matched"),
     ] {
         if count > 0 {
             text.push_str(&format!(", {count} {what}"));
@@ -172,6 +190,10 @@ pub(super) fn one(job: &Batch) -> Document {
         ("state", state(job).to_owned()),
         ("progress", progress(job)),
     ];
+    if is_interrupted(job) {
+        let note = "it was interrupted; its changes just before that are not counted";
+        said.push(("note", note.to_owned()));
+    }
     said.extend(
         job.outcome
             .as_ref()
@@ -198,7 +220,7 @@ pub(super) fn list(found: &BatchList, clock: &Clock) -> Document {
             job.id.clone(),
             job.action.name().to_owned(),
             state(job).to_owned(),
-            job.done.to_string(),
+            format!("{}{}", job.done, if is_interrupted(job) { "+" } else { "" }),
             job.skipped.to_string(),
             job.failed.to_string(),
             clock.age(job.created_at),

@@ -36,6 +36,19 @@ async fn the_job_has_the_time_of_the_plan_that_was_confirmed() {
 }
 
 #[tokio::test]
+async fn an_interrupted_job_shows_a_lower_bound_and_numbers_that_add_up() {
+    let api = FakeApi::start().await;
+    let mut job = job("b1");
+    (job["done"], job["unmatched"], job["interrupted"]) = (json!(1), json!(2), json!(true));
+    api.answer(200, job);
+    let text = typed(&api, &["batch", "get", "b1"]).await.results;
+    assert!(
+        text.contains("at least 1 of 3 changed, 2 no longer matched\n"),
+        "{text}"
+    );
+}
+
+#[tokio::test]
 async fn waiting_ends_with_the_outcome() {
     for output in ["table", "json"] {
         let api = FakeApi::start().await;

@@ -91,6 +91,7 @@ pub(super) fn any_wanted() -> impl Strategy<Value = InstanceSearch> {
                     }),
             ),
             as_of: end.0.to,
+            is_recheck: end.0.from.is_some(),
         },
         parent: rest.3,
         ended: end.0,

@@ -35,6 +35,7 @@ async fn run(node: &Server, mut request: Value) -> Value {
     let job = done(node, &format!("{HUB}/batches"), request).await;
     let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
     let job = until(node, &path, |it| it["state"] != "running").await;
+    assert_eq!(job.get("interrupted"), None, "{job}");
     json!([job["expected"], job["done"], job["skipped"]])
 }
 
