@@ -104,6 +104,16 @@ impl Selector {
         })
     }
 
+    /// Returns whether a leader cannot tell which instances matched at `as_of`, because it was elected later and the caller does
+    /// not know them either.
+    #[must_use]
+    pub fn is_outdated(&self, elected_at: Timestamp) -> bool {
+        let mut listed = self.terms.iter().flat_map(|term| &term.any_of);
+        !self.is_recheck
+            && self.as_of.is_some_and(|as_of| as_of < elected_at)
+            && listed.any(|(reason, _)| Reason::IN_MEMORY.contains(reason))
+    }
+
     /// Returns false if it selects no instance with this reason and name; `None` stands for any name.
     #[must_use]
     pub fn may_admit(&self, reason: Reason, name: Option<&str>) -> bool {
@@ -242,14 +252,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_later_leader_cannot_recheck_the_reasons_in_memory() {
+    fn only_a_later_leader_cannot_know_the_reasons_in_memory() {
         let at = |seconds| Timestamp { seconds, nanos: 0 };
         for (reason, is_negated, is_recheck, elected_at, expected) in [
-            (Reason::Hanging, false, true, 6, Some(at(5))),
-            (Reason::Hanging, false, true, 4, None),
-            (Reason::Hanging, false, false, 6, None),
-            (Reason::Hanging, true, true, 6, None),
-            (Reason::Suspended, false, true, 6, None),
+            (Reason::Hanging, false, true, 6, (Some(at(5)), false)),
+            (Reason::Hanging, false, true, 4, (None, false)),
+            (Reason::Hanging, false, false, 6, (None, true)),
+            (Reason::Hanging, false, false, 4, (None, false)),
+            (Reason::Hanging, true, true, 6, (None, false)),
+            (Reason::Hanging, true, false, 6, (None, true)),
+            (Reason::Suspended, false, true, 6, (None, false)),
+            (Reason::Suspended, true, false, 6, (None, false)),
         ] {
             let selector = Selector {
                 terms: vec![Term {
@@ -260,7 +273,10 @@ mod tests {
                 is_recheck,
             };
             assert_eq!(
-                selector.unknown_since(at(elected_at)),
+                (
+                    selector.unknown_since(at(elected_at)),
+                    selector.is_outdated(at(elected_at))
+                ),
                 expected,
                 "{selector:?}"
             );

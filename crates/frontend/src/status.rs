@@ -115,6 +115,7 @@ pub(crate) fn of_read_error(error: &ReadError) -> Status {
     match error {
         ReadError::Unavailable(why) => Status::unavailable(format!("try again: {why}")),
         ReadError::Lost => lost(error),
+        ReadError::Outdated => Status::failed_precondition(error.to_string()),
         ReadError::Fault(broken) => fault(broken),
     }
 }

@@ -63,7 +63,6 @@ impl Refusal {
         &self.0.message
     }
 
-    #[cfg(test)]
     pub(crate) fn hint_text(&self) -> Option<&str> {
         self.0.hint.as_deref()
     }
@@ -131,6 +130,11 @@ impl From<ReadError> for Refusal {
             ReadError::Lost => Self::new(ErrorCode::Internal, error.to_string()).hint(
                 "restore the cluster from a backup; `longhaul cluster health` lists the lost partitions",
             ),
+            ReadError::Outdated => Self::new(
+                ErrorCode::FailedPrecondition,
+                "a partition has a new leader, which does not know which instances needed attention when they were selected",
+            )
+            .hint("list them again and repeat the action; they may need their waiting time again to be listed"),
             ReadError::Fault(why) => Self::new(ErrorCode::Internal, why),
         }
     }

@@ -3,12 +3,14 @@
 //!
 //! Each partition is asked for its share of the page. Only those that may have more of it are asked again.
 
+use std::time::Duration;
+
 use futures::future::try_join_all;
-use longhaul_engine::query::TimePosition;
+use longhaul_engine::query::{Span, TimePosition};
 use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_routing::{Router, share_of};
-use longhaul_types::HubId;
+use longhaul_types::{HubId, InstanceId};
 
 use crate::filter::Filter;
 use crate::refusal::Refusal;
@@ -113,37 +115,42 @@ pub(crate) async fn each(
     filter: &Filter,
     take: impl FnMut(&InstanceView),
 ) -> Result<Option<TimePosition>, Refusal> {
-    if filter.only().is_some() {
-        let found = only(dashboard.router(), hub, filter).await?;
+    let wanted = filter.wanted(hub);
+    if let Some(id) = filter.only() {
+        let found = only(dashboard.router(), id, &wanted).await?;
         found.iter().for_each(take);
         return Ok(None);
     }
     let _permit = dashboard.budget().take().await?;
-    visit(dashboard.router(), &filter.wanted(hub), COUNTED_MAX, take).await
+    visit(dashboard.router(), &wanted, COUNTED_MAX, take).await
 }
 
-/// Looks up the instance whose exact id the filter has. Returns it if it matches the other terms, too.
+/// Looks up the instance whose exact id a filter has. Returns it if it matches the other terms, too.
 pub(crate) async fn only(
     router: &Router,
-    hub: HubId,
-    filter: &Filter,
+    id: &InstanceId,
+    wanted: &InstanceSearch,
 ) -> Result<Option<InstanceView>, Refusal> {
-    let Some(id) = filter.only() else {
+    let key = InstanceKey::new(wanted.hub, id.clone());
+    let client = router.client(&key);
+    let Some(view) = client.view(&key).await?.filter(|it| wanted.admits_view(it)) else {
         return Ok(None);
     };
-    let key = InstanceKey::new(hub, id.clone());
-    let view = router.client(&key).view(&key).await?;
-    let wanted = filter.wanted(hub);
-    let flag = match wanted.attention.terms.is_empty() {
-        true => None,
-        false => router
-            .client(&key)
-            .flags(vec![key], wanted.attention.as_of)
-            .await?
-            .pop()
-            .map(|(_, flag)| flag),
+    if wanted.attention.terms.is_empty() {
+        return Ok(Some(view));
+    }
+    // Only a search at the leader decides about flags. Of the ids with this prefix, the id itself comes first.
+    let around = InstanceSearch {
+        created: Span {
+            from: Some(view.created_at),
+            to: Some(view.created_at + Duration::from_nanos(1)),
+        },
+        id_prefix: id.as_str().to_owned(),
+        attention: wanted.attention.clone(),
+        ..InstanceSearch::all_of(wanted.hub)
     };
-    Ok(view.filter(|view| wanted.admits_view(view) && wanted.attention.admits(flag.as_ref())))
+    let page = client.search(around, Direction::Forwards, None, 1).await?;
+    Ok(page.found.iter().any(|it| it.key == key).then_some(view))
 }
 
 /// Merges the pages of all partitions from one round.
@@ -180,7 +187,7 @@ fn merge(pages: Vec<SearchPage>, order: Order, direction: Direction, limit: usiz
 #[cfg(test)]
 mod tests {
     use longhaul_engine::Status;
-    use longhaul_types::{ExecutionId, InstanceId, Timestamp};
+    use longhaul_types::{ExecutionId, Timestamp};
 
     use super::*;
 

@@ -8,6 +8,7 @@
 //!
 //! All work that grows with the number of instances is done in pages, between which commands get the partition's lock.
 
+mod search;
 mod signs;
 mod survey;
 
@@ -15,8 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::attention::{Flag, Reason, Selector, Summary};
-use longhaul_engine::query::TimePosition;
-use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{InstanceKey, TableFault, Tables};
 use longhaul_types::{HubId, Timestamp};
 use tokio::time::Instant;
@@ -37,9 +36,6 @@ const EXAMINE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after its election a leader may not know the workers of other nodes.
 const WORKERS_UNKNOWN: Duration = Duration::from_secs(3);
 
-/// How often a search checks whether a new leader knows all flags.
-const NEW_LEADER_POLL: Duration = Duration::from_millis(100);
-
 /// How long a request for the summary waits if there is no recent result.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -48,12 +44,6 @@ const REUSE_FACTOR: u32 = 100;
 
 /// Maximum time for which a result is used again.
 const REUSE_MAX: Duration = Duration::from_secs(30);
-
-/// A search reads up to this many flagged instances by their keys. With more, it walks the index and meets them often enough.
-const LISTED_MAX: usize = 2_000;
-
-/// Maximum number of instances that such a walk checks in a step, and its maximum number of steps for one page.
-const WALK: (usize, usize) = (512, 20);
 
 /// From when on an instance needs attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,10 +135,12 @@ impl Surveys {
 }
 
 impl Leader {
-    /// Returns whether all instances from before this leadership can have their flags.
-    fn knows_all_flags(&mut self) -> bool {
-        self.surveys.has_examined |= !self.is_reading() && self.signs.are_examined();
-        self.surveys.has_examined && self.surveys.knows_workers()
+    /// Returns the term and the number of resortings, each of which makes the positions of a survey invalid. Returns `None` while
+    /// instances of one hub, or of any, may lack their flags: after the election, and after a change of the task queues.
+    fn generation_of_flags(&self, hub: Option<HubId>) -> Option<(u64, u64)> {
+        let resortings = self.dispatcher.resortings(hub)?;
+        (self.surveys.has_examined && self.surveys.knows_workers())
+            .then_some((self.term, resortings))
     }
 }
 
@@ -163,6 +155,7 @@ impl Shared {
     ) -> Result<Survey, TableFault> {
         let patience = self.config.patience;
         leader.signs.examine_page(tables, patience)?;
+        leader.surveys.has_examined |= !leader.is_reading() && leader.signs.are_examined();
         let knows_workers = leader.surveys.knows_workers();
         let streams = self.worker_streams.upgrade().filter(|_| knows_workers);
         let lacks_workers_for =
@@ -171,7 +164,14 @@ impl Shared {
         let stuck = leader
             .dispatcher
             .stuck_work(now, patience, lacks_workers_for);
-        Ok(Survey::new(stuck, patience, now.real(), hub, selector))
+        Ok(Survey::new(
+            leader,
+            stuck,
+            patience,
+            now.real(),
+            hub,
+            selector,
+        ))
     }
 
     /// Reads a page of the shared survey, which it begins if necessary. Returns the summary after the last page.
@@ -185,17 +185,14 @@ impl Shared {
             Some(running) => running,
             None => {
                 let survey = self.begin_survey(leader, tables, None, &Selector::default())?;
-                let summary = Summary {
-                    is_partial: !leader.knows_all_flags(),
-                    ..Summary::default()
-                };
-                (survey, summary, Duration::ZERO)
+                (survey, Summary::default(), Duration::ZERO)
             }
         };
         if survey.read_page(leader, |key, flag| summary.count(&key, flag)) {
             leader.surveys.running = Some((survey, summary, spent + began.elapsed()));
             return Ok(None);
         }
+        summary.is_partial = !survey.is_complete(leader);
         let summary = Arc::new(summary);
         // The last page does not count, so a survey of one page is never used again.
         let reused_for = (spent * REUSE_FACTOR).min(REUSE_MAX);
@@ -237,132 +234,18 @@ impl Partition {
         }
     }
 
-    /// Returns for each instance why it needs attention. With `as_of`, flags that were raised later do not count.
+    /// Returns for each instance why it needs attention, as far as the leader knows now.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub fn flags(
-        &self,
-        keys: &[InstanceKey],
-        as_of: Option<Timestamp>,
-    ) -> Result<Vec<Option<Flag>>, ReadError> {
-        let selector = Selector {
-            as_of,
-            ..Selector::default()
-        };
+    pub fn flags(&self, keys: &[InstanceKey]) -> Result<Vec<Option<Flag>>, ReadError> {
         let flags = self.shared.with_leader(|leader, tables, _| {
-            let survey = self.shared.begin_survey(leader, tables, None, &selector)?;
+            let survey = self
+                .shared
+                .begin_survey(leader, tables, None, &Selector::default())?;
             Ok(keys.iter().map(|key| survey.flag_of(leader, key)).collect())
         });
         flags.ok_or_else(|| self.not_leading())
-    }
-
-    /// Runs a search that selects instances by their flags.
-    pub(crate) async fn search_flagged(
-        &self,
-        wanted: InstanceSearch,
-        direction: Direction,
-        beyond: Option<TimePosition>,
-        limit: usize,
-    ) -> Result<SearchPage, ReadError> {
-        // A batch job would pass over the instances that a new leader has not flagged yet.
-        while !self
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.knows_all_flags()))
-            .ok_or_else(|| self.not_leading())?
-        {
-            self.shared.survey_wanted.notify_one();
-            tokio::time::sleep(NEW_LEADER_POLL).await;
-        }
-        let mut page = SearchPage {
-            found: Vec::new(),
-            reached: beyond.clone(),
-        };
-        // If most instances match, the first and smallest step fills the page.
-        let length = |step: usize| (limit.clamp(1, WALK.0) << step).min(WALK.0);
-        let is_done = |page: &SearchPage| page.reached.is_none() || page.found.len() >= limit;
-        self.walk_flagged(&wanted, direction, length(0), &mut page)
-            .await?;
-        // Listing comes second, because it takes ten times as long as the first step to find that they are too many.
-        if !is_done(&page)
-            && wanted.attention.needs_flag()
-            && self.flags_unknown_since(&wanted.attention)?.is_none()
-            && let Some(keys) = self.list_flagged(wanted.hub, &wanted.attention).await?
-        {
-            return self
-                .read_local_snapshot(move |snapshot| {
-                    snapshot.search_among(&keys, &wanted, direction, beyond.as_ref(), limit)
-                })
-                .await;
-        }
-        for step in 1..WALK.1 {
-            if is_done(&page) {
-                break;
-            }
-            self.walk_flagged(&wanted, direction, length(step), &mut page)
-                .await?;
-        }
-        Ok(page.cut(wanted.order, limit))
-    }
-
-    /// Reads up to `length` further instances from the index, and adds those with a selected flag to the page.
-    async fn walk_flagged(
-        &self,
-        wanted: &InstanceSearch,
-        direction: Direction,
-        length: usize,
-        page: &mut SearchPage,
-    ) -> Result<(), ReadError> {
-        let (search, from) = (wanted.clone(), page.reached.take());
-        let walked = self
-            .read_snapshot(move |snapshot| {
-                snapshot.search(&search, direction, from.as_ref(), length)
-            })
-            .await?;
-        let keys = Vec::from_iter(walked.found.iter().map(|view| view.key.clone()));
-        let flags = self.flags(&keys, wanted.attention.as_of)?;
-        let flagged = walked.found.into_iter().zip(flags);
-        let unknown_since = self.flags_unknown_since(&wanted.attention)?;
-        let selected = flagged.filter(|(view, flag)| {
-            wanted.attention.admits(flag.as_ref())
-                || unknown_since.is_some_and(|it| view.updated_at <= it)
-        });
-        page.found.extend(selected.map(|(view, _)| view));
-        page.reached = walked.reached;
-        Ok(())
-    }
-
-    /// Returns [`Selector::unknown_since`] for this leader.
-    fn flags_unknown_since(&self, selector: &Selector) -> Result<Option<Timestamp>, ReadError> {
-        let led_for = self
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.surveys.led_since.elapsed()));
-        let led_for = led_for.ok_or_else(|| self.not_leading())?;
-        Ok(selector.unknown_since(self.shared.now().real() - led_for))
-    }
-
-    /// Returns the instances that a selector selects; `None` if they are too many.
-    async fn list_flagged(
-        &self,
-        hub: HubId,
-        selector: &Selector,
-    ) -> Result<Option<Vec<InstanceKey>>, ReadError> {
-        let survey = self.shared.with_leader(|leader, tables, _| {
-            self.shared
-                .begin_survey(leader, tables, Some(hub), selector)
-        });
-        let mut survey = survey.ok_or_else(|| self.not_leading())?;
-        let mut keys = Vec::new();
-        while keys.len() <= LISTED_MAX {
-            let has_more = self
-                .shared
-                .with_leader(|leader, _, _| Ok(survey.read_page(leader, |key, _| keys.push(key))));
-            if !has_more.ok_or_else(|| self.not_leading())? {
-                return Ok(Some(keys));
-            }
-            tokio::time::sleep(PAGE_PAUSE).await;
-        }
-        Ok(None)
     }
 }
 

@@ -56,7 +56,23 @@ pub enum ReadError {
     /// This replica cannot read at the moment. The caller may try again.
     #[error("cannot be read now: {0}")]
     Unavailable(&'static str),
+    /// The read asks for what only an earlier leader knew. Retries cannot succeed.
+    #[error("{OUTDATED}")]
+    Outdated,
     /// Storage is broken. The node is about to stop.
     #[error(transparent)]
     Fault(#[from] TableFault),
+}
+
+const OUTDATED: &str = "the partition has got a new leader since then";
+
+impl From<ReadError> for ProposeError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::NotLeader { leader } => Self::NotLeader { leader },
+            ReadError::Unavailable(why) => Self::NotApplied(why),
+            ReadError::Outdated => Self::NotApplied(OUTDATED),
+            ReadError::Fault(_) => Self::NotApplied("the partition's storage is broken"),
+        }
+    }
 }

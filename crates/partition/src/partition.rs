@@ -113,11 +113,7 @@ impl Partition {
     /// # Errors
     /// [`ProposeError::NotLeader`] or [`ProposeError::NotApplied`]: the current leader may know the lease.
     pub async fn confirm(&self) -> Result<(), ProposeError> {
-        self.barrier().await.map_err(|error| match error {
-            ReadError::NotLeader { leader } => ProposeError::NotLeader { leader },
-            ReadError::Unavailable(why) => ProposeError::NotApplied(why),
-            ReadError::Fault(_) => ProposeError::NotApplied("the partition's storage is broken"),
-        })
+        Ok(self.barrier().await?)
     }
 
     /// Returns whether this replica leads and hears from enough others to serve calls.

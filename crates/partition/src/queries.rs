@@ -167,7 +167,7 @@ impl Partition {
         let mut deleted = 0;
         while go_on() {
             let found = self.query_ended(filter.clone(), None, PURGE_TARGETS_MAX);
-            let found = found.await.map_err(unread)?;
+            let found = found.await?;
             if found.is_empty() {
                 break;
             }
@@ -205,7 +205,7 @@ impl Partition {
         loop {
             let keys =
                 self.read_snapshot(move |snapshot| snapshot.keys(hub, None, PURGE_TARGETS_MAX));
-            let keys = keys.await.map_err(unread)?;
+            let keys = keys.await?;
             if keys.is_empty() {
                 return self.forget_blobs(hub).await;
             }
@@ -236,13 +236,5 @@ impl Partition {
             .await
             .map_err(|_| ReadError::Unavailable("the search was interrupted"))?;
         Ok(found?)
-    }
-}
-
-fn unread(error: ReadError) -> ProposeError {
-    match error {
-        ReadError::NotLeader { leader } => ProposeError::NotLeader { leader },
-        ReadError::Unavailable(reason) => ProposeError::NotApplied(reason),
-        ReadError::Fault(_) => ProposeError::NotApplied("the partition's storage is broken"),
     }
 }

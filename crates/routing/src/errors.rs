@@ -48,12 +48,17 @@ pub enum ReadError {
     /// Retries cannot succeed, because a majority of the partition's replicas has lost its data.
     #[error("{LOST}")]
     Lost,
+    /// Retries cannot succeed, because the read asks for what only an earlier leader knew.
+    #[error("{OUTDATED}")]
+    Outdated,
     /// The storage of the leader's node is broken, and that node is about to stop.
     #[error("{0}")]
     Fault(Cow<'static, str>),
 }
 
 const LOST: &str = "the partition of this instance has lost the data of a majority of its replicas";
+
+pub(crate) const OUTDATED: &str = "a partition has got a new leader since then";
 
 pub(crate) const BEING_SPLIT: &str = "the partition is being split";
 
@@ -85,6 +90,8 @@ pub(crate) enum Failure {
     Unknown(Cow<'static, str>),
     /// Retries cannot succeed, because the partition can never have a leader again.
     Lost,
+    /// Retries cannot succeed, because a read asks for what only an earlier leader knew.
+    Outdated,
     /// Retries cannot succeed, because storage or a message between nodes is broken.
     Fault(Cow<'static, str>),
 }
@@ -116,6 +123,7 @@ impl From<longhaul_partition::ReadError> for Failure {
         match error {
             Local::NotLeader { leader } => Self::NotLeader { leader },
             Local::Unavailable(why) => Self::Unavailable(why.into()),
+            Local::Outdated => Self::Outdated,
             Local::Fault(fault) => Self::Fault(fault.to_string().into()),
         }
     }
@@ -127,6 +135,7 @@ impl From<Failure> for ProposeError {
             Failure::NotLeader { .. } => Self::NotApplied(NOT_LED.into()),
             Failure::Moved(_) => Self::NotApplied(BEING_SPLIT.into()),
             Failure::Unavailable(why) => Self::NotApplied(why),
+            Failure::Outdated => Self::NotApplied(OUTDATED.into()),
             Failure::Overloaded => Self::Overloaded,
             Failure::Full { pending, max } => Self::Full { pending, max },
             Failure::DiskFull { disk, waits } => Self::DiskFull { disk, waits },
@@ -146,6 +155,7 @@ impl From<Failure> for ReadError {
                 Self::Unavailable("the partition has too much work waiting".into())
             }
             Failure::DiskFull { disk, .. } => Self::Unavailable(disk),
+            Failure::Outdated => Self::Outdated,
             Failure::Fault(why) => Self::Fault(why),
             Failure::Lost => Self::Lost,
         }
@@ -168,6 +178,7 @@ impl From<ReadError> for ProposeError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Unavailable(why) => Self::NotApplied(why),
+            ReadError::Outdated => Self::NotApplied(OUTDATED.into()),
             ReadError::Fault(_) => Self::NotApplied("the partition's storage is broken".into()),
             ReadError::Lost => Self::Lost,
         }

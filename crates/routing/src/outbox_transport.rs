@@ -10,7 +10,7 @@ use longhaul_engine::outbox::Delivery;
 use longhaul_partition::OutboxTransport;
 
 use crate::calls::propose::Propose;
-use crate::errors::Failure;
+use crate::errors::{Failure, OUTDATED};
 use crate::retry::RetryLimit;
 use crate::router::{Inner, Router};
 
@@ -70,6 +70,7 @@ fn undelivered(failure: &Failure) -> longhaul_partition::ProposeError {
         Failure::NotLeader { leader } => Local::NotLeader { leader: *leader },
         Failure::Unavailable(_) => Local::NotApplied("the target's leader cannot be reached"),
         Failure::Lost => Local::NotApplied("the target has lost its data"),
+        Failure::Outdated => Local::NotApplied(OUTDATED),
         Failure::Moved(_) => Local::Moved,
         Failure::Overloaded => Local::Overloaded,
         Failure::Full { pending, max } => Local::Full {

@@ -101,7 +101,9 @@ impl RetryState {
             Failure::Overloaded | Failure::Full { .. } => {
                 return RetryDecision::Stop(self.last(failure));
             }
-            Failure::Lost | Failure::Fault(_) => return RetryDecision::Stop(failure),
+            Failure::Lost | Failure::Outdated | Failure::Fault(_) => {
+                return RetryDecision::Stop(failure);
+            }
         }
         self.followed = false;
         if let RetryLimit::Timeout(timeout) = self.limit {
@@ -267,6 +269,7 @@ mod tests {
         for failure in [
             Failure::Overloaded,
             Failure::Full { pending: 2, max: 1 },
+            Failure::Outdated,
             Failure::Fault("broken".into()),
         ] {
             let mut attempts = RetryState::new(Instant::now(), RetryLimit::Timeout(RETRY_TIMEOUT));

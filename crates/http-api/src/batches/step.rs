@@ -48,6 +48,15 @@ pub(super) async fn take(
     id_of_job: &str,
     mut job: Job,
 ) -> Result<Job, Refusal> {
+    let Some(jobs) = dashboard.jobs_hub() else {
+        return Ok(job);
+    };
+    let key = InstanceKey::new(jobs, InstanceId::trusted(id_of_job));
+    if !job.has_repeated && is_repeated(dashboard, &key).await {
+        // Stored at once, because a step that fails stores nothing.
+        job.has_repeated = true;
+        return Ok(job);
+    }
     let hub = dashboard.hub(&job.hub)?;
     let by = job.by.clone();
     let check_rights = || {
@@ -60,14 +69,13 @@ pub(super) async fn take(
             format!("the job has ended with the rights of its creator: {reason}"),
         )
     })?;
-    job.has_repeated |= is_repeated(dashboard, id_of_job).await;
     let until = Instant::now() + STEP_TIME;
     let mut has_progress = false;
     while !job.over && Instant::now() < until {
         // Without rights, the step keeps its progress, and the next one fails.
         if dashboard.stopping().is_cancelled()
             || check_rights().is_err()
-            || !is_wanted(dashboard, id_of_job).await
+            || !is_wanted(dashboard, &key).await
         {
             break;
         }
@@ -132,12 +140,8 @@ pub(super) async fn take(
 }
 
 /// Returns whether the job is still running. A user may have canceled it.
-async fn is_wanted(dashboard: &Dashboard, job: &str) -> bool {
-    let Some(hub) = dashboard.jobs_hub() else {
-        return false;
-    };
-    let key = InstanceKey::new(hub, InstanceId::trusted(job));
-    let view = dashboard.look_up(&key).await;
+async fn is_wanted(dashboard: &Dashboard, job: &InstanceKey) -> bool {
+    let view = dashboard.look_up(job).await;
     // If the status cannot be read, continue.
     view.map_or(true, |view| {
         view.is_some_and(|view| !view.status.is_terminal())
@@ -145,12 +149,8 @@ async fn is_wanted(dashboard: &Dashboard, job: &str) -> bool {
 }
 
 /// Returns whether a node may have begun the job's current step before.
-async fn is_repeated(dashboard: &Dashboard, job: &str) -> bool {
-    let Some(hub) = dashboard.jobs_hub() else {
-        return false;
-    };
-    let key = InstanceKey::new(hub, InstanceId::trusted(job));
-    let Ok(Some(inspection)) = dashboard.router().client(&key).inspect(&key).await else {
+async fn is_repeated(dashboard: &Dashboard, job: &InstanceKey) -> bool {
+    let Ok(Some(inspection)) = dashboard.router().client(job).inspect(job).await else {
         return true;
     };
     let is_first = |it: &Awaited| matches!(it, Awaited::Activity { standing: Some(it), .. } if !it.is_redelivered && it.setbacks == 0);
@@ -185,9 +185,9 @@ async fn next_lot(
             let filter = selection::filter(q, *root, zone, *before)?;
             let mut wanted = filter.wanted(hub.id);
             wanted.attention.is_recheck = counted.is_some();
-            let views = if filter.only().is_some() {
+            let views = if let Some(id) = filter.only() {
                 // The filter names one id, so a lookup replaces the search.
-                let only = search::only(dashboard.router(), hub.id, &filter).await?;
+                let only = search::only(dashboard.router(), id, &wanted).await?;
                 job.over = true;
                 Vec::from_iter(only)
             } else {

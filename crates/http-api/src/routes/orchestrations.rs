@@ -103,8 +103,9 @@ async fn find(
         .unwrap_or(LIMIT_DEFAULT)
         .clamp(1, LIMIT_MAX);
     let as_of = dashboard.now();
-    if filter.only().is_some() {
-        let found = search::only(dashboard.router(), hub, &filter).await?;
+    let wanted = filter.wanted(hub);
+    if let Some(id) = filter.only() {
+        let found = search::only(dashboard.router(), id, &wanted).await?;
         return Ok(Orchestrations {
             items: attention::rows(dashboard, found.as_slice()).await,
             next: None,
@@ -120,7 +121,6 @@ async fn find(
         .map(cursor::position)
         .transpose()?;
     let _permit = dashboard.budget().take().await?;
-    let wanted = filter.wanted(hub);
     let found = search(dashboard.router(), &wanted, direction, beyond, limit).await?;
     Ok(Orchestrations {
         items: attention::rows(dashboard, &found.views).await,

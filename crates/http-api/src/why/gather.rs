@@ -108,7 +108,7 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
         Ok(None) => return Err(dashboard.no_instance(hub, &key.id)),
         Err(ReadError::Unavailable(why)) => return Ok(no_leader(dashboard, &why)),
         Err(ReadError::Lost) => return Ok(no_leader(dashboard, &ReadError::Lost.to_string())),
-        Err(fault @ ReadError::Fault(_)) => return Err(fault.into()),
+        Err(error @ (ReadError::Outdated | ReadError::Fault(_))) => return Err(error.into()),
     };
     let queues = dashboard.queues(hub.id);
     let (tenants, work, past, holders, mut flags, failure) = tokio::join!(

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use longhaul_engine::InstanceKey;
 use longhaul_engine::attention::{Flag, Reason, Selector};
+use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_types::{HubId, Timestamp};
 
 use super::Patience;
@@ -16,6 +16,9 @@ const PAGE: usize = 512;
 /// A visit of the instances that a selector selects, each once.
 #[derive(Debug)]
 pub(super) struct Survey {
+    /// The leader's [generation](Leader::generation_of_flags) at the beginning.
+    generation: Option<(u64, u64)>,
+    elected_at: Timestamp,
     stuck: StuckWork,
     patience: Patience,
     now: Timestamp,
@@ -30,6 +33,7 @@ pub(super) struct Survey {
 
 impl Survey {
     pub(super) fn new(
+        leader: &Leader,
         stuck: StuckWork,
         patience: Patience,
         now: Timestamp,
@@ -40,6 +44,8 @@ impl Survey {
             .into_iter()
             .any(|it| selector.may_admit(it, None));
         Self {
+            generation: leader.generation_of_flags(hub),
+            elected_at: now - leader.surveys.led_since.elapsed(),
             sources: stuck.sources(hub, selector),
             signs: has_signs.then_some(None),
             stuck,
@@ -49,6 +55,29 @@ impl Survey {
             selector: selector.clone(),
             visited: BTreeSet::new(),
         }
+    }
+
+    /// Returns whether the leader has known all flags from the beginning of the survey until now.
+    pub(super) fn is_complete(&self, leader: &Leader) -> bool {
+        self.generation.is_some() && self.generation == leader.generation_of_flags(self.hub)
+    }
+
+    /// Returns [`Selector::is_outdated`] for this leader.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.selector.is_outdated(self.elected_at)
+    }
+
+    /// Returns whether the pages have all instances that it [selects](Self::selects).
+    pub(super) fn selects_only_flagged(&self) -> bool {
+        self.selector.needs_flag() && self.selector.unknown_since(self.elected_at).is_none()
+    }
+
+    /// Returns whether the selector selects an instance.
+    pub(super) fn selects(&self, leader: &Leader, view: &InstanceView) -> bool {
+        let unknown_since = self.selector.unknown_since(self.elected_at);
+        self.selector
+            .admits(self.flag_of(leader, &view.key).as_ref())
+            || unknown_since.is_some_and(|it| view.updated_at <= it)
     }
 
     /// Returns why an instance needs attention. Reads no records.

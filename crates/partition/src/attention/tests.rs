@@ -1,12 +1,15 @@
-//! Counts that take several pages are current, and callers share them.
+//! Counts and lists are current and complete, and callers share counts.
 
 use std::ops::Range;
 
 use futures::future::join_all;
+use longhaul_engine::attention::Term;
+use longhaul_engine::search::{Direction, InstanceSearch};
+use longhaul_limiter::{Change, Definition};
 
 use super::*;
 use crate::Config;
-use crate::testing::Node;
+use crate::testing::{HUB, Node};
 
 /// Starts instances that no worker accepts, and waits until they need attention.
 async fn start_unaccepted(node: &Node, numbers: Range<u64>) {
@@ -22,6 +25,85 @@ async fn count(node: &Node) -> (u64, bool) {
     let summary = node.partition().attention(None).await.expect("it leads");
     let total = summary.reasons.values().map(|names| names.total).sum();
     (total, summary.is_partial)
+}
+
+/// Returns how many instances without a worker one page of a search has.
+async fn list(node: &Node, selector: Selector) -> Result<usize, ReadError> {
+    let terms = vec![Term {
+        any_of: vec![(Reason::NoWorker, None)],
+        is_negated: false,
+    }];
+    let wanted = InstanceSearch {
+        attention: Selector { terms, ..selector },
+        ..InstanceSearch::all_of(HUB)
+    };
+    let partition = node.partition();
+    let page = partition
+        .search(wanted, Direction::Backwards, None, 5_000)
+        .await?;
+    Ok(page.found.len())
+}
+
+/// Adds a task queue after some milliseconds, so that the leader sorts all items again.
+async fn add_task_queue(node: &Node, after: u64) {
+    // tidy: the clock is paused
+    tokio::time::sleep(Duration::from_millis(after)).await;
+    let task_queues = node.partitions.task_queues();
+    let old = task_queues.of(HUB);
+    let name = format!("queue-{}", old.revision());
+    let new = Arc::new(old.changed(Change {
+        queues: [(name.into(), Some(Definition::default()))].into(),
+        pause: None,
+    }));
+    task_queues.define([(HUB, new.clone())].into());
+    let partition = node.partition();
+    partition
+        .confirm_queues(HUB, new.revision())
+        .await
+        .expect("it leads");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_instance_is_passed_over_while_task_queues_change() {
+    let node = Node::start(Config {
+        rebuild_page: 100,
+        ..Config::default()
+    })
+    .await;
+    start_unaccepted(&node, 0..1_800).await;
+    add_task_queue(&node, 0).await;
+    assert!(count(&node).await.1, "the count is partial");
+    assert_eq!(
+        list(&node, Selector::default()).await.expect("listed"),
+        1_800
+    );
+    for after in 0..4 {
+        let (listed, ()) = tokio::join!(
+            list(&node, Selector::default()),
+            add_task_queue(&node, after)
+        );
+        assert_eq!(listed.expect("listed"), 1_800, "after {after} ms");
+        tokio::time::advance(2 * REUSE_MAX).await;
+        list(&node, Selector::default()).await.expect("sorted");
+        let ((total, is_partial), ()) = tokio::join!(count(&node), add_task_queue(&node, after));
+        assert!(is_partial || total == 1_800, "{total} after {after} ms");
+        list(&node, Selector::default()).await.expect("sorted");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_for_the_flags_before_the_election_is_refused_unless_it_is_a_recheck() {
+    let node = Node::start(Config::default()).await;
+    let earlier = |is_recheck| Selector {
+        as_of: Some(Timestamp::EPOCH),
+        is_recheck,
+        terms: Vec::new(),
+    };
+    assert!(matches!(
+        list(&node, earlier(false)).await,
+        Err(ReadError::Outdated)
+    ));
+    assert!(matches!(list(&node, earlier(true)).await, Ok(0)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,10 +7,10 @@ use futures::future::join_all;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::attention::{Flag, Summary};
 use longhaul_proto::routing::v1::{request, response};
-use longhaul_types::{HashRange, HubId, Timestamp};
+use longhaul_types::{HashRange, HubId};
 
 use super::{Call, Leader, Request, Response, variant};
-use crate::codec::values::{key, key_to_wire, optional_timestamp, timestamp_to_wire};
+use crate::codec::values::{key, key_to_wire};
 use crate::codec::{Malformed, attention};
 use crate::errors::{Failure, ReadError};
 use crate::older_nodes::PROTOCOL_OF_0_3;
@@ -46,7 +46,7 @@ impl Router {
             );
             match keys.is_empty() {
                 true => None,
-                false => client.try_briefly(ReadFlags { keys, as_of: None }).await,
+                false => client.try_briefly(ReadFlags { keys }).await,
             }
         });
         join_all(asked)
@@ -59,19 +59,6 @@ impl Router {
 }
 
 impl PartitionClient {
-    /// As [`longhaul_partition::Partition::flags`], without the instances that have none.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn flags(
-        &self,
-        keys: Vec<InstanceKey>,
-        as_of: Option<Timestamp>,
-    ) -> Result<Vec<(InstanceKey, Flag)>, ReadError> {
-        self.need_flags()?;
-        Ok(self.call(ReadFlags { keys, as_of }).await?)
-    }
-
     /// Refuses a question about flags while a leader may not know them.
     pub(super) fn need_flags(&self) -> Result<(), ReadError> {
         match self.router.all_speak(PROTOCOL_OF_0_3) {
@@ -128,7 +115,6 @@ impl Call for Summarize {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReadFlags {
     keys: Vec<InstanceKey>,
-    as_of: Option<Timestamp>,
 }
 
 impl Call for ReadFlags {
@@ -136,7 +122,7 @@ impl Call for ReadFlags {
     type Message = request::Flags;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        let flags = leader.partition.flags(&self.keys, self.as_of)?;
+        let flags = leader.partition.flags(&self.keys)?;
         Ok(self
             .keys
             .into_iter()
@@ -149,7 +135,6 @@ impl Call for ReadFlags {
         let keys = self.keys.iter().filter(|key| half.covers(key.hashed()));
         Self {
             keys: keys.cloned().collect(),
-            as_of: self.as_of,
         }
     }
 
@@ -160,7 +145,6 @@ impl Call for ReadFlags {
     fn encode(&self) -> Request {
         Request::Flags(request::Flags {
             keys: self.keys.iter().map(key_to_wire).collect(),
-            as_of: self.as_of.map(timestamp_to_wire),
         })
     }
 
@@ -171,7 +155,6 @@ impl Call for ReadFlags {
                 .into_iter()
                 .map(|it| key(Some(it)))
                 .collect::<Result<_, _>>()?,
-            as_of: optional_timestamp(message.as_of)?,
         })
     }
 

@@ -25,6 +25,7 @@ pub(super) fn to_wire(failure: Failure) -> wire::Failure {
         }),
         Failure::DiskFull { disk, waits: false } => Body::NotNow(disk.into_owned()),
         Failure::DiskFull { disk, waits: true } => Body::Unknown(disk.into_owned()),
+        Failure::Outdated => Body::Outdated(f::Outdated {}),
         Failure::Unknown(why) => Body::Unknown(why.into_owned()),
         Failure::Fault(why) => Body::Fault(why.into_owned()),
         // The calling node learns from its own catalog that the partition is lost.
@@ -55,6 +56,7 @@ pub(super) fn from_wire(failure: wire::Failure) -> Result<Failure, Malformed> {
             max: number(full.max),
         },
         Body::Unknown(why) => Failure::Unknown(why.into()),
+        Body::Outdated(_) => Failure::Outdated,
         Body::Fault(why) => Failure::Fault(why.into()),
     })
 }

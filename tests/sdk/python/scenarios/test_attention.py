@@ -78,6 +78,26 @@ def nodes(tmp_path: Path) -> Iterator[list[Node]]:
             node.kill()
 
 
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Node]:
+    """A single node with one partition."""
+    node = Node(tmp_path, "node-1", binary())
+    node.configure([node])
+    node.environment |= SETTINGS | {"LONGHAUL_CLUSTER__PARTITIONS": "1"}
+    try:
+        node.start()
+        yield node
+    finally:
+        node.kill()
+
+
+def terminate(node: Node, **request: Any) -> Any:
+    body = json.dumps({"action": "terminate", "confirm": "default", **request}).encode()
+    url = f"http://127.0.0.1:{node.dashboard_port}/api/v1/hubs/default/batches"
+    with urlopen(Request(url, body, {"Content-Type": "application/json"})) as response:
+        return json.load(response)
+
+
 def get(node: Node, path: str, **query: Any) -> Any:
     with urlopen(f"http://127.0.0.1:{node.dashboard_port}/api/v1/hubs/default/{path}?{urlencode(query)}") as response:
         return json.load(response)
@@ -166,11 +186,7 @@ def test_stuck_instances_are_found_under_any_leader_and_repaired(nodes: list[Nod
         hub.close()
 
 
-def test_thousands_in_one_partition_are_counted_and_listed_also_at_a_task_queue(tmp_path: Path):
-    node = Node(tmp_path, "node-1", binary())
-    node.configure([node])
-    node.environment |= SETTINGS | {"LONGHAUL_CLUSTER__PARTITIONS": "1"}
-    node.start()
+def test_thousands_in_one_partition_are_counted_and_listed_also_at_a_task_queue(node: Node):
     hub = Hub(node.address)
     try:
         stuck = {"no-worker=many": [f"many-{number}" for number in range(2_600)], "no-worker=few": ["few-1", "few-2"]}
@@ -184,22 +200,10 @@ def test_thousands_in_one_partition_are_counted_and_listed_also_at_a_task_queue(
         shows(node, {"no-worker=many": stuck["no-worker=many"]})
     finally:
         hub.close()
-        node.kill()
 
 
-def test_a_job_takes_no_more_than_its_plan_has_shown(tmp_path: Path):
-    node = Node(tmp_path, "node-1", binary())
-    node.configure([node])
-    node.environment |= SETTINGS | {"LONGHAUL_CLUSTER__PARTITIONS": "1"}
-    node.start()
+def test_a_job_takes_no_more_than_its_plan_has_shown(node: Node):
     hub = Hub(node.address)
-
-    def post(**request: Any) -> Any:
-        body = json.dumps({"action": "terminate", "confirm": "default", **request}).encode()
-        url = f"http://127.0.0.1:{node.dashboard_port}/api/v1/hubs/default/batches"
-        with urlopen(Request(url, body, {"Content-Type": "application/json"})) as response:
-            return json.load(response)
-
     try:
         # This worker takes one turn and keeps it, so the others wait for a free slot.
         worker = hub.raw_worker(orchestrations=["busy"], maxConcurrentOrchestrationWorkItems=1)
@@ -207,33 +211,40 @@ def test_a_job_takes_no_more_than_its_plan_has_shown(tmp_path: Path):
         hub.start("other", instance_id="held")
         hub.suspend("held")
         eventually(lambda: listed(node, "attention:hanging"), within=60, every=0.2, what="a turn that hangs")
-        plan = post(q="attention:no-worker", dryRun=True)
+        plan = terminate(node, q="attention:no-worker", dryRun=True)
         worker.close()
         shows(node, {"no-worker=busy": busy, "suspended=other": ["held"]})
-        assert (plan["matches"], post(q="attention:no-worker", asOf=plan["asOf"], dryRun=True)["matches"]) == (0, 0)
+        assert (plan["matches"], terminate(node, q="attention:no-worker", asOf=plan["asOf"], dryRun=True)["matches"]) == (0, 0)
 
-        plan = post(q="-attention:suspended", dryRun=True)
+        plan = terminate(node, q="-attention:suspended", dryRun=True)
         hub.resume("held")
         with pytest.raises(HTTPError) as refused:
-            post(q="-attention:suspended", asOf=plan["asOf"], atMost=plan["eligible"])
+            terminate(node, q="-attention:suspended", asOf=plan["asOf"], atMost=plan["eligible"])
         assert "4 instances instead of 3" in refused.value.read().decode()
         assert get(node, "batches")["items"] == []
     finally:
         hub.close()
-        node.kill()
 
 
-def test_a_job_takes_its_counted_instances_after_a_crash_has_reset_their_waiting_times(nodes: list[Node]):
-    node, total = nodes[0], 3_000
+def start_unaccepted(node: Node, total: int) -> None:
+    """Starts instances of `ordr` and one of `other`, and waits until they need attention."""
     hub = Hub(node.address)
     try:
-        hub.calls("StartInstance", [pb.CreateInstanceRequest(instanceId=f"order-{it}", name="ordr") for it in range(total)])
+        for first in range(0, total, 1_000):
+            hub.calls("StartInstance", [pb.CreateInstanceRequest(instanceId=f"order-{it}", name="ordr")
+                                        for it in range(first, min(first + 1_000, total))])
         hub.start("other", instance_id="other")
     finally:
         hub.close()
-    eventually(lambda: get(node, "attention")["total"] == total + 1, within=60, every=0.2, what="all instances")
-    job = json.loads(succeeds(node, "batch create --op terminate -q attention:no-worker=ordr --yes -o json"))
+    eventually(lambda: listed(node, "id:other attention:any"), within=60, every=0.2, what="the last instance")
+
+
+def wait_for_a_change(node: Node) -> None:
     eventually(lambda: get(node, "orchestrations", q="status:terminated", limit=1)["items"], within=60, what="a change")
+
+
+def crash_during(job: Any, nodes: list[Node]) -> Any:
+    """Kills the nodes, starts them so that no instance needs attention, and returns the job once it has ended."""
     for it in nodes:
         it.kill()
     for it in nodes:
@@ -241,13 +252,43 @@ def test_a_job_takes_its_counted_instances_after_a_crash_has_reset_their_waiting
         it.spawn()
 
     def ended() -> Any:
-        done = node.cli(f"longhaul batch get {job['id']} -o json")
+        done = nodes[0].cli(f"longhaul batch get {job['id']} -o json")
         return done.returncode == 0 and "endedAt" in done.stdout and json.loads(done.stdout)
 
-    job = eventually(ended, within=180, every=0.5, what="the end of the job")
+    return eventually(ended, within=180, every=0.5, what="the end of the job")
+
+
+def test_a_job_takes_its_counted_instances_after_a_crash_has_reset_their_waiting_times(nodes: list[Node]):
+    node, total = nodes[0], 3_000
+    start_unaccepted(node, total)
+    eventually(lambda: get(node, "attention")["total"] == total + 1, within=60, every=0.2, what="all instances")
+    job = json.loads(succeeds(node, "batch create --op terminate -q attention:no-worker=ordr --yes -o json"))
+    wait_for_a_change(node)
+    job = crash_during(job, nodes)
     assert (job["state"], listed(node, "status:pending")) == ("completed", ["other"])
     assert job["done"] + job["skipped"] + job.get("unmatched", 0) == total, job
     assert job.get("interrupted", False) == (job["done"] < total), job
+
+
+def test_a_job_for_one_id_survives_a_crash_and_a_plan_does_not(node: Node):
+    start_unaccepted(node, 11)
+    plan = terminate(node, q="attention:no-worker", dryRun=True)
+    job = crash_during(terminate(node, q="id:order-1 attention:no-worker"), [node])
+    assert (job["state"], listed(node, "status:terminated")) == ("completed", ["order-1"])
+    for q in ("attention:no-worker", "-attention:no-worker", "id:order-2 attention:no-worker"):
+        with pytest.raises(HTTPError) as refused:
+            terminate(node, q=q, asOf=plan["asOf"])
+        assert (refused.value.code, "has a new leader" in refused.value.read().decode()) == (409, True), q
+
+
+def test_a_job_with_too_many_matches_to_count_fails_after_a_crash_instead_of_passing_them_over(node: Node):
+    start_unaccepted(node, 21_000)
+    job = terminate(node, q="attention:no-worker=ordr")
+    wait_for_a_change(node)
+    job = crash_during(job, [node])
+    assert (job["state"], job.get("expected")) == ("failed", None), job
+    assert "has a new leader" in job["error"] and "repeat the action" in job["error"]
+    assert job.get("interrupted") or job["done"] == len(listed(node, "status:terminated")), job
 
 
 def test_why_follows_the_call_of_an_entity_that_no_worker_has(nodes: list[Node]):

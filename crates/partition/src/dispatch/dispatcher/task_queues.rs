@@ -43,6 +43,8 @@ pub(super) struct TaskQueues {
     /// Those among them that have changed since the last [`Dispatcher::sort`].
     touched: BTreeSet<HubId>,
     unsorted: Vec<Entry>,
+    /// How often the items of a hub were taken out of their queues to be sorted again.
+    resortings: u64,
     uncounted_leases: Vec<u64>,
     uncounted_instances: Vec<InstanceKey>,
     /// The leases of activities and batches that count, by number.

@@ -251,8 +251,16 @@ impl Dispatcher {
         }
     }
 
+    /// Returns how often items were sorted again; `None` while that keeps items out of the queues, of one hub or of any.
+    pub(crate) fn resortings(&self, hub: Option<HubId>) -> Option<u64> {
+        let mut hubs = self.task_queues.hubs.iter();
+        hubs.all(|(of, it)| it.resorting.is_empty() || hub.is_some_and(|hub| hub != *of))
+            .then_some(self.task_queues.resortings)
+    }
+
     /// Takes all items of a hub out of the queues, to sort them in slices.
     pub(super) fn begin_resorting(&mut self, hub: HubId) {
+        self.task_queues.resortings += 1;
         let limited = self.task_queues.hub_mut(hub).expect("it has definitions");
         let gated = limited
             .gate

@@ -1,0 +1,132 @@
+//! Searches for instances by their flags. A search waits until the leader knows all of them, so that it passes no instance over.
+
+use std::time::Duration;
+
+use longhaul_engine::query::TimePosition;
+use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
+use longhaul_engine::{InstanceKey, InstanceView};
+
+use super::PAGE_PAUSE;
+use super::survey::Survey;
+use crate::errors::ReadError;
+use crate::leader::Leader;
+use crate::partition::Partition;
+
+/// How often a search checks whether the leader knows all flags.
+const UNKNOWN_FLAGS_POLL: Duration = Duration::from_millis(100);
+
+/// A search reads up to this many flagged instances by their keys. With more, it walks the index and meets them often enough.
+const LISTED_MAX: usize = 2_000;
+
+/// Maximum number of instances that such a walk checks in a step, and its maximum number of steps for one page.
+const WALK: (usize, usize) = (512, 20);
+
+impl Partition {
+    /// Runs a search that selects instances by their flags.
+    pub(crate) async fn search_flagged(
+        &self,
+        wanted: InstanceSearch,
+        direction: Direction,
+        beyond: Option<TimePosition>,
+        limit: usize,
+    ) -> Result<SearchPage, ReadError> {
+        let mut page = SearchPage {
+            found: Vec::new(),
+            reached: beyond.clone(),
+        };
+        // If most instances match, the first and smallest step fills the page.
+        let length = |step: usize| (limit.clamp(1, WALK.0) << step).min(WALK.0);
+        let is_done = |page: &SearchPage| page.reached.is_none() || page.found.len() >= limit;
+        self.walk_flagged(&wanted, direction, length(0), &mut page)
+            .await?;
+        // Listing comes second, because it takes ten times as long as the first step to find that they are too many.
+        if !is_done(&page)
+            && let Some(keys) = self.list_flagged(&wanted).await?
+        {
+            return self
+                .read_local_snapshot(move |snapshot| {
+                    snapshot.search_among(&keys, &wanted, direction, beyond.as_ref(), limit)
+                })
+                .await;
+        }
+        for step in 1..WALK.1 {
+            if is_done(&page) {
+                break;
+            }
+            self.walk_flagged(&wanted, direction, length(step), &mut page)
+                .await?;
+        }
+        Ok(page.cut(wanted.order, limit))
+    }
+
+    /// Reads up to `length` further instances from the index, and adds the selected ones to the page.
+    async fn walk_flagged(
+        &self,
+        wanted: &InstanceSearch,
+        direction: Direction,
+        length: usize,
+        page: &mut SearchPage,
+    ) -> Result<(), ReadError> {
+        loop {
+            let (search, from) = (wanted.clone(), page.reached.clone());
+            let mut walked = self
+                .read_snapshot(move |snapshot| {
+                    snapshot.search(&search, direction, from.as_ref(), length)
+                })
+                .await?;
+            let selected = self.with_survey(wanted, |leader, survey| {
+                let is_selected = |view: &mut InstanceView| survey.selects(leader, view);
+                Vec::from_iter(walked.found.extract_if(.., is_selected))
+            })?;
+            if let Some(selected) = selected {
+                page.found.extend(selected);
+                page.reached = walked.reached;
+                return Ok(());
+            }
+            self.shared.survey_wanted.notify_one();
+            tokio::time::sleep(UNKNOWN_FLAGS_POLL).await;
+        }
+    }
+
+    /// Returns the selected instances; `None` if they are too many, or if a survey does not find all of them.
+    async fn list_flagged(
+        &self,
+        wanted: &InstanceSearch,
+    ) -> Result<Option<Vec<InstanceKey>>, ReadError> {
+        let survey = self.with_survey(wanted, |_, survey| survey)?;
+        let Some(mut survey) = survey.filter(Survey::selects_only_flagged) else {
+            return Ok(None);
+        };
+        let mut keys = Vec::new();
+        while keys.len() <= LISTED_MAX {
+            let read = self.shared.with_leader(|leader, _, _| {
+                let has_more = survey.read_page(leader, |key, _| keys.push(key));
+                Ok((has_more, survey.is_complete(leader)))
+            });
+            let (has_more, is_complete) = read.ok_or_else(|| self.not_leading())?;
+            if !has_more {
+                return Ok(is_complete.then_some(keys));
+            }
+            tokio::time::sleep(PAGE_PAUSE).await;
+        }
+        Ok(None)
+    }
+
+    /// Calls `read` with a new survey, under the partition's lock. Returns `None` while the leader does not know all flags.
+    fn with_survey<R>(
+        &self,
+        wanted: &InstanceSearch,
+        read: impl FnOnce(&Leader, Survey) -> R,
+    ) -> Result<Option<R>, ReadError> {
+        let read = self.shared.with_leader(|leader, tables, _| {
+            let survey =
+                self.shared
+                    .begin_survey(leader, tables, Some(wanted.hub), &wanted.attention)?;
+            Ok(match survey.is_outdated() {
+                true => Err(ReadError::Outdated),
+                false => Ok(survey.is_complete(leader).then(|| read(leader, survey))),
+            })
+        });
+        read.ok_or_else(|| self.not_leading())?
+    }
+}
