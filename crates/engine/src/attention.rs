@@ -93,7 +93,7 @@ impl Selector {
     }
 
     /// Returns `as_of` if this is a recheck of flags that a leader cannot know, because it was elected after that time. Such a
-    /// leader also selects the instances that have had no turn since then.
+    /// leader also selects the instances that have had no turn since then, unless it sees that their reason is gone.
     #[must_use]
     pub fn unknown_since(&self, elected_at: Timestamp) -> Option<Timestamp> {
         let is_in_memory = Reason::IN_MEMORY
@@ -104,14 +104,21 @@ impl Selector {
         })
     }
 
-    /// Returns whether a leader cannot tell which instances matched at `as_of`, because it was elected later and the caller does
-    /// not know them either.
+    /// Returns whether it may select a reason of which a new leader sees no sign. It does see that work has no worker.
     #[must_use]
-    pub fn is_outdated(&self, elected_at: Timestamp) -> bool {
-        let mut listed = self.terms.iter().flat_map(|term| &term.any_of);
-        !self.is_recheck
-            && self.as_of.is_some_and(|as_of| as_of < elected_at)
-            && listed.any(|(reason, _)| Reason::IN_MEMORY.contains(reason))
+    pub fn may_admit_forgotten(&self) -> bool {
+        let mut reasons = Reason::IN_MEMORY.into_iter();
+        reasons.any(|it| it != Reason::NoWorker && self.may_admit(it, None))
+    }
+
+    /// Returns whether a leader cannot tell which instances matched at `as_of`: it was elected later and the caller does not know
+    /// them either, or a pause has begun or ended since, which hides or shows work without a worker.
+    #[must_use]
+    pub fn is_outdated(&self, elected_at: Timestamp, pauses_changed_at: Option<Timestamp>) -> bool {
+        let is_later = |at| self.as_of.is_some_and(|as_of| as_of < at);
+        let lists = |reason| self.terms.iter().any(|term| term.lists(reason, None));
+        (is_later(elected_at) && !self.is_recheck && Reason::IN_MEMORY.into_iter().any(lists))
+            || (pauses_changed_at.is_some_and(is_later) && lists(Reason::NoWorker))
     }
 
     /// Returns false if it selects no instance with this reason and name; `None` stands for any name.
@@ -275,7 +282,7 @@ mod tests {
             assert_eq!(
                 (
                     selector.unknown_since(at(elected_at)),
-                    selector.is_outdated(at(elected_at))
+                    selector.is_outdated(at(elected_at), None)
                 ),
                 expected,
                 "{selector:?}"

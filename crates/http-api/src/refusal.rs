@@ -132,9 +132,10 @@ impl From<ReadError> for Refusal {
             ),
             ReadError::Outdated => Self::new(
                 ErrorCode::FailedPrecondition,
-                "a partition has a new leader, which does not know which instances needed attention when they were selected",
+                "it is no longer known which instances needed attention when they were selected, because a partition has a new \
+                 leader or was split, or work was paused or resumed",
             )
-            .hint("list them again and repeat the action; they may need their waiting time again to be listed"),
+            .hint("repeat the action once they are listed again, which can take attention.waiting_after or attention.hanging_after"),
             ReadError::Fault(why) => Self::new(ErrorCode::Internal, why),
         }
     }

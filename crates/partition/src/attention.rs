@@ -12,11 +12,13 @@ mod search;
 mod signs;
 mod survey;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::attention::{Flag, Reason, Selector, Summary};
 use longhaul_engine::{InstanceKey, TableFault, Tables};
+use longhaul_limiter::HubQueues;
 use longhaul_types::{HubId, Timestamp};
 use tokio::time::Instant;
 
@@ -26,6 +28,7 @@ use crate::core::Shared;
 use crate::errors::ReadError;
 use crate::leader::Leader;
 use crate::partition::Partition;
+use crate::task_queues::Definitions;
 
 /// Pause between two pages.
 const PAGE_PAUSE: Duration = Duration::from_millis(1);
@@ -81,6 +84,8 @@ impl Patience {
 #[derive(Debug)]
 pub(crate) struct Surveys {
     led_since: Instant,
+    /// When the leader has last learned that a pause in a hub has begun or ended.
+    pauses_changed: BTreeMap<HubId, Instant>,
     /// Whether the histories from before this leadership have been examined.
     has_examined: bool,
     /// The survey in progress, its result so far, and for how long it has held the lock.
@@ -99,6 +104,7 @@ impl Default for Surveys {
     fn default() -> Self {
         Self {
             led_since: Instant::now(),
+            pauses_changed: BTreeMap::new(),
             has_examined: false,
             running: None,
             last: None,
@@ -107,6 +113,27 @@ impl Default for Surveys {
 }
 
 impl Surveys {
+    /// Follows a change of the task queues, after which the last result is not used again.
+    pub(crate) fn follow_task_queues(&mut self, old: &Definitions, new: &Definitions) {
+        let pauses = |of: &Arc<HubQueues>| {
+            let paused = of.all().filter(|it| it.definition.pause.is_some());
+            (
+                of.pause().is_some(),
+                Vec::from_iter(paused.map(|it| it.name.clone())),
+            )
+        };
+        for (hub, queues) in new {
+            if old.get(hub).map(pauses).unwrap_or_default() != pauses(queues) {
+                self.pauses_changed.insert(*hub, Instant::now());
+            }
+        }
+        self.last = None;
+    }
+
+    fn elected_at(&self, now: Timestamp) -> Timestamp {
+        now - self.led_since.elapsed()
+    }
+
     fn knows_workers(&self) -> bool {
         self.led_since.elapsed() >= WORKERS_UNKNOWN
     }
@@ -139,7 +166,7 @@ impl Leader {
     /// instances of one hub, or of any, may lack their flags: after the election, and after a change of the task queues.
     fn generation_of_flags(&self, hub: Option<HubId>) -> Option<(u64, u64)> {
         let resortings = self.dispatcher.resortings(hub)?;
-        (self.surveys.has_examined && self.surveys.knows_workers())
+        (self.surveys.has_examined && self.surveys.knows_workers() && !self.is_withholding())
             .then_some((self.term, resortings))
     }
 }
@@ -161,9 +188,19 @@ impl Shared {
         let lacks_workers_for =
             |hub, kind, class: &_| streams.as_ref()?.lacks_native_for(hub, kind, class);
         let now = self.now();
-        let stuck = leader
-            .dispatcher
-            .stuck_work(now, patience, lacks_workers_for);
+        // The instances of such a recheck have waited long enough under an earlier leader.
+        let waiting = match selector.unknown_since(leader.surveys.elected_at(now.real())) {
+            Some(_) => Duration::ZERO,
+            None => patience.waiting,
+        };
+        let stuck = leader.dispatcher.stuck_work(
+            now,
+            Patience {
+                waiting,
+                ..patience
+            },
+            lacks_workers_for,
+        );
         Ok(Survey::new(
             leader,
             stuck,

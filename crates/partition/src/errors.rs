@@ -56,7 +56,7 @@ pub enum ReadError {
     /// This replica cannot read at the moment. The caller may try again.
     #[error("cannot be read now: {0}")]
     Unavailable(&'static str),
-    /// The read asks for what only an earlier leader knew. Retries cannot succeed.
+    /// The read asks about a time that the leader cannot judge any more. Retries cannot succeed.
     #[error("{OUTDATED}")]
     Outdated,
     /// Storage is broken. The node is about to stop.
@@ -64,7 +64,7 @@ pub enum ReadError {
     Fault(#[from] TableFault),
 }
 
-const OUTDATED: &str = "the partition has got a new leader since then";
+const OUTDATED: &str = "the partition's state at that time is no longer known";
 
 impl From<ReadError> for ProposeError {
     fn from(error: ReadError) -> Self {

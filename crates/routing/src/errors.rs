@@ -48,7 +48,7 @@ pub enum ReadError {
     /// Retries cannot succeed, because a majority of the partition's replicas has lost its data.
     #[error("{LOST}")]
     Lost,
-    /// Retries cannot succeed, because the read asks for what only an earlier leader knew.
+    /// Retries cannot succeed, because the read asks about a time that the leader cannot judge any more.
     #[error("{OUTDATED}")]
     Outdated,
     /// The storage of the leader's node is broken, and that node is about to stop.
@@ -58,7 +58,7 @@ pub enum ReadError {
 
 const LOST: &str = "the partition of this instance has lost the data of a majority of its replicas";
 
-pub(crate) const OUTDATED: &str = "a partition has got a new leader since then";
+pub(crate) const OUTDATED: &str = "the partition's state at that time is no longer known";
 
 pub(crate) const BEING_SPLIT: &str = "the partition is being split";
 
@@ -90,7 +90,7 @@ pub(crate) enum Failure {
     Unknown(Cow<'static, str>),
     /// Retries cannot succeed, because the partition can never have a leader again.
     Lost,
-    /// Retries cannot succeed, because a read asks for what only an earlier leader knew.
+    /// Retries cannot succeed, because a read asks about a time that the leader cannot judge any more.
     Outdated,
     /// Retries cannot succeed, because storage or a message between nodes is broken.
     Fault(Cow<'static, str>),

@@ -122,7 +122,7 @@ impl Partition {
             let survey =
                 self.shared
                     .begin_survey(leader, tables, Some(wanted.hub), &wanted.attention)?;
-            Ok(match survey.is_outdated() {
+            Ok(match survey.is_outdated(leader) {
                 true => Err(ReadError::Outdated),
                 false => Ok(survey.is_complete(leader).then(|| read(leader, survey))),
             })

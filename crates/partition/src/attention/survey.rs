@@ -45,7 +45,7 @@ impl Survey {
             .any(|it| selector.may_admit(it, None));
         Self {
             generation: leader.generation_of_flags(hub),
-            elected_at: now - leader.surveys.led_since.elapsed(),
+            elected_at: leader.surveys.elected_at(now),
             sources: stuck.sources(hub, selector),
             signs: has_signs.then_some(None),
             stuck,
@@ -63,8 +63,12 @@ impl Survey {
     }
 
     /// Returns [`Selector::is_outdated`] for this leader.
-    pub(super) fn is_outdated(&self) -> bool {
-        self.selector.is_outdated(self.elected_at)
+    pub(super) fn is_outdated(&self, leader: &Leader) -> bool {
+        let changed = self
+            .hub
+            .and_then(|hub| leader.surveys.pauses_changed.get(&hub));
+        self.selector
+            .is_outdated(self.elected_at, changed.map(|it| self.now - it.elapsed()))
     }
 
     /// Returns whether the pages have all instances that it [selects](Self::selects).
@@ -75,9 +79,13 @@ impl Survey {
     /// Returns whether the selector selects an instance.
     pub(super) fn selects(&self, leader: &Leader, view: &InstanceView) -> bool {
         let unknown_since = self.selector.unknown_since(self.elected_at);
+        let may_still_match = || {
+            let early = leader.dispatcher.flag_of(&self.stuck, &view.key);
+            self.selector.may_admit_forgotten() || self.selector.admits(early.as_ref())
+        };
         self.selector
             .admits(self.flag_of(leader, &view.key).as_ref())
-            || unknown_since.is_some_and(|it| view.updated_at <= it)
+            || unknown_since.is_some_and(|it| view.updated_at <= it && may_still_match())
     }
 
     /// Returns why an instance needs attention. Reads no records.

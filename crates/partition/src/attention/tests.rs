@@ -5,7 +5,7 @@ use std::ops::Range;
 use futures::future::join_all;
 use longhaul_engine::attention::Term;
 use longhaul_engine::search::{Direction, InstanceSearch};
-use longhaul_limiter::{Change, Definition};
+use longhaul_limiter::{Change, Definition, Pause};
 
 use super::*;
 use crate::Config;
@@ -48,13 +48,21 @@ async fn list(node: &Node, selector: Selector) -> Result<usize, ReadError> {
 async fn add_task_queue(node: &Node, after: u64) {
     // tidy: the clock is paused
     tokio::time::sleep(Duration::from_millis(after)).await;
+    let name = format!("queue-{}", node.partitions.task_queues().of(HUB).revision());
+    let queues = [(name.into(), Some(Definition::default()))].into();
+    change_task_queues(
+        node,
+        Change {
+            queues,
+            pause: None,
+        },
+    )
+    .await;
+}
+
+async fn change_task_queues(node: &Node, change: Change) {
     let task_queues = node.partitions.task_queues();
-    let old = task_queues.of(HUB);
-    let name = format!("queue-{}", old.revision());
-    let new = Arc::new(old.changed(Change {
-        queues: [(name.into(), Some(Definition::default()))].into(),
-        pause: None,
-    }));
+    let new = Arc::new(task_queues.of(HUB).changed(change));
     task_queues.define([(HUB, new.clone())].into());
     let partition = node.partition();
     partition
@@ -104,6 +112,53 @@ async fn a_search_for_the_flags_before_the_election_is_refused_unless_it_is_a_re
         Err(ReadError::Outdated)
     ));
     assert!(matches!(list(&node, earlier(true)).await, Ok(0)));
+}
+
+/// Returns the selector of a job that has counted its instances a second ago.
+async fn recheck(node: &Node) -> Selector {
+    let as_of = Some(node.partition().shared.now().real());
+    tokio::time::advance(Duration::from_secs(1)).await;
+    Selector {
+        as_of,
+        is_recheck: true,
+        terms: Vec::new(),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_keeps_a_counted_instance_only_until_its_worker_is_back() {
+    let node = Node::start(Config::default()).await;
+    node.create("order").await;
+    tokio::time::advance(Duration::from_secs(1)).await;
+    let counted = recheck(&node).await;
+    node.partition().shared.with_leader(|leader, _, _| {
+        leader.surveys = Surveys::default();
+        Ok(())
+    });
+    assert!(matches!(list(&node, counted.clone()).await, Ok(1)));
+    let _worker = node.stream(1);
+    assert!(matches!(list(&node, counted).await, Ok(0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_and_its_end_outdate_a_selection_and_a_new_task_queue_does_not() {
+    let node = Node::start(Config::default()).await;
+    start_unaccepted(&node, 0..1).await;
+    for (pause, listed) in [(Some(Pause::default()), 1), (None, 0)] {
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let counted = recheck(&node).await;
+        add_task_queue(&node, 0).await;
+        assert_eq!(list(&node, counted.clone()).await.expect("listed"), listed);
+        let change = Change {
+            queues: BTreeMap::new(),
+            pause: Some(pause),
+        };
+        change_task_queues(&node, change).await;
+        assert!(matches!(
+            list(&node, counted).await,
+            Err(ReadError::Outdated)
+        ));
+    }
 }
 
 #[tokio::test(start_paused = true)]
