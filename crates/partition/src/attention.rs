@@ -88,6 +88,8 @@ pub(crate) struct Surveys {
     pauses_changed: BTreeMap<HubId, Instant>,
     /// Whether the histories from before this leadership have been examined.
     has_examined: bool,
+    /// Whether [`WORKERS_UNKNOWN`] had passed when the last survey began.
+    knows_workers: bool,
     /// The survey in progress, its result so far, and for how long it has held the lock.
     running: Option<(Survey, Summary, Duration)>,
     last: Option<Surveyed>,
@@ -106,6 +108,7 @@ impl Default for Surveys {
             led_since: Instant::now(),
             pauses_changed: BTreeMap::new(),
             has_examined: false,
+            knows_workers: false,
             running: None,
             last: None,
         }
@@ -132,10 +135,6 @@ impl Surveys {
 
     fn elected_at(&self, now: Timestamp) -> Timestamp {
         now - self.led_since.elapsed()
-    }
-
-    fn knows_workers(&self) -> bool {
-        self.led_since.elapsed() >= WORKERS_UNKNOWN
     }
 
     /// Returns the last result if it has not expired, or is newer than the request.
@@ -166,7 +165,7 @@ impl Leader {
     /// instances of one hub, or of any, may lack their flags: after the election, and after a change of the task queues.
     fn generation_of_flags(&self, hub: Option<HubId>) -> Option<(u64, u64)> {
         let resortings = self.dispatcher.resortings(hub)?;
-        (self.surveys.has_examined && self.surveys.knows_workers() && !self.is_withholding())
+        (self.surveys.has_examined && self.surveys.knows_workers && !self.is_withholding())
             .then_some((self.term, resortings))
     }
 }
@@ -183,7 +182,8 @@ impl Shared {
         let patience = self.config.patience;
         leader.signs.examine_page(tables, patience)?;
         leader.surveys.has_examined |= !leader.is_reading() && leader.signs.are_examined();
-        let knows_workers = leader.surveys.knows_workers();
+        let knows_workers = leader.surveys.led_since.elapsed() >= WORKERS_UNKNOWN;
+        leader.surveys.knows_workers = knows_workers;
         let streams = self.worker_streams.upgrade().filter(|_| knows_workers);
         let lacks_workers_for =
             |hub, kind, class: &_| streams.as_ref()?.lacks_native_for(hub, kind, class);
