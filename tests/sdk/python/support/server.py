@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import shlex
@@ -136,6 +137,14 @@ class Server:
             [str(binary()), *shlex.split(line)[1:], *target], stdin=subprocess.DEVNULL, capture_output=True, text=True,
             timeout=120, check=False)
 
+    def partitions(self) -> list[dict]:
+        return json.loads(self.cli("longhaul partition list --output json").stdout)
+
+    def has_placed(self, count: int) -> bool:
+        """Returns whether the cluster has this many partitions, each on the nodes where it belongs."""
+        listed = self.partitions()
+        return len(listed) == count and all(sorted(it["voters"]) == sorted(it["wanted"]) for it in listed)
+
     def is_running(self) -> bool:
         return self._process is not None and self._process.poll() is None
 
@@ -200,6 +209,11 @@ grpc = "127.0.0.1:{self.port}"
 dashboard = "127.0.0.1:{self.dashboard_port}"
 metrics = "off"
 """, encoding="utf-8")
+
+    def advertise(self) -> None:
+        """Lets this node join a cluster whose configuration does not list it."""
+        address = f"127.0.0.1:{self.peer_port}"
+        self.environment |= {"LONGHAUL_CLUSTER__ADVERTISE": address, "LONGHAUL_LISTEN__PEERS": address}
 
     @property
     def _configuration(self) -> Path:
