@@ -83,8 +83,10 @@ impl Partition {
                 page.reached = walked.reached;
                 return Ok(());
             }
-            self.shared.survey_wanted.notify_one();
-            tokio::time::sleep(UNKNOWN_FLAGS_POLL).await;
+            while self.with_survey(wanted, |_, _| ())?.is_none() {
+                self.shared.survey_wanted.notify_one();
+                tokio::time::sleep(UNKNOWN_FLAGS_POLL).await;
+            }
         }
     }
 
