@@ -54,7 +54,7 @@ def _check_data(directory: Path, description: dict, *, split: bool = False) -> N
     server = Server(directory, nodes=description["nodes"], environment={"LONGHAUL_RETENTION__DEFAULT_AFTER": "never"})
     try:
         server.start()
-        listed = json.loads(server.cli("longhaul partition list --output json").stdout) if split else []
+        listed = server.partitions() if split else []
         for line in (f"longhaul partition split {partition['id']}" for partition in listed):
             # It is refused until the upgrade is over and all replicas are up.
             eventually(lambda line=line: server.cli(line).returncode == 0, what=line)
