@@ -116,7 +116,7 @@ impl Default for Surveys {
 }
 
 impl Surveys {
-    /// Follows a change of the task queues, after which the last result is not used again.
+    /// Follows a change of the task queues, after which neither the last result nor the running survey is used.
     pub(crate) fn follow_task_queues(&mut self, old: &Definitions, new: &Definitions) {
         let pauses = |of: &Arc<HubQueues>| {
             let paused = of.all().filter(|it| it.definition.pause.is_some());
@@ -130,7 +130,7 @@ impl Surveys {
                 self.pauses_changed.insert(*hub, Instant::now());
             }
         }
-        self.last = None;
+        (self.last, self.running) = (None, None);
     }
 
     fn elected_at(&self, now: Timestamp) -> Timestamp {

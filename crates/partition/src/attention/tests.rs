@@ -162,6 +162,23 @@ async fn a_pause_and_its_end_outdate_a_selection_and_a_new_task_queue_does_not()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_count_begins_again_when_its_task_hub_is_paused() {
+    let node = Node::start(Config::default()).await;
+    start_unaccepted(&node, 0..3_000).await;
+    let pause = async {
+        // tidy: the clock is paused
+        tokio::time::sleep(PAGE_PAUSE).await;
+        let change = Change {
+            queues: BTreeMap::new(),
+            pause: Some(Some(Pause::default())),
+        };
+        change_task_queues(&node, change).await;
+    };
+    let ((total, _), ()) = tokio::join!(count(&node), pause);
+    assert_eq!(total, 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_count_of_many_pages_is_current_after_a_pause() {
     let node = Node::start(Config::default()).await;
     start_unaccepted(&node, 0..3_000).await;
