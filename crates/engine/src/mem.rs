@@ -118,6 +118,10 @@ impl Tables for MemTables {
         Ok(keys)
     }
 
+    fn read_bytes(&self) -> u64 {
+        0
+    }
+
     fn put_history(
         &mut self,
         key: &InstanceKey,

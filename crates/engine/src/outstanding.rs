@@ -12,6 +12,7 @@ use crate::instance::{Activity, Timer};
 use crate::key::InstanceKey;
 use crate::lists::map;
 use crate::now::Now;
+use crate::read_budget::ReadBudget;
 use crate::tables::{TableFault, Tables};
 
 /// A page of outstanding work.
@@ -25,8 +26,8 @@ pub struct Page {
     pub next: Option<InstanceKey>,
 }
 
-/// Derives the outstanding work of up to `limit` active instances and entities after `after`. The last page also has
-/// the outboxes.
+/// Derives the outstanding work of up to `limit` active instances and entities after `after`, and of fewer if they exceed a
+/// [`ReadBudget`]. The last page also has the outboxes.
 ///
 /// # Errors
 /// [`TableFault`] if the state cannot be read.
@@ -37,18 +38,37 @@ pub fn outstanding(
     now: impl Into<Now>,
 ) -> Result<Page, TableFault> {
     let now = now.into();
-    let keys = tables.active(after, limit)?;
-    let mut page = Page::default();
-    for key in &keys {
-        outstanding_of(tables, key, now, &mut page.effects)?;
+    let mut effects = Vec::new();
+    let (keys, next) = read_active(tables, after, limit, |tables, key| {
+        outstanding_of(tables, key, now, &mut effects)
+    })?;
+    if next.is_none() {
+        effects.extend(outstanding_messages(tables)?);
     }
-    if keys.len() == limit {
-        page.next = keys.last().cloned();
-    } else {
-        page.effects.extend(outstanding_messages(tables)?);
-    }
-    page.keys = keys;
-    Ok(page)
+    Ok(Page {
+        effects,
+        keys,
+        next,
+    })
+}
+
+/// Calls `read` for up to `limit` active instances and entities after `after`, within a [`ReadBudget`]. Returns their keys, and
+/// the key after which further ones may follow.
+///
+/// # Errors
+/// [`TableFault`] if the state cannot be read.
+pub fn read_active(
+    tables: &mut dyn Tables,
+    after: Option<&InstanceKey>,
+    limit: usize,
+    read: impl FnMut(&mut dyn Tables, &InstanceKey) -> Result<(), TableFault>,
+) -> Result<(Vec<InstanceKey>, Option<InstanceKey>), TableFault> {
+    let mut keys = tables.active(after, limit)?;
+    let count = ReadBudget::read_some(tables, &keys, read)?;
+    let has_more = count < keys.len() || count == limit;
+    keys.truncate(count);
+    let next = keys.last().filter(|_| has_more).cloned();
+    Ok((keys, next))
 }
 
 /// Adds the outstanding work of one instance or entity to `effects`.

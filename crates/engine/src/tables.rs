@@ -144,6 +144,9 @@ pub trait Tables {
         limit: usize,
     ) -> Result<Vec<InstanceKey>, TableFault>;
 
+    /// Returns how many bytes of records, lists and histories were read from storage so far: see [`crate::ReadBudget`].
+    fn read_bytes(&self) -> u64;
+
     /// Stores a sealed run of history; `number` counts from 0 within the execution.
     fn put_history(
         &mut self,

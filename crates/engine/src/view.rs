@@ -56,12 +56,15 @@ impl InstanceView {
         payloads.into_iter().flatten().map(|it| it.len()).sum()
     }
 
-    /// Returns the view without input and output, for lists of instances.
+    /// Returns the view without input and output, for lists of instances. Copies the other payloads, because they are slices that
+    /// would keep the whole record in memory.
     #[must_use]
     pub fn in_short(self) -> Self {
         Self {
             input: None,
             output: None,
+            failure: self.failure.as_deref().map(Bytes::copy_from_slice),
+            custom_status: self.custom_status.as_deref().map(Bytes::copy_from_slice),
             ..self
         }
     }

@@ -20,7 +20,7 @@ pub struct Config {
     pub entry_bytes_max: usize,
     /// Size of the waiting commands above which new work is refused, in bytes.
     pub queue_bytes_max: usize,
-    /// Number of active instances that a new leader reads at a time.
+    /// Maximum number of active instances that a new leader reads at a time; it reads fewer if they are large.
     pub rebuild_page: usize,
     /// Size of the changes in memory above which they are written before the next entry is applied, in bytes, until
     /// [`crate::Partition::limit_memory`] sets another one.

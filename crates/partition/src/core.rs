@@ -152,13 +152,20 @@ impl Shared {
         )?;
         let leader = core.leader.insert(leader);
         leader.define(self.task_queues.all(), notifications);
-        leader.read_page(
-            &mut core.tables,
-            self.config.rebuild_page,
-            self.now(),
-            notifications,
-        )?;
+        self.read_page(leader, &mut core.tables, notifications)?;
         leader.sort(&mut core.tables, notifications)
+    }
+
+    /// Lets a new leader read the next page of its work, and counts the instances by name while their records are in memory.
+    pub(crate) fn read_page(
+        &self,
+        leader: &mut Leader,
+        tables: &mut PartitionTables,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        let after = leader.last_read().cloned();
+        let keys = leader.read_page(tables, self.config.rebuild_page, self.now(), notifications)?;
+        tables.count_running(after.as_ref(), &keys, !leader.is_reading())
     }
 
     /// Uses other rows from now on. Returns the earlier tables, which should be dropped without the lock.

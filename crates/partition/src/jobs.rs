@@ -183,9 +183,9 @@ async fn take_over(partition: &Partition) {
 async fn read_pages(shared: &Shared) {
     loop {
         tokio::time::sleep(PAGE_PAUSE).await;
-        let (limit, now) = (shared.config.rebuild_page, shared.now());
         let has_more = shared.with_leader(|leader, tables, notifications| {
-            leader.read_page(tables, limit, now, notifications)
+            shared.read_page(leader, tables, notifications)?;
+            Ok(leader.is_reading())
         });
         if has_more != Some(true) {
             return;

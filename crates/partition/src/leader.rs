@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
+use longhaul_engine::read_budget::load_record;
 use longhaul_engine::{
-    Command, Effect, Entity, FeatureLevel, InstanceKey, InstanceView, Now, Reply, TableFault,
-    Tables, dispatch,
+    Command, Effect, Entity, FeatureLevel, InstanceKey, InstanceView, Now, ReadBudget, Reply,
+    TableFault, Tables, dispatch,
 };
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
@@ -402,8 +403,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Takes the alarms that are due. Carries out those that need no command, and returns the others. `level` is the one
-    /// that all nodes support.
+    /// Takes up to `limit` alarms that are due, and fewer if their records exceed a [`ReadBudget`]. Carries out those that need
+    /// no command, and returns the others. `level` is the one that all nodes support.
     pub(crate) fn take_due(
         &mut self,
         tables: &mut dyn Tables,
@@ -413,8 +414,15 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<Due, TableFault> {
         self.time_is(tables, now, notifications)?;
-        let mut due = Due::default();
-        for alarm in self.timers.take_due(now, limit) {
+        let (mut due, budget) = (Due::default(), ReadBudget::begin(tables));
+        for _ in 0..limit {
+            if budget.is_spent(tables) {
+                break;
+            }
+            let Some(alarm) = self.timers.take_next_due(now) else {
+                break;
+            };
+            load_record(tables, alarm.key())?;
             match alarm {
                 Alarm::Fire(timer, at) => due.timers.push((timer, at)),
                 Alarm::Release(operation) => due.operations.push(operation),

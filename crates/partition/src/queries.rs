@@ -9,15 +9,18 @@ use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::history::Frames;
 use longhaul_engine::history::read::{Stored, read};
 use longhaul_engine::query::{EndedFilter, EntityQuery, EntityView, InstanceFilter, TimePosition};
+use longhaul_engine::read_budget::load_record;
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
-use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Status, TableFault, Tables};
+use longhaul_engine::{
+    Command, InstanceKey, InstanceView, ReadBudget, Reply, Status, TableFault, Tables,
+};
 use longhaul_storage::QuerySnapshot;
 use longhaul_types::{HubId, InstanceId};
 
 use crate::errors::{ProposeError, ReadError};
 use crate::partition::Partition;
 
-/// Number of instances that one command deletes. It is so small that other commands hardly wait.
+/// Maximum number of instances that one command deletes. It is so small that other commands hardly wait.
 const PURGE_TARGETS_MAX: usize = 128;
 
 impl Partition {
@@ -171,8 +174,13 @@ impl Partition {
             if found.is_empty() {
                 break;
             }
-            let targets = found.into_iter().map(|position| PurgeTarget {
-                key: InstanceKey::new(filter.hub, position.id),
+            let keys = found
+                .iter()
+                .map(|it| InstanceKey::new(filter.hub, it.id.clone()));
+            let keys = self.first_to_delete(keys.collect())?;
+            let targets = keys.into_iter().zip(found);
+            let targets = targets.map(|(key, position)| PurgeTarget {
+                key,
                 completed_at: Some(position.at),
             });
             let purge = Command::Purge {
@@ -209,8 +217,18 @@ impl Partition {
             if keys.is_empty() {
                 return self.forget_blobs(hub).await;
             }
+            let keys = self.first_to_delete(keys)?;
             self.propose(Command::Remove { keys }).await?;
         }
+    }
+
+    /// Returns those of the keys that one command deletes. Deleting reads their records, so they must fit a [`ReadBudget`].
+    fn first_to_delete(&self, mut keys: Vec<InstanceKey>) -> Result<Vec<InstanceKey>, ReadError> {
+        let count = self
+            .shared
+            .with_leader(|_, tables, _| ReadBudget::read_some(tables, &keys, load_record));
+        keys.truncate(count.ok_or_else(|| self.not_leading())?);
+        Ok(keys)
     }
 
     pub(crate) async fn read_snapshot<T: Send + 'static>(

@@ -37,6 +37,19 @@ pub(crate) enum Alarm {
     Terminate(InstanceKey),
 }
 
+impl Alarm {
+    /// Returns its instance or entity.
+    pub(crate) fn key(&self) -> &InstanceKey {
+        match self {
+            Self::Fire(DueTimer { key, .. }, _)
+            | Self::Release(DueOperation { key, .. })
+            | Self::Start(key)
+            | Self::Expire(key)
+            | Self::Terminate(key) => key,
+        }
+    }
+}
+
 /// The time by which an alarm is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum By {
@@ -102,18 +115,19 @@ impl Timers {
         (first.key().0 <= Instant::now()).then(|| first.remove())
     }
 
+    /// Takes the next alarm that is due at `now`.
+    pub(crate) fn take_next_due(&mut self, now: Now) -> Option<Alarm> {
+        let by_time = [(&mut self.due, now.at), (&mut self.planned, now.real())];
+        by_time.into_iter().find_map(|(alarms, now)| {
+            let first = alarms.first_entry()?;
+            (first.key().0 <= now).then(|| first.remove())
+        })
+    }
+
     /// Takes up to `limit` alarms that are due at `now`.
+    #[cfg(test)]
     pub(crate) fn take_due(&mut self, now: Now, limit: usize) -> Vec<Alarm> {
-        let mut taken = Vec::new();
-        for (alarms, now) in [(&mut self.due, now.at), (&mut self.planned, now.real())] {
-            while taken.len() < limit {
-                match alarms.first_entry() {
-                    Some(first) if first.key().0 <= now => taken.push(first.remove()),
-                    _ => break,
-                }
-            }
-        }
-        taken
+        Vec::from_iter(std::iter::from_fn(|| self.take_next_due(now)).take(limit))
     }
 }
 

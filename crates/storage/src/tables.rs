@@ -69,6 +69,8 @@ pub struct PartitionTables {
     outbox: Outbox,
     /// See [`PartitionTables::removed_bytes`].
     removed_bytes: u64,
+    /// The bytes of records that were read from rows. Lists and histories count their own.
+    read_bytes: u64,
     /// Whether there is anything to freeze.
     changed: bool,
     /// Whether there is a frozen checkpoint that is not completed.
@@ -143,6 +145,7 @@ impl PartitionTables {
             runs: Runs::default(),
             lists: Lists::default(),
             removed_bytes: 0,
+            read_bytes: 0,
             outbox: Outbox::open(&*rows, &row.state)?,
             rows,
             changes: ChangeLog::default(),
@@ -258,6 +261,7 @@ impl PartitionTables {
             self.absent = Some(key.clone());
             return Ok(None);
         };
+        self.read_bytes += record.len() as u64;
         let decoded = Record::decode(key, record.clone())?;
         Ok(Some(self.residents.load(key.clone(), record, decoded)))
     }
@@ -379,9 +383,11 @@ impl Tables for PartitionTables {
         after: Option<&InstanceKey>,
         limit: usize,
     ) -> Result<Vec<InstanceKey>, TableFault> {
-        let page = active::page(&*self.rows, &mut self.residents, after, limit)?;
-        self.count_page(after, &page, page.len() < limit)?;
-        Ok(page)
+        active::page(&*self.rows, &mut self.residents, after, limit)
+    }
+
+    fn read_bytes(&self) -> u64 {
+        self.read_bytes + self.lists.read_bytes + self.runs.read_bytes
     }
 
     fn put_history(

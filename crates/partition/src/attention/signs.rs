@@ -8,7 +8,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use bytes::Bytes;
 use longhaul_engine::attention::{Flag, Reason};
 use longhaul_engine::history::progress::{Progress, shows_setback};
-use longhaul_engine::{Dialect, Instance, InstanceKey, Status, TableFault, Tables};
+use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, Status, TableFault, Tables};
 
 use super::Patience;
 
@@ -86,11 +86,11 @@ impl Signs {
         tables: &mut dyn Tables,
         patience: Patience,
     ) -> Result<bool, TableFault> {
-        let mut bytes = 0;
+        let (mut bytes, budget) = (0, ReadBudget::begin(tables));
         if self.next_marked().is_none() {
             self.begin_round();
         }
-        while bytes < PAGE_BYTES {
+        while bytes < PAGE_BYTES && !budget.is_spent(tables) {
             self.examined = self.next_marked();
             let Some(key) = self.examined.clone() else {
                 return Ok(false);

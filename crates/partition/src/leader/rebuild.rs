@@ -65,16 +65,17 @@ impl Leader {
         Ok(leader)
     }
 
-    /// Offers the work and arms the timers of the next `limit` active instances and entities. Returns whether there are more.
+    /// Offers the work and arms the timers of the next active instances and entities: at most `limit`, and fewer if they are
+    /// large. Returns their keys.
     pub(crate) fn read_page(
         &mut self,
         tables: &mut dyn Tables,
         limit: usize,
         now: Now,
         notifications: &mut Notifications,
-    ) -> Result<bool, TableFault> {
+    ) -> Result<Vec<InstanceKey>, TableFault> {
         let Some(unread) = self.unread.take() else {
-            return Ok(false);
+            return Ok(Vec::new());
         };
         self.dispatcher.time_is(now.at);
         let page = outstanding(tables, unread.after.as_ref(), limit, now)?;
@@ -86,7 +87,12 @@ impl Leader {
         for key in page.keys.iter().filter(|key| !key.id.is_entity()) {
             self.follow_instance(tables, key)?;
         }
-        Ok(self.is_reading())
+        Ok(page.keys)
+    }
+
+    /// Returns the key after which the next page begins; `None` before the first page and after the last one.
+    pub(crate) fn last_read(&self) -> Option<&InstanceKey> {
+        self.unread.as_ref()?.after.as_ref()
     }
 
     /// Returns whether some work from before this leadership is not known yet.

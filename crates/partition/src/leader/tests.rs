@@ -140,8 +140,9 @@ fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
 }
 
 fn read_page(leader: &mut Leader, tables: &mut MemTables, now: Now) -> bool {
-    let has_more = leader.read_page(tables, 2, now, &mut Notifications::default());
-    has_more.expect("readable")
+    let read = leader.read_page(tables, 2, now, &mut Notifications::default());
+    read.expect("readable");
+    leader.is_reading()
 }
 
 /// Applies a command, and lets the leader follow it.

@@ -3,6 +3,7 @@
 mod backlog;
 mod clocks;
 mod early_turns;
+mod large_records;
 
 use futures::{FutureExt, StreamExt};
 use longhaul_engine::turn::{Action, Decided};

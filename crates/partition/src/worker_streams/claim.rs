@@ -57,10 +57,15 @@ impl WorkerStreams {
                     let mut waits = stream.waits.lock();
                     waits.set_partition(partition.id(), kind, here.waited);
                     served.left_to_others |= here.left_to_others;
+                    served.has_spent_budget |= here.has_spent_budget;
                     served.waited = served.waited.max(here.waited);
                     waits.set_node(kind, served.waited);
                     here.has_deferred_backlog
                 });
+                // The next claim reads the rest, whose slots must not go to later items.
+                if served.has_spent_budget {
+                    return served;
+                }
             }
         }
         served

@@ -23,6 +23,8 @@ const SINGLE_REMOVALS_MAX: usize = 64;
 pub(super) struct Runs {
     current: RunChanges,
     frozen: Arc<RunChanges>,
+    /// The bytes that were read from rows.
+    pub(super) read_bytes: u64,
 }
 
 impl Runs {
@@ -45,7 +47,7 @@ impl Runs {
     }
 
     pub(super) fn get(
-        &self,
+        &mut self,
         rows: &dyn Rows,
         key: &InstanceKey,
         execution: &ExecutionId,
@@ -63,6 +65,7 @@ impl Runs {
             Some(run) => run.clone(),
             None => {
                 let record = rows.get(&key.encode())?;
+                self.read_bytes += record.as_ref().map_or(0, Bytes::len) as u64;
                 let run = record.map(records::decode_history_run).transpose();
                 run.map_err(|corrupt| fault(place(), corrupt))?
             }

@@ -36,6 +36,8 @@ enum Change {
 pub(super) struct Lists {
     current: ListChanges,
     frozen: Arc<ListChanges>,
+    /// The bytes that were read from rows.
+    pub(super) read_bytes: u64,
 }
 
 impl Change {
@@ -93,7 +95,7 @@ impl Lists {
     }
 
     pub(super) fn get(
-        &self,
+        &mut self,
         rows: &dyn Rows,
         key: &InstanceKey,
         list: List,
@@ -103,6 +105,7 @@ impl Lists {
             return Ok(layer.rows.get(&number).and_then(Change::row).cloned());
         }
         let record = rows.get(&keys::list::encode(key, list, number))?;
+        self.read_bytes += record.as_ref().map_or(0, Bytes::len) as u64;
         record
             .map(|record| decode(key, list, number, record))
             .transpose()
@@ -110,7 +113,7 @@ impl Lists {
 
     /// Returns up to `limit` rows after the number `after`: the first ones of each layer and of the written rows, merged.
     pub(super) fn page(
-        &self,
+        &mut self,
         rows: &dyn Rows,
         key: &InstanceKey,
         list: List,
@@ -140,11 +143,13 @@ impl Lists {
         let mut after = after.map(|number| keys::list::encode(key, list, number));
         let enough = found.len().saturating_add(limit);
         let mut has_more = !layers.clone().any(|layer| layer.is_cleared);
+        let mut read_bytes = 0;
         while has_more && found.len() < enough {
             let page = rows.scan(&prefix, after.as_deref(), limit)?;
             has_more = page.len() == limit;
             after = page.last().map(|(last, _)| last.to_vec());
             for (row_key, record) in page {
+                read_bytes += record.len() as u64;
                 let (.., number) =
                     keys::list::decode(&row_key).map_err(|corrupt| fault("list", corrupt))?;
                 if !layers.clone().any(|layer| layer.hides(number)) {
@@ -152,6 +157,8 @@ impl Lists {
                 }
             }
         }
+        drop(layers);
+        self.read_bytes += read_bytes;
         found.sort_unstable_by_key(|(number, _)| *number);
         found.truncate(limit);
         Ok(found)

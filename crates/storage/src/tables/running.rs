@@ -139,9 +139,12 @@ impl PartitionTables {
         running
     }
 
-    /// Counts the instances of a page of active keys that follows `after`, if the page continues the walk. Its caller is about
-    /// to read the same records.
-    pub(super) fn count_page(
+    /// Counts the instances of a page of active keys that follows `after`, if the page continues the walk. Its caller has just
+    /// read the same records.
+    ///
+    /// # Errors
+    /// [`TableFault`] if a record cannot be read.
+    pub fn count_running(
         &mut self,
         after: Option<&InstanceKey>,
         page: &[InstanceKey],

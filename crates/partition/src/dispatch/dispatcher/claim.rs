@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
-use longhaul_engine::{FeatureLevel, Now, TableFault, Tables};
+use longhaul_engine::{FeatureLevel, Now, ReadBudget, TableFault, Tables};
 use longhaul_limiter::Priority;
 use longhaul_types::Timestamp;
 
@@ -31,12 +31,14 @@ pub(crate) struct ClaimRequest<'a> {
 /// The outcome of a claim, beside its items.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Served {
-    /// Whether the stream has left items to other streams that it could have taken.
+    /// Whether the stream has left items that it could have taken, to other streams or for its next claim.
     pub(crate) left_to_others: bool,
     /// For how long the last item had waited for its turn; zero if there was none.
     pub(crate) waited: Duration,
     /// Whether it has ended because of [`Share::defers_backlog`].
     pub(crate) has_deferred_backlog: bool,
+    /// Whether it has ended because it has spent its [`ReadBudget`].
+    pub(crate) has_spent_budget: bool,
 }
 
 impl Waiting {
@@ -166,7 +168,12 @@ impl Dispatcher {
                 && (class.is_spoken_by(capabilities) || !has_native(class))
         };
         let (mut left, mut served) = (limit, Served::default());
+        let budget = ReadBudget::begin(tables);
         while left > 0 && !stream.is_stalled() {
+            if budget.is_spent(tables) {
+                (served.has_spent_budget, served.left_to_others) = (true, true);
+                return Ok(served);
+            }
             let taken = self
                 .take_permitted(request, takes)
                 .or_else(|| self.take_queued(request, takes, &mut served));

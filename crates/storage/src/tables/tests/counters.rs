@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use longhaul_engine::Status;
+use longhaul_engine::outstanding::read_active;
 use longhaul_engine::tables::{TableFault, Tables};
+use longhaul_engine::{InstanceKey, Status};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -28,8 +29,10 @@ enum Counting {
     Compare,
     /// Writes everything as a release does that knows no counts, and opens the rows again.
     EarlierRelease,
-    /// Reads a page of active keys after a key, as a new leader does.
-    Walk(Option<u8>, usize),
+    /// Reads the next page of active keys, as a new leader does.
+    Walk(usize),
+    /// Begins that walk again, as the leader of a later term does.
+    Elect,
     /// Gives an instance another name.
     Rename(u8, u8),
 }
@@ -39,20 +42,20 @@ fn any_counting() -> impl Strategy<Value = Counting> {
         12 => any_step_with(any_record_change(COUNT_KEYS)).prop_map(Counting::Step),
         2 => Just(Counting::Compare),
         1 => Just(Counting::EarlierRelease),
-        3 => (prop::option::of(0..COUNT_KEYS), 1..5_usize).prop_map(|(after, limit)| Counting::Walk(after, limit)),
+        3 => (1..5_usize).prop_map(Counting::Walk),
+        1 => Just(Counting::Elect),
         3 => (0..COUNT_KEYS, 0..3_u8).prop_map(|(key, name)| Counting::Rename(key, name)),
     ]
 }
 
 fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
     let mut world = World::new(subject, budget);
+    let mut after = None;
     for step in steps {
         match step {
             Counting::Step(step) => step.take(&mut world),
-            Counting::Walk(after, limit) => {
-                let after = after.map(key);
-                world.tables.active(after.as_ref(), *limit).expect("read");
-            }
+            Counting::Walk(limit) => after = walk(&mut world.tables, after.as_ref(), *limit),
+            Counting::Elect => after = None,
             Counting::Rename(number, name) => {
                 for tables in [&mut world.tables as &mut dyn Tables, &mut world.model] {
                     if let Some(instance) = tables.instance_mut(&key(*number)).expect("read") {
@@ -78,6 +81,19 @@ fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
     check_running(&mut world);
 }
 
+/// Counts a page of active keys, and returns the key after which the next one begins.
+fn walk(
+    tables: &mut PartitionTables,
+    after: Option<&InstanceKey>,
+    limit: usize,
+) -> Option<InstanceKey> {
+    let (page, next) = read_active(tables, after, limit, |_, _| Ok(())).expect("read");
+    tables
+        .count_running(after, &page, next.is_none())
+        .expect("read");
+    next
+}
+
 /// Checks that the running instances have the right sum at once, and the right names after a whole walk.
 fn check_running<S: Subject>(world: &mut World<S>) {
     let mut expected = BTreeMap::new();
@@ -90,7 +106,7 @@ fn check_running<S: Subject>(world: &mut World<S>) {
     }
     let sum: u64 = world.tables.running().iter().map(|it| it.count).sum();
     assert_eq!(sum, expected.values().sum::<u64>());
-    world.tables.active(None, 1_000).expect("read");
+    walk(&mut world.tables, None, 1_000);
     let running = world.tables.running().into_iter();
     let found = BTreeMap::from_iter(running.map(|it| ((it.hub, it.name), it.count)));
     assert_eq!(found, expected);

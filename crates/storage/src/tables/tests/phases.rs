@@ -4,7 +4,7 @@ use longhaul_engine::Instance;
 use longhaul_engine::instance::Status;
 use longhaul_engine::tables::Tables;
 
-use super::world::{Change, PARTITION, World, execution, key};
+use super::world::{Change, LISTS, PARTITION, World, entity_key, execution, key};
 use crate::conformance::Subject;
 use crate::keys::Kind;
 use crate::testing::{InMemory, OnDisk};
@@ -413,4 +413,50 @@ fn tables_and_checkpoints_can_change_threads() {
     can::<super::super::Written>();
     can::<super::super::Replaced>();
     can::<super::super::Durability>();
+}
+
+#[test]
+fn only_reads_from_rows_count_as_read_bytes() {
+    let mut world = World::new(InMemory::new(), usize::MAX);
+    world.apply(&LIVE);
+    world.apply(&Change::PutHistory {
+        key: 0,
+        execution: 0,
+        number: 0,
+        byte: 1,
+    });
+    world.apply(&Change::SetListRow {
+        key: 0,
+        list: 0,
+        number: 1,
+        value: Some(1),
+    });
+    let reads: [fn(&mut dyn Tables) -> bool; 4] = [
+        |it| it.instance(&key(0)).expect("read").is_some(),
+        |it| it.history(&key(0), &execution(0), 0).is_ok(),
+        |it| {
+            it.list_row(&entity_key(0), LISTS[0], 1)
+                .expect("read")
+                .is_some()
+        },
+        |it| {
+            it.list_page(&entity_key(0), LISTS[0], None, 9)
+                .expect("read")
+                .len()
+                == 1
+        },
+    ];
+    let counted = |tables: &mut dyn Tables| {
+        reads.map(|read| {
+            let before = tables.read_bytes();
+            assert!(read(tables));
+            tables.read_bytes() > before
+        })
+    };
+    assert_eq!(counted(&mut world.tables), [false; 4]);
+    world.write_through();
+    world.flush();
+    world.crash();
+    assert_eq!(counted(&mut world.tables), [true; 4]);
+    assert_eq!(counted(&mut world.tables), [false, true, true, true]);
 }

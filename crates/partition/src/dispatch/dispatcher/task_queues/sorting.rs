@@ -6,7 +6,7 @@ use std::time::Duration;
 use longhaul_engine::history::read::activity_tags;
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
-use longhaul_engine::{Instance, Status, TableFault, Tables};
+use longhaul_engine::{Instance, ReadBudget, Status, TableFault, Tables};
 use longhaul_limiter::{LaneKey, Need, Place, Priority, QUEUE_TAG, Selection, Tags, Work};
 use longhaul_types::{HubId, Timestamp};
 
@@ -288,7 +288,11 @@ impl Dispatcher {
         hub: HubId,
         limit: usize,
     ) -> Result<(), TableFault> {
+        let budget = ReadBudget::begin(tables);
         for _ in 0..limit {
+            if budget.is_spent(tables) {
+                break;
+            }
             let Some((class, Queued { item, ticket, .. })) = self
                 .task_queues
                 .hub_mut(hub)

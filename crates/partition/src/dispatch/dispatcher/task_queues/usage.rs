@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use longhaul_engine::history::read::parent_name;
+use longhaul_engine::outstanding::read_active;
 use longhaul_engine::{Instance, InstanceKey, Status, TableFault, Tables};
 use longhaul_limiter::{Account, HubQueues, Queue, Usage, Work};
 use longhaul_types::{HubId, InstanceId};
@@ -290,14 +291,15 @@ impl Dispatcher {
         let Some(after) = limited.places.uncounted_after.take() else {
             return Ok(());
         };
-        let mut keys = tables.active(Some(&after), limit)?;
-        keys.retain(|it| it.hub == hub);
-        for key in keys.iter().filter(|it| !it.id.is_entity()) {
-            if let Some(instance) = tables.instance(key)?.filter(|it| has_begun(it)) {
+        let (_, next) = read_active(tables, Some(&after), limit, |tables, key| {
+            if key.hub == hub
+                && let Some(instance) = tables.instance(key)?.filter(|it| has_begun(it))
+            {
                 limited.give_place(key, instance);
             }
-        }
-        limited.places.uncounted_after = keys.pop().filter(|_| keys.len() + 1 == limit);
+            Ok(())
+        })?;
+        limited.places.uncounted_after = next.filter(|it| it.hub == hub);
         Ok(())
     }
 }
