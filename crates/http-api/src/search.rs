@@ -149,7 +149,8 @@ pub(crate) async fn only(
         attention: wanted.attention.clone(),
         ..InstanceSearch::all_of(wanted.hub)
     };
-    let page = client.search(around, Direction::Forwards, None, 1).await?;
+    // With a limit of one, the leader would not see the end of the span, and list all flagged instances if this one is not.
+    let page = client.search(around, Direction::Forwards, None, 2).await?;
     Ok(page.found.iter().any(|it| it.key == key).then_some(view))
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use longhaul_api::{ActionPermit, BatchAction, BatchPlan, ErrorCode, Time, Zone};
+use longhaul_engine::attention::Selector;
 use longhaul_engine::search::InstanceSearch;
 use longhaul_engine::{InstanceView, Status};
 use longhaul_types::InstanceId;
@@ -13,6 +14,7 @@ use crate::allowed_actions;
 use crate::filter::{Clock, Filter};
 use crate::refusal::Refusal;
 use crate::render;
+use crate::search;
 use crate::state::Dashboard;
 
 /// The counted matches that a job has not reached yet. Every step stores them again, so they are hashes of 48 bits instead of ids:
@@ -85,6 +87,29 @@ pub(crate) fn has_matched(wanted: &InstanceSearch, view: &InstanceView, as_of: T
             failure: None,
             ..view.clone()
         })
+}
+
+/// Returns an instance as it is now; `None` if a job's search no longer selects it.
+pub(crate) async fn still_matching(
+    dashboard: &Dashboard,
+    id: &InstanceId,
+    wanted: &InstanceSearch,
+) -> Result<Option<InstanceView>, Refusal> {
+    let view = search::only(dashboard.router(), id, wanted).await?;
+    let negated = wanted.attention.terms.iter().filter(|it| it.is_negated);
+    let terms = Vec::from_iter(negated.cloned());
+    if view.is_none() || terms.is_empty() {
+        return Ok(view);
+    }
+    // The search ignores flags that were raised after the plan. They select no instance, but they do exclude one.
+    let now = InstanceSearch {
+        attention: Selector {
+            terms,
+            ..Selector::default()
+        },
+        ..InstanceSearch::all_of(wanted.hub)
+    };
+    search::only(dashboard.router(), id, &now).await
 }
 
 fn has_ended_since(view: &InstanceView, time: Time) -> bool {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use longhaul_api::{ErrorCode, Time};
-use longhaul_engine::search::Direction;
+use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_partition::Awaited;
 use longhaul_types::InstanceId;
@@ -36,7 +36,17 @@ enum Outcome {
     Done(String),
     /// The status of the instance did not allow the action.
     Skipped(String),
+    /// The instance no longer matches the job's filter.
+    Unmatched,
     Failed(String),
+}
+
+/// The next instances of a job.
+struct Lot {
+    /// Their ids, and their views unless they do not exist.
+    instances: Vec<(String, Option<InstanceView>)>,
+    /// The search that has found them, unless they were listed.
+    wanted: Option<InstanceSearch>,
 }
 
 /// Runs a step and returns the new state of the job.
@@ -90,11 +100,12 @@ pub(super) async fn take(
             Err(refusal) => return Err(refusal),
         };
         has_progress = true;
-        let work = lot.into_iter().map(|(id, view)| {
+        let work = lot.instances.into_iter().map(|(id, view)| {
             let change = Change {
                 dashboard,
                 hub: &hub.name,
-                job: id_of_job,
+                job: &key,
+                wanted: lot.wanted.as_ref(),
                 operation: job.operation.clone(),
                 reason: job.reason.clone(),
                 recursive: job.recursive,
@@ -102,7 +113,7 @@ pub(super) async fn take(
             };
             async move {
                 let outcome = match view {
-                    Some(view) => change.apply(&view).await,
+                    Some(view) => change.apply(view).await,
                     None => Outcome::Skipped("there is no such instance".to_owned()),
                 };
                 (id, outcome)
@@ -117,7 +128,7 @@ pub(super) async fn take(
             let audited = match &outcome {
                 Outcome::Done(_) => Some("ok"),
                 Outcome::Failed(reason) => Some(reason.as_str()),
-                Outcome::Skipped(_) => None,
+                Outcome::Skipped(_) | Outcome::Unmatched => None,
             };
             if let Some(outcome) = audited {
                 dashboard.accounts().audit(JobChange {
@@ -132,6 +143,8 @@ pub(super) async fn take(
             match outcome {
                 Outcome::Done(id) => job.record_change(id),
                 Outcome::Skipped(reason) => job.leave_out(&id, true, reason),
+                // These are the expected instances that have no other outcome.
+                Outcome::Unmatched => {}
                 Outcome::Failed(reason) => job.leave_out(&id, false, reason),
             }
         }
@@ -158,11 +171,7 @@ async fn is_repeated(dashboard: &Dashboard, job: &InstanceKey) -> bool {
 }
 
 /// Reads the next instances and advances the job's position past them. An error leaves the position as it was.
-async fn next_lot(
-    dashboard: &Dashboard,
-    hub: &Hub,
-    job: &mut Job,
-) -> Result<Vec<(String, Option<InstanceView>)>, Refusal> {
+async fn next_lot(dashboard: &Dashboard, hub: &Hub, job: &mut Job) -> Result<Lot, Refusal> {
     match &mut job.target {
         Target::Listed { ids, .. } => {
             let mut found = Vec::new();
@@ -172,7 +181,10 @@ async fn next_lot(
             }
             ids.drain(..found.len());
             job.over = ids.is_empty();
-            Ok(found)
+            Ok(Lot {
+                instances: found,
+                wanted: None,
+            })
         }
         Target::Found {
             q,
@@ -205,12 +217,16 @@ async fn next_lot(
                 job.over = found.next.is_none();
                 found.views
             };
-            Ok(views
+            let instances = views
                 .into_iter()
                 .filter(|view| selection::has_matched(&wanted, view, *before))
                 .filter(|view| counted.as_mut().is_none_or(|it| it.take(&view.key.id)))
                 .map(|view| (view.key.id.as_str().to_owned(), Some(view)))
-                .collect())
+                .collect();
+            Ok(Lot {
+                instances,
+                wanted: Some(wanted),
+            })
         }
     }
 }
@@ -220,8 +236,9 @@ struct Change<'a> {
     dashboard: &'a Dashboard,
     /// Name of the task hub.
     hub: &'a str,
-    /// Id of the job.
-    job: &'a str,
+    job: &'a InstanceKey,
+    /// The search that the instance must still match.
+    wanted: Option<&'a InstanceSearch>,
     operation: Operation,
     reason: Option<String>,
     recursive: Option<bool>,
@@ -229,8 +246,13 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
-    async fn apply(self, view: &InstanceView) -> Outcome {
-        match self.call(view).await {
+    async fn apply(self, view: InstanceView) -> Outcome {
+        let view = match self.recheck(view).await {
+            Ok(Some(view)) => view,
+            Ok(None) => return Outcome::Unmatched,
+            Err(refusal) => return Outcome::Failed(refusal.message().to_owned()),
+        };
+        match self.call(&view).await {
             Ok(id) => Outcome::Done(id),
             Err(refusal) => match refusal.code() {
                 // The state of the instance does not allow the action.
@@ -239,6 +261,26 @@ impl Change<'_> {
                 }
                 _ => Outcome::Failed(refusal.message().to_owned()),
             },
+        }
+    }
+
+    /// Returns the instance as it is now; `None` if it no longer matches. Its lot may have been read seconds ago, such as before
+    /// its worker came back. Waits while its partition has no leader.
+    async fn recheck(&self, view: InstanceView) -> Result<Option<InstanceView>, Refusal> {
+        let (dashboard, Some(wanted)) = (self.dashboard, self.wanted) else {
+            return Ok(Some(view));
+        };
+        loop {
+            match selection::still_matching(dashboard, &view.key.id, wanted).await {
+                Err(refusal)
+                    if refusal.code() == ErrorCode::Unavailable
+                        && !dashboard.stopping().is_cancelled()
+                        && is_wanted(dashboard, self.job).await =>
+                {
+                    tokio::time::sleep(UNAVAILABLE_PAUSE).await;
+                }
+                found => return found,
+            }
         }
     }
 
@@ -252,10 +294,13 @@ impl Change<'_> {
             recursive,
             job,
             as_of,
+            wanted,
         } = self;
         // Suspending and resuming succeed without effect in the wrong state, so the state must be fresh.
         let fresh = match operation {
-            Operation::Suspend | Operation::Resume => dashboard.look_up(&view.key).await?,
+            Operation::Suspend | Operation::Resume if wanted.is_none() => {
+                dashboard.look_up(&view.key).await?
+            }
             _ => None,
         };
         let view = fresh.as_ref().unwrap_or(view);
@@ -279,7 +324,7 @@ impl Change<'_> {
                 dashboard.restart(hub, id, with_new_id).await?;
             }
             Operation::Copy => {
-                let copy = id_of_copy(job, &id);
+                let copy = id_of_copy(job.id.as_str(), &id);
                 return dashboard.copy(hub, &view.key, copy).await;
             }
             Operation::Purge => {

@@ -1,10 +1,12 @@
 //! Batch jobs take what their plans have shown, and report their outcomes.
 
+use std::time::Duration;
+
 use longhaul_server::server::Server;
 use serde_json::{Value, json};
 
 use super::{HUB, done, get, typed, until, work};
-use crate::support::{connect_to, new_dir, start_in};
+use crate::support::{connect_to, new_dir, start, start_in};
 
 async fn begin(node: &Server, name: &str, id: &str) {
     done(
@@ -105,6 +107,37 @@ async fn a_job_takes_no_instance_that_begins_to_match_while_it_runs() {
     );
     let held = get(&node, &format!("{HUB}/orchestrations/held")).await;
     assert_eq!(held["status"], "Pending");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_spares_an_instance_that_stops_matching_after_the_job_has_read_it() {
+    // A job reads this many at once.
+    const MATCHES: usize = 100;
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    for number in 1..=MATCHES {
+        begin(&node, "A", &format!("shown-{number}")).await;
+    }
+    node.stop().await;
+    // On a slow disk, the job needs a dozen times as long as the suspension.
+    let node = start(&dir, |config| {
+        config.wal.sync_delay = Duration::from_millis(200);
+    });
+    let node = node.await.expect("starts");
+    let path_of = |number| format!("{HUB}/orchestrations/shown-{number}");
+    let request =
+        json!({ "action": "terminate", "q": "-attention:suspended", "confirm": "default" });
+    let job = done(&node, &format!("{HUB}/batches"), request).await;
+    until(&node, &path_of(1), |it| it["status"] == "Terminated").await;
+    change(&node, &format!("shown-{MATCHES}"), "suspend").await;
+    let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
+    let job = until(&node, &path, |it| it["state"] != "running").await;
+    assert_eq!(
+        json!([job["expected"], job["done"], job["unmatched"]]),
+        json!([MATCHES, MATCHES - 1, 1])
+    );
+    assert_eq!(get(&node, &path_of(MATCHES)).await["status"], "Pending");
     node.stop().await;
 }
 
