@@ -12,7 +12,7 @@ use longhaul_api::{
 };
 use serde_json::json;
 
-use self::tables::{ends, list, not_found, one, planned, unchanged};
+use self::tables::{ends, instances, list, not_found, one, planned, unchanged};
 use super::selection;
 use super::{Api, Identified, Watched, shown};
 use crate::exit_code::{Failure, FailureKind, Outcome};
@@ -254,11 +254,19 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         if args.dry_run {
             return Ok(Outcome::Done);
         }
+        if plan.complete && plan.eligible == 0 {
+            let action = request.action.name();
+            return Err(Failure::new(
+                FailureKind::Refused,
+                format!("nothing was changed; there is no instance to {action}"),
+            ));
+        }
         let at_least = if plan.complete { "" } else { "at least " };
         let what = format!(
-            "{} {at_least}{} instances of task hub {}",
+            "{} {at_least}{} {} of task hub {}",
             request.action.name(),
             plan.eligible,
+            instances(plan.eligible),
             api.hub
         );
         session.confirm(&what, &api.hub, output).await?;

@@ -57,6 +57,7 @@ pub(super) async fn create(
         (status, Json(value.expect("API types are serializable")))
     };
     let selection = match &target {
+        Target::Listed { count: 1, .. } => "1 listed instance".to_owned(),
         Target::Listed { count, .. } => format!("{count} listed instances"),
         Target::Found { q, .. } => format!("the instances that match {q:?}"),
     };

@@ -97,7 +97,7 @@ fn configuration_certificates_keys_inputs_and_lists_may_be_saved_in_any_way() {
             b"",
         );
         assert!(
-            plan.starts_with("1 instances match")
+            plan.starts_with("1 instance matches")
                 && plan.contains("1 id is not found:\n  missing\n"),
             "{plan}"
         );

@@ -49,7 +49,10 @@ fn outcome_of(changed: u64, outcome: &BatchOutcomeCounts) -> String {
 pub(super) fn ends(outcome: &BatchOutcome, clock: &Clock) -> Document {
     let changed = changed(outcome.changed, outcome.interrupted);
     let mut document = Document::facts([
-        ("changed", format!("{changed} instances")),
+        (
+            "changed",
+            format!("{changed} {}", instances(outcome.changed)),
+        ),
         ("now", outcome_of(outcome.changed, &outcome.counts())),
     ]);
     if !outcome.items.is_empty() {
@@ -92,12 +95,14 @@ pub(super) fn planned(
     clock: &Clock,
 ) -> Document {
     let at_least = if plan.complete { "" } else { "at least " };
-    let mut text: Document = format!(
-        "{at_least}{} instances match; {} is possible for {} of them in their current state\n",
-        plan.matches,
-        request.action.name(),
-        plan.eligible
-    )
+    let (action, eligible) = (request.action.name(), plan.eligible);
+    let mut text: Document = match (plan.matches, eligible) {
+        (1, 0) => format!("{at_least}1 instance matches; {action} is not possible in its current state\n"),
+        (1, _) => format!("{at_least}1 instance matches; {action} is possible in its current state\n"),
+        (matches, _) => format!(
+            "{at_least}{matches} instances match; {action} is possible for {eligible} of them in their current state\n"
+        ),
+    }
     .into();
     if let Some(note) = note {
         text.push(format!("{note}\n"));
@@ -122,12 +127,18 @@ pub(super) fn planned(
     }
     if !plan.sample.is_empty() {
         text.push(match request.instance_ids {
+            _ if plan.matches == 1 => "\n",
             Some(_) => "\nThe first of them:\n",
             None => "\nThe newest of them:\n",
         });
         text.push(instance::tables::rows(&plan.sample, false, clock));
     }
     text
+}
+
+/// Returns the noun that follows a number of instances.
+pub(super) fn instances(count: u64) -> &'static str {
+    if count == 1 { "instance" } else { "instances" }
 }
 
 /// Formats a number of changed instances, which is a lower bound if the job was interrupted.
@@ -173,6 +184,7 @@ fn state(job: &Batch) -> &'static str {
 
 fn which(job: &Batch) -> String {
     match (&job.terms, job.instance_ids) {
+        (_, Some(1)) => "1 listed instance".to_owned(),
         (_, Some(count)) => format!("{count} listed instances"),
         (Some(terms), None) if !terms.is_empty() => {
             let terms: Vec<&str> = terms.iter().map(|term| term.text.as_str()).collect();

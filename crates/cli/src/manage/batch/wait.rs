@@ -119,9 +119,13 @@ async fn for_instances(
                 if may_give_up
                     && outcome.as_of.milliseconds() - since.milliseconds() >= IDLE_SECONDS * 1_000
                 {
-                    return session.tell(format!(
-                        "{live} instances still run, and none has ended for {IDLE_SECONDS} s; --timeout waits longer"
-                    ));
+                    let running = match live {
+                        1 => format!("1 instance still runs after {IDLE_SECONDS} s"),
+                        _ => format!(
+                            "{live} instances still run, and none has ended for {IDLE_SECONDS} s"
+                        ),
+                    };
+                    return session.tell(format!("{running}; --timeout waits longer"));
                 }
                 session.tell_share(
                     outcome.followed.saturating_sub(live),
