@@ -8,6 +8,7 @@ LONGHAUL_BIN names the binary. A call that fails ends the run. `catch-up` needs 
 from __future__ import annotations
 
 import base64
+import json
 import logging
 import os
 import re
@@ -125,7 +126,13 @@ def grow(kills: int) -> None:
     print(f"{count / placed:.0f} orders per second; {2 * count} activities by their runs: {dict(Counter(orders.runs.values()))}")
 
 
+def has_read_all(node: Node) -> bool:
+    """Returns whether the leaders have read all instances that have not ended."""
+    return bool(json.loads(node.cli("longhaul instance attention --output json").stdout)["complete"])
+
+
 def split() -> None:
+    """Splits an empty and a large partition. Then starts the node again, whose leaders read all instances once more."""
     for size in (0, 2 << 30):
         with cluster(1, partitions=1, auto_split="false") as [node]:
             fill(node, size)
@@ -133,8 +140,16 @@ def split() -> None:
                 began = time.monotonic()
                 node.cli("longhaul partition split 0").check_returncode()
                 took = time.monotonic() - began
+                seconds_until(partial(has_read_all, node), began)
             pause = metric(node, "partition_split_pause_seconds_sum")
             print(f"a split of {size >> 30} GiB took {took:.1f} s, and its pause {pause * 1000:.0f} ms")
+            node.stop()
+            began = time.monotonic()
+            node.start()
+            ready = time.monotonic() - began
+            with calls(node, 50, 100):
+                took = seconds_until(partial(has_read_all, node), began)
+            print(f"after a restart, it was ready in {ready:.1f} s, and had read all instances after {took:.0f} s")
 
 
 def catch_up() -> None:
