@@ -30,9 +30,9 @@ enum Counting {
     /// Writes everything as a release does that knows no counts, and opens the rows again.
     EarlierRelease,
     /// Reads the next page of active keys, as a new leader does.
-    Walk(usize),
-    /// Begins that walk again, as the leader of a later term does.
-    Elect,
+    Continue(usize),
+    /// Reads a page of active keys after any key, which may leave a gap or begin again.
+    Walk(Option<u8>, usize),
     /// Gives an instance another name.
     Rename(u8, u8),
 }
@@ -42,8 +42,8 @@ fn any_counting() -> impl Strategy<Value = Counting> {
         12 => any_step_with(any_record_change(COUNT_KEYS)).prop_map(Counting::Step),
         2 => Just(Counting::Compare),
         1 => Just(Counting::EarlierRelease),
-        3 => (1..5_usize).prop_map(Counting::Walk),
-        1 => Just(Counting::Elect),
+        3 => (1..5_usize).prop_map(Counting::Continue),
+        3 => (prop::option::of(0..COUNT_KEYS), 1..5_usize).prop_map(|(after, limit)| Counting::Walk(after, limit)),
         3 => (0..COUNT_KEYS, 0..3_u8).prop_map(|(key, name)| Counting::Rename(key, name)),
     ]
 }
@@ -54,8 +54,10 @@ fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
     for step in steps {
         match step {
             Counting::Step(step) => step.take(&mut world),
-            Counting::Walk(limit) => after = walk(&mut world.tables, after.as_ref(), *limit),
-            Counting::Elect => after = None,
+            Counting::Continue(limit) => after = walk(&mut world.tables, after.as_ref(), *limit),
+            Counting::Walk(from, limit) => {
+                after = walk(&mut world.tables, from.map(key).as_ref(), *limit);
+            }
             Counting::Rename(number, name) => {
                 for tables in [&mut world.tables as &mut dyn Tables, &mut world.model] {
                     if let Some(instance) = tables.instance_mut(&key(*number)).expect("read") {
