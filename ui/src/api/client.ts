@@ -3,6 +3,7 @@
  * It also measures the difference between the clocks of browser and server, so that ages are shown correctly.
  */
 import { noteServerTime } from "../logic/clock";
+import { readAfterDeletions } from "./deletions";
 
 const BASE = "/api/v1";
 
@@ -40,7 +41,7 @@ export function withQuery(url: string, query: Query = {}): string {
 }
 
 export function get<T>(url: string, query?: Query, signal?: AbortSignal): Promise<T> {
-  return request<T>(withQuery(BASE + url, query), { signal: signal ?? null });
+  return readAfterDeletions(url, () => request<T>(withQuery(BASE + url, query), { signal: signal ?? null }));
 }
 
 /**

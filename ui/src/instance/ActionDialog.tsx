@@ -3,6 +3,7 @@ import { type QueryClient, useMutation, useQuery, useQueryClient } from "@tansta
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { change, path } from "../api/client";
+import { useDeletion } from "../api/deletions";
 import { rewindPlan, why } from "../api/queries";
 import type { ActionName, Orchestration } from "../api/types";
 import { command, inputOptions, type Option } from "../logic/cli";
@@ -128,18 +129,18 @@ export function ActionDialog({
   }));
   const set = (part: Partial<Form>) => setForm((old) => ({ ...old, ...part }));
   const navigate = useNavigate();
+  const url = path("hubs", hub, "orchestrations", id);
+  const send = () => change<{ instanceId: string }>("POST", `${url}/${about.path}`, about.body(form));
+  const deletion = useDeletion(url);
   const act = useMutation({
-    mutationFn: () =>
-      change<{ instanceId: string }>(
-        "POST",
-        `${path("hubs", hub, "orchestrations", id)}/${about.path}`,
-        about.body(form),
-      ),
+    mutationFn: () => (action === "purge" ? deletion(send) : send()),
     onSuccess: async ({ instanceId }) => {
-      onClose();
-      if (action === "purge") await navigate({ to: "/hubs/$hub/orchestrations", params: { hub } });
-      else if (instanceId !== id)
-        await navigate({ to: "/hubs/$hub/orchestrations/$id", params: { hub, id: instanceId } });
+      if (action === "purge") {
+        await navigate({ to: "/hubs/$hub/orchestrations", params: { hub }, replace: true });
+      } else {
+        onClose();
+        if (instanceId !== id) await navigate({ to: "/hubs/$hub/orchestrations/$id", params: { hub, id: instanceId } });
+      }
       void client.invalidateQueries({ queryKey: [hub] });
     },
   });

@@ -1,6 +1,7 @@
 /** The buttons of a task queue, and their dialogs. */
 import { useNavigate } from "@tanstack/react-router";
 import { change, path } from "../api/client";
+import { useDeletion } from "../api/deletions";
 import type { Queue, QueuesChanged } from "../api/types";
 import { command } from "../logic/cli";
 import { plural } from "../logic/numbers";
@@ -43,6 +44,8 @@ export function QueueButtons({ hub, queue, ask, inRow }: Props) {
 
 export function QueueDialog({ hub, queue, verb, onClose }: Asked & { hub: string; onClose: () => void }) {
   const navigate = useNavigate();
+  const url = path("hubs", hub, "queues", queue.name);
+  const deletion = useDeletion(url);
   if (verb === "edit") return <QueueForm hub={hub} queue={queue} onClose={onClose} />;
   if (verb !== "delete") return <PauseDialog hub={hub} queue={queue.name} verb={verb} onClose={onClose} />;
   return (
@@ -52,7 +55,7 @@ export function QueueDialog({ hub, queue, verb, onClose }: Asked & { hub: string
       verb="Delete"
       danger
       command={command("queue delete", [queue.name], { hub })}
-      send={() => change<QueuesChanged>("DELETE", path("hubs", hub, "queues", queue.name))}
+      send={() => deletion(() => change<QueuesChanged>("DELETE", url))}
       onDone={() => void navigate({ to: "/hubs/$hub/queues", params: { hub }, replace: true })}
       onClose={onClose}
     >

@@ -53,7 +53,8 @@ export class TaskQueues {
     return { asOf: iso(), items: this.byHub[hub] ?? [], unreachablePartitions: [], ...(hubPause && { hubPause }) };
   }
 
-  tenants(): Tenants {
+  tenants(hub: string, name: string): Tenants {
+    this.find(hub, name);
     const other = { settings: { weight: 1, instances: 2 }, running: 1, instances: 2 };
     const items = [
       { name: "acme", settings: { weight: 5, instances: 10 }, waiting: 280, running: 5, instances: 10 },
@@ -104,7 +105,14 @@ export class TaskQueues {
   }
 
   private outcome(names: Partial<QueuesChanged>): QueuesChanged {
-    return { created: [], changed: [], deleted: [], notes: [], unconfirmedPartitions: this.unconfirmedPartitions, ...names };
+    return {
+      created: [],
+      changed: [],
+      deleted: [],
+      notes: [],
+      unconfirmedPartitions: this.unconfirmedPartitions,
+      ...names,
+    };
   }
 }
 

@@ -158,7 +158,7 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
     `${QUEUE}/(pause|resume)`,
     ({ shop, body }, hub, name, verb) => shop.queues.pause(hub, name, verb, body.reason),
   ],
-  ["GET", `${QUEUE}/tenants`, ({ shop }) => shop.queues.tenants()],
+  ["GET", `${QUEUE}/tenants`, ({ shop }, hub, name) => shop.queues.tenants(hub, name)],
   ["POST", "hubs/([^/]+)/(pause|resume)", ({ shop, body }, hub, verb) => shop.queues.pauseHub(hub, verb, body.reason)],
   ["GET", "hubs/[^/]+/workers", ({ shop }) => workers(shop)],
   ["GET", "hubs/[^/]+/backlog", ({ shop }) => backlog(shop)],

@@ -1,7 +1,7 @@
 /** Tests each action on an orchestration: its effect, its command line, and the reason if it is disabled. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { openWorld, visit, type World } from "../support/browser";
+import { answerAfterReload, openWorld, visit, type World } from "../support/browser";
 
 const at = (id: string) => `/hubs/default/orchestrations/${encodeURIComponent(id)}`;
 let world: World;
@@ -68,6 +68,21 @@ test("rewind, then restart under a new id, then purge", async () => {
   await page.getByRole("heading", { name: "Orchestrations" }).waitFor();
   await page.goto(at("charge-48199"));
   await page.getByRole("alert").getByText("There is no orchestration").waitFor();
+  await close();
+});
+
+test("a purge whose answer is late shows no error, and Back does not return to its page", async () => {
+  const { shop } = world.server;
+  const id = shop.start({ name: "OrderFlow" });
+  shop.act(id, "terminate", {});
+  const { page, complaints, close } = await visit(world.browser, world.server.url, "/hubs");
+  await page.goto(at(id));
+  await answerAfterReload(page, "**/purge");
+  await act(page, "Purge");
+  await page.getByRole("heading", { name: "Orchestrations" }).waitFor();
+  expect(complaints).toEqual([]);
+  await page.goBack();
+  expect(new URL(page.url()).pathname).toBe("/hubs");
   await close();
 });
 

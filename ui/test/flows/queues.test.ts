@@ -3,7 +3,7 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { TaskQueues } from "../fake/queues";
 import { findings } from "../support/axe";
-import { openWorld, visit, type Visit, type World } from "../support/browser";
+import { answerAfterReload, openWorld, visit, type Visit, type World } from "../support/browser";
 import { misfits } from "../support/layout";
 
 const HUB = "/hubs/default";
@@ -60,6 +60,16 @@ test("the first task queue is created and deleted on a phone", async () => {
   await button(page, "Delete").click();
   await submit(page);
   await page.getByText("There are no task queues yet").waitFor();
+});
+
+test("the page of a task queue asks for no tenants while it is deleted", async () => {
+  const page = await open(`${HUB}/queues/imports`);
+  await row(page, /acme/);
+  await answerAfterReload(page, `**/api/v1${HUB}/queues/imports`);
+  await button(page, "Delete").click();
+  await submit(page);
+  await row(page, /payments/);
+  expect(here.complaints).toEqual([]);
 });
 
 test("a new task queue cannot overwrite one that exists", async () => {

@@ -1,7 +1,7 @@
 /** Tests all actions of the dashboard with a real server and a worker of the Python SDK. */
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Visit, visit } from "../support/browser";
+import { answerAfterReload, type Visit, visit } from "../support/browser";
 import { openReal, type RealWorld } from "../support/real";
 
 const LIST = "/hubs/default/orchestrations";
@@ -17,7 +17,8 @@ afterAll(async () => {
 });
 
 const status = (page: Page, word: string) => page.locator(".instance-line .status", { hasText: word }).waitFor();
-const calm = () => expect(here.complaints).toEqual([]);
+/** Takes the complaints, so that they do not fail the following tests, which share the page. */
+const calm = () => expect(here.complaints.splice(0)).toEqual([]);
 
 async function act(name: string, fill: Record<string, string> = {}, verb = name): Promise<void> {
   const { page } = here;
@@ -111,10 +112,13 @@ test("restart, under a new id and under its own", async () => {
 
 test("purge", async () => {
   const { page } = here;
-  await page.goto(`${LIST}/settle-1`);
+  const { instanceId } = await world.ask<{ instanceId: string }>("orchestrations", { name: "failing_flow", input: 1 });
+  await page.goto(`${LIST}/${instanceId}`);
+  await status(page, "Failed");
+  await answerAfterReload(page, "**/purge");
   await act("Purge");
   await page.getByRole("heading", { name: "Orchestrations" }).waitFor();
-  await expect(world.ask("orchestrations/settle-1")).rejects.toThrow("404");
+  await expect(world.ask(`orchestrations/${instanceId}`)).rejects.toThrow("404");
   calm();
 });
 

@@ -69,7 +69,9 @@ export async function visit(
   page.setDefaultTimeout(PATIENCE_MS);
   const complaints: string[] = [];
   page.on("pageerror", (error) => complaints.push(`error: ${error.message}`));
-  page.on("console", (message) => message.type() === "error" && complaints.push(`console: ${message.text()}`));
+  page.on("console", (message) => {
+    if (message.type() === "error") complaints.push(`console: ${message.text()} (${message.location().url})`);
+  });
   page.on("request", (request) => {
     const { origin, protocol } = new URL(request.url());
     if (protocol !== "data:" && origin !== new URL(base).origin) complaints.push(`request to ${request.url()}`);
@@ -84,6 +86,23 @@ export async function follow(page: Page, path: string): Promise<void> {
     history.pushState({}, "", to);
     dispatchEvent(new PopStateEvent("popstate"));
   }, path);
+}
+
+/**
+ * Lets the server carry out the requests to `url`, but keeps its answers from the page until the page has tried to reload
+ * all its data, as when live events and polls overtake an answer.
+ */
+export async function answerAfterReload(page: Page, url: string): Promise<void> {
+  await page.route(url, async (route) => {
+    const response = await route.fetch();
+    const timer = await page.evaluate(() =>
+      window.setInterval(() => dispatchEvent(new Event("visibilitychange")), 100),
+    );
+    // The page reloads only stale data. All data becomes stale between two reloads of the task hubs.
+    for (let reloads = 0; reloads < 3; reloads++) await page.waitForResponse("**/api/v1/hubs");
+    await page.evaluate((it) => window.clearInterval(it), timer);
+    await route.fulfill({ response });
+  });
 }
 
 export interface World {
