@@ -9,6 +9,9 @@ use crate::setup;
 /// Programs that its build needs. Without them, the server shows a notice instead of the dashboard.
 pub(crate) const NEEDS: &[&str] = &["node", "npm"];
 
+/// The directory of the built files, in a checkout.
+pub(crate) const BUILT: &str = "ui/dist";
+
 /// Returns the command that builds the files, unless they are up to date.
 pub(crate) fn command(root: &Path) -> Command {
     let mut bash = Command::new("bash");

@@ -7,14 +7,10 @@ use std::{
 
 use anyhow::{Context, Result};
 
+use crate::dashboard;
+
 /// Directories that are never part of the sources.
-const SKIPPED: [&str; 5] = [
-    "target",
-    "node_modules",
-    "longhaul-data",
-    "__pycache__",
-    "venv",
-];
+const SKIPPED: [&str; 4] = ["node_modules", "longhaul-data", "__pycache__", "venv"];
 
 /// Returns every source file below `root`, relative to it and sorted. Hidden directories are left out, except the two
 /// that hold sources.
@@ -50,8 +46,13 @@ pub(crate) fn sources(root: &Path) -> Result<Vec<PathBuf>> {
 fn is_output(root: &Path, dir: &Path) -> bool {
     let is_of_dotnet =
         (dir.ends_with("bin") || dir.ends_with("obj")) && dir.with_file_name("obj").is_dir();
+    let is_target = dir.ends_with("target")
+        && ["Cargo.toml", "pom.xml"]
+            .iter()
+            .any(|manifest| dir.with_file_name(manifest).is_file());
     is_of_dotnet
-        || ["ui/dist", "ui/test/out"]
+        || is_target
+        || [dashboard::BUILT, "ui/test/out"]
             .iter()
             .any(|output| dir == root.join(output))
 }
@@ -70,6 +71,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         for path in [
             "a/b.rs",
+            "a/target/module.rs",
+            "Cargo.toml",
             "target/x.rs",
             ".git/config",
             ".ci/run",
@@ -84,7 +87,14 @@ mod tests {
         let found = sources(dir.path()).expect("listed");
         assert_eq!(
             found,
-            [".ci/run", "a/b.rs", "xtask/dist/deb.rs"].map(PathBuf::from)
+            [
+                ".ci/run",
+                "Cargo.toml",
+                "a/b.rs",
+                "a/target/module.rs",
+                "xtask/dist/deb.rs"
+            ]
+            .map(PathBuf::from)
         );
     }
 }

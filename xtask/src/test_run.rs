@@ -15,6 +15,7 @@ mod report;
 mod rust_tests;
 mod schedule;
 mod shared_target;
+mod source_copy;
 mod time_limit;
 mod verdict;
 
@@ -51,6 +52,8 @@ const EXPECTED_SKIPS: &str = ".ci/expected-skips";
 struct Run {
     root: PathBuf,
     build: BuildEnv,
+    /// The target directory of all checkouts, unless the caller has chosen another one.
+    shared: Option<SharedTarget>,
     cores: usize,
     /// In CI, only these skips pass. Elsewhere all do, because a contributor need not have every language.
     expected_skips: Option<ExpectedSkips>,
@@ -80,6 +83,7 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
     let run = Run {
         root: root.to_owned(),
         build,
+        shared,
         cores: thread::available_parallelism().map_or(1, NonZero::get),
         expected_skips: expected_skips.as_deref().map(ExpectedSkips::parse),
     };

@@ -220,7 +220,10 @@ fn tidy(run: &Run, log: &mut Log) -> Result<Counts> {
 }
 
 fn release(run: &Run, log: &mut Log) -> Result<Counts> {
-    log.check(run.build.optimised_server())
+    log.check(match &run.shared {
+        Some(shared) => shared.optimised_server(&run.root)?,
+        None => run.build.optimised_server(),
+    })
 }
 
 fn is_simulation(program: &rust_tests::Program) -> bool {

@@ -4,18 +4,23 @@
 //! gives a package the same output path in every checkout, and detects changes by modification times alone, so it would
 //! use the output of another checkout as its own. Therefore, a run that follows one of another checkout first marks all
 //! its sources as changed. And only one run at a time may use the directory, so plain builds must not use it.
+//!
+//! The optimised server, which takes longest, is compiled from a [copy of the sources](source_copy) instead. The tests cannot
+//! be, because they contain the path of their checkout, where they read and write files.
 
 use std::{
     fs::{self, File},
     io,
     path::{Path, PathBuf},
+    process::Command,
     time::SystemTime,
 };
 
 use anyhow::{Context, Result, ensure};
 use rustix::fs::{FlockOperation, flock, statvfs};
 
-use crate::files;
+use super::source_copy;
+use crate::{build_env::BuildEnv, files};
 
 const LOCK: &str = "in-use.lock";
 
@@ -79,10 +84,30 @@ impl SharedTarget {
         Ok(())
     }
 
+    /// Copies the sources of a checkout, and returns the command that builds the optimised server from the copy.
+    pub(crate) fn optimised_server(&self, root: &Path) -> Result<Command> {
+        let copy = self.dir.join("sources");
+        source_copy::update(root, &copy)?;
+        let mut cargo = BuildEnv::with_target(&copy, self.dir.clone()).optimised_server();
+        if let Some(commit) = checked_out_commit(root) {
+            cargo.env("LONGHAUL_COMMIT", commit);
+        }
+        Ok(cargo)
+    }
+
     /// Returns the directory.
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
+}
+
+/// Returns the commit for `longhaul version`, which the server's build cannot ask git for in the copy.
+fn checked_out_commit(root: &Path) -> Option<String> {
+    let mut git = Command::new("git");
+    git.args(["--git-dir=.git", "rev-parse", "HEAD"]);
+    let output = git.current_dir(root).output().ok()?;
+    let commit = String::from_utf8(output.stdout).ok()?;
+    output.status.success().then(|| commit.trim().to_owned())
 }
 
 fn mark_changed(root: &Path) -> Result<()> {
