@@ -111,14 +111,15 @@ impl Availability {
                 Looked { refused: true, .. } => Supply::Hinted,
                 _ => Supply::Empty,
             };
+            // An outdated refusal must not exclude the stream, because the node sends no further notice before the next claim.
+            if !update(kind, found.look, supply) {
+                continue;
+            }
+            *priority = found.priority;
             if supply == Supply::Hinted {
                 refused_by.insert(stream);
-            }
-            if update(kind, found.look, supply) {
-                *priority = found.priority;
-                if supply != Supply::Hinted {
-                    refused_by.clear();
-                }
+            } else {
+                refused_by.clear();
             }
         }
     }
@@ -281,5 +282,13 @@ mod tests {
         assert!(availability.is_refused_by(STREAM, KIND) && availability.is_refused_by(2, KIND));
         availability.told(KIND, PollSeq(3), Priority::DEFAULT);
         assert!(!availability.is_refused_by(STREAM, KIND) && !availability.is_refused_by(2, KIND));
+
+        availability.begin(ONE);
+        availability.told(KIND, PollSeq(5), Priority::DEFAULT);
+        availability.end(STREAM, true, refused(4));
+        assert!(
+            availability.offers(KIND) && !availability.is_refused_by(STREAM, KIND),
+            "the notice came after the claim"
+        );
     }
 }

@@ -530,6 +530,25 @@ async fn an_item_that_cannot_be_encoded_is_offered_again_and_does_not_block_othe
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stream_that_has_given_an_item_back_gets_work_whose_notice_overtakes_a_response() {
+    let world = World::start(&[ONE, TWO]).await;
+    let leader = world.node(TWO);
+    leader.create("refused").await;
+    let mut stream = world.node(ONE).stream(2);
+    let lease = leader.lease(&next(&mut stream).await);
+    let moment = Duration::from_millis(100);
+    leader.handler.held.send_replace(true);
+    leader.partition().abandon(lease, AbandonDelay::Backoff);
+    // The stream claims, and the response says that only other streams may take what is left.
+    assert!(timeout(moment, stream.next()).await.is_err());
+    leader.create("sound").await;
+    assert!(timeout(moment, stream.next()).await.is_err());
+    leader.handler.held.send_replace(false);
+    assert_eq!(next(&mut stream).await.key(), &key("sound"));
+    assert_eq!(next(&mut stream).await.key(), &key("refused"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_draining_stream_stays_open_until_its_remote_leases_have_ended() {
     let world = World::start(&[ONE, TWO]).await;
     world.node(TWO).create("a").await;

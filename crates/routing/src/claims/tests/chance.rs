@@ -20,7 +20,7 @@ enum Step {
     Close(usize),
     /// Completes the oldest item of a worker.
     Answer(usize),
-    Abandon(usize),
+    Abandon(usize, AbandonDelay),
     Cut(NodeId),
     Reconnect(NodeId),
     /// Holds back the responses to the claims of other nodes.
@@ -36,7 +36,8 @@ fn step() -> impl Strategy<Value = Step> {
         3 => (node(), 1..4_u32).prop_map(|(node, limit)| Step::Open(node, limit)),
         1 => any::<usize>().prop_map(Step::Close),
         6 => any::<usize>().prop_map(Step::Answer),
-        2 => any::<usize>().prop_map(Step::Abandon),
+        2 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::None)),
+        3 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::Backoff)),
         1 => node().prop_map(Step::Cut),
         2 => node().prop_map(Step::Reconnect),
         1 => node().prop_map(Step::Hold),
@@ -104,11 +105,11 @@ impl Run {
                 }
             }
             Step::Answer(which) => self.answer(which).await,
-            Step::Abandon(which) => {
+            Step::Abandon(which, delay) => {
                 if let Some((node, item)) = self.drop_oldest(which) {
                     let node = self.world.node(node);
                     let lease = node.lease(&item);
-                    node.partition().abandon(lease, AbandonDelay::None);
+                    node.partition().abandon(lease, delay);
                 }
             }
             Step::Cut(node) => self.cut(node).await,
@@ -182,23 +183,27 @@ impl Run {
         sleep(Duration::from_millis(1)).await;
     }
 
-    /// Removes all faults, and completes all items through one stream.
-    async fn finish(mut self) {
+    /// Removes all faults, and completes all items through one stream. If that is a new one, it asks all nodes for work. An old
+    /// one depends on what its node has noted about them.
+    async fn finish(mut self, keeps_stream: bool) {
         self.cut.lock().clear();
         for node in NODES {
             self.world.links.reconnect(node);
             self.world.node(node).handler.held.send_replace(false);
         }
-        for worker in self.workers.drain(..) {
+        let kept = self.workers.len().min(keeps_stream.into());
+        for worker in self.workers.drain(kept..) {
             worker.job.abort();
         }
-        self.open(ONE, 2);
+        if self.workers.is_empty() {
+            self.open(ONE, 2);
+        }
         let all = self.created.len();
         let begun = Instant::now();
         while self.done.len() < all {
             self.answer(0).await;
             // tidy: the clock is paused.
-            sleep(Duration::from_millis(1)).await;
+            sleep(Duration::from_millis(20)).await;
             let waiting = all - self.done.len();
             assert!(
                 begun.elapsed() < Duration::from_secs(600),
@@ -216,6 +221,7 @@ proptest! {
     #[test]
     fn limits_hold_and_all_items_are_completed_in_any_order_of_faults(
         steps in collection::vec(step(), 1..80),
+        keeps_stream in prop::bool::weighted(0.7),
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -227,7 +233,7 @@ proptest! {
             for step in steps {
                 run.take(step).await;
             }
-            run.finish().await;
+            run.finish(keeps_stream).await;
         });
     }
 }
