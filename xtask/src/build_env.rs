@@ -65,11 +65,18 @@ impl BuildEnv {
         command
     }
 
-    /// Returns a `cargo` command that gets only the CPU time that other programs leave.
-    pub(crate) fn cargo_in_background(&self, args: &[&str]) -> Command {
+    /// Returns a command that gets only the CPU time that other programs leave.
+    pub(crate) fn command_in_background(&self, program: impl Into<OsString>) -> Command {
         let mut nice = self.command("nice");
-        nice.args(["-n", "19"]).arg(cargo()).args(args);
+        nice.args(["-n", "19"]).arg(program.into());
         nice
+    }
+
+    /// Returns such a command for `cargo` with these arguments.
+    pub(crate) fn cargo_in_background(&self, args: &[&str]) -> Command {
+        let mut command = self.command_in_background(cargo());
+        command.args(args);
+        command
     }
 
     /// Returns the command that builds the optimised server binary for this machine. It leaves out link-time

@@ -7,7 +7,7 @@ use std::{env, process::Command, time::Duration};
 use anyhow::Result;
 
 use super::{Run, counts::Counts, log::Log, rust_tests};
-use crate::{chaos, dashboard, setup, tidy};
+use crate::{build_env::BuildEnv, chaos, dashboard, setup, tidy};
 
 /// One step of a test run.
 pub(super) struct Phase {
@@ -43,6 +43,8 @@ pub(super) enum Load {
     Compiles,
     /// Keeps about two cores busy.
     Computes,
+    /// Has no time limits, and runs beside all others with the lowest priority.
+    Background,
     /// Waits most of the time, or is short.
     Waits,
     /// Measures, or has time limits that hold only on an idle machine.
@@ -59,14 +61,14 @@ pub(super) enum Work {
     Call(fn(&Run, &mut Log) -> Result<Counts>),
 }
 
-use Load::{Alone, Compiles, Computes, Waits};
+use Load::{Alone, Background, Compiles, Computes, Waits};
 use Tier::{Quick, Rest, Soak};
 use Work::{Call, Cargo, Suite};
 
 /// Seeds of each simulation in the quick tier. The other tier continues after them.
 const QUICK_SEEDS: &str = "2";
 
-/// Seeds of each simulation in the other tier. Unoptimised, each takes a second or two; the soak runs thousands.
+/// Seeds of each simulation in the other tier. Unoptimised, one of a cluster takes several seconds; the soak runs thousands.
 const FURTHER_SEEDS: &str = "40";
 
 /// The longest suite takes a quarter of this on two cores.
@@ -106,7 +108,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).needs(PYTHON).checks(54),
     suite("crash", Computes, "one node that is killed 50 times under load", &["tests/crash/run.sh", "--rounds", "50"]).needs(PYTHON).checks(21),
     phase(Rest, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(short_chaos)).after(&["build", "release"]).checks(4),
-    phase(Rest, "simulation", Computes, "more seeds, and planted bugs that must be caught", Call(simulation)).after(&["build"]).checks(42),
+    phase(Rest, "simulation", Background, "more seeds, and planted bugs that must be caught", Call(simulation)).after(&["build"]).checks(42),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27),
     suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(86),
     suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript and Go; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(9),
@@ -231,18 +233,33 @@ fn is_simulation(program: &rust_tests::Program) -> bool {
 }
 
 fn rust(run: &Run, log: &mut Log) -> Result<Counts> {
-    rust_tests::run(run, log, |program| !is_simulation(program), &[], &[])
+    rust_tests::run(
+        run,
+        log,
+        BuildEnv::command,
+        |program| !is_simulation(program),
+        &[],
+        &[],
+    )
 }
 
 fn seeds(run: &Run, log: &mut Log) -> Result<Counts> {
     let variables = [("LONGHAUL_SIM_SEEDS", QUICK_SEEDS)];
-    rust_tests::run(run, log, is_simulation, &["every_promise"], &variables)
+    rust_tests::run(
+        run,
+        log,
+        BuildEnv::command,
+        is_simulation,
+        &["every_promise"],
+        &variables,
+    )
 }
 
 fn simulation(run: &Run, log: &mut Log) -> Result<Counts> {
     rust_tests::run(
         run,
         log,
+        BuildEnv::command_in_background,
         is_simulation,
         &[],
         &[

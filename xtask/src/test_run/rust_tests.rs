@@ -6,6 +6,7 @@ use std::{
     fs::{self, File},
     io::Write,
     path::{Path, PathBuf},
+    process::Command,
     sync::Mutex,
     thread,
     time::{Duration, Instant},
@@ -15,6 +16,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::{Run, counts::Counts, log::Log};
+use crate::build_env::BuildEnv;
 
 /// Cargo's messages about the built files, in the directory of the logs.
 const MESSAGES: &str = "build.json";
@@ -44,10 +46,11 @@ pub(super) fn build(run: &Run, log: &mut Log) -> Result<Counts> {
     log.check_errors_of(cargo)
 }
 
-/// Runs the built programs for which `wanted` is true, with these arguments and variables.
+/// Runs the built programs for which `wanted` is true, with these arguments and variables. `launch` decides their priority.
 pub(super) fn run(
     run: &Run,
     log: &mut Log,
+    launch: fn(&BuildEnv, PathBuf) -> Command,
     wanted: fn(&Program) -> bool,
     args: &[&str],
     variables: &[(&str, &str)],
@@ -62,7 +65,7 @@ pub(super) fn run(
     let next = || queue.lock().expect("no thread panics").next();
     let run_one = |program: &Program| -> Result<(Counts, String)> {
         let output = Log::create(program.path.with_extension("log"), Duration::MAX)?;
-        let mut command = run.build.command(&program.path);
+        let mut command = launch(&run.build, program.path.clone());
         command
             .current_dir(&program.package_dir)
             .env("CARGO_MANIFEST_DIR", &program.package_dir)

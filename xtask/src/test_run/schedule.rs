@@ -129,6 +129,7 @@ impl<'a> Schedule<'a> {
             // Cargo locks the target directory.
             Load::Compiles => like(load) == 0,
             Load::Computes => like(load) < self.cores.div_ceil(2),
+            Load::Background => true,
             Load::Waits => like(load) < self.cores.max(2),
         }
     }
@@ -197,6 +198,17 @@ mod tests {
             schedule.finish(phase, true);
         }
         assert_eq!(started(&mut schedule), "benchmarks");
+    }
+
+    #[test]
+    fn background_phase_takes_no_room_from_others() {
+        let table = [("seeds", Load::Background), ("java", Load::Computes)];
+        let table = table.map(|(name, load)| Phase {
+            load,
+            ..example(name)
+        });
+        let mut schedule = Schedule::new(table.iter().collect(), 2);
+        assert_eq!(started(&mut schedule), "seeds java");
     }
 
     #[test]
