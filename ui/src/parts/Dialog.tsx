@@ -11,7 +11,7 @@ interface DialogProps {
   title: ReactNode;
   onClose: () => void;
   wide?: boolean;
-  /** Whether only its own buttons close the dialog, because its content cannot be shown again. */
+  /** Whether only its own buttons close the dialog, because its content or its outcome cannot be shown again. */
   sticky?: boolean;
   children: ReactNode;
 }
@@ -72,13 +72,15 @@ export function FormDialog({
     if (obstacle === undefined) onSubmit();
   };
   return (
-    <Dialog {...dialog}>
+    <Dialog sticky={busy} {...dialog}>
       <form className="stack" onSubmit={submit}>
         {children}
         {error && <ErrorNote error={error} />}
         {command && <CommandLine line={command} />}
         <div className="foot">
-          <Button onClick={dialog.onClose}>Cancel</Button>
+          <Button onClick={dialog.onClose} reason={busy ? "The request can no longer be canceled." : undefined}>
+            Cancel
+          </Button>
           <Button type="submit" tone={danger ? "danger" : "primary"} reason={obstacle}>
             {verb}
           </Button>

@@ -1,5 +1,5 @@
 /** Tests each action on an orchestration: its effect, its command line, and the reason if it is disabled. */
-import type { Page } from "playwright-core";
+import type { Page, Route } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { answerAfterReload, openWorld, visit, type World } from "../support/browser";
 
@@ -83,6 +83,24 @@ test("a purge whose answer is late shows no error, and Back does not return to i
   expect(complaints).toEqual([]);
   await page.goBack();
   expect(new URL(page.url()).pathname).toBe("/hubs");
+  await close();
+});
+
+test("a dialog cannot be canceled while its request runs, and can after a refusal", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, at("tenant-aurora"));
+  const requests: Route[] = [];
+  await page.route("**/terminate", (route) => void requests.push(route));
+  await page.getByRole("button", { name: "Terminate" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByRole("button", { name: "Terminate", exact: true }).click();
+  await expect.poll(() => requests.length).toBe(1);
+  const cancel = dialog.getByRole("button", { name: "Cancel" });
+  await dialog.getByLabel("Reason").press("Escape");
+  await cancel.click({ force: true });
+  await requests[0]!.fulfill({ status: 503, json: { error: { code: "unavailable", message: "there is no leader" } } });
+  await dialog.getByRole("alert").getByText("no leader").waitFor();
+  await cancel.click();
+  await dialog.waitFor({ state: "detached" });
   await close();
 });
 
