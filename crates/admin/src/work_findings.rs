@@ -226,7 +226,7 @@ fn parked(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
         warning(name,
             "work-parked",
             format!(
-                "{items} of task hub {name} came back from workers too often; further attempts are seldom"
+                "{items} of task hub {name} came back from workers too often, or exceeded their message limit; further attempts are seldom"
             ),
             format!(
                 "`longhaul backlog --hub {name}` lists them, and `longhaul instance why` gives the cause for each"

@@ -111,7 +111,7 @@ impl AttentionReason {
         match self {
             Self::Suspended => format!("{name} is suspended"),
             Self::Parked => format!("{name} is parked"),
-            Self::Refused => format!("workers give {name} back"),
+            Self::Refused => format!("workers return or lose {name}"),
             Self::Retrying => format!("{name} fails again and again"),
             Self::Hanging => format!("{name} does not return"),
             Self::IgnoredEvent => format!("event {name} led to no step"),
@@ -124,7 +124,7 @@ impl AttentionReason {
     pub fn remedy(self, name: &str) -> String {
         match self {
             Self::Suspended => "resume them".to_owned(),
-            Self::Parked => format!("correct {name} and start a new worker, which gets the work at once; or terminate them"),
+            Self::Parked => format!("correct {name}, and they continue within work_items.park_retry; if a history is too long, start a worker that streams it; or terminate them"),
             Self::Refused => "deploy corrected code or the previous version, and they continue; or terminate them".to_owned(),
             Self::Retrying => format!("remove the cause of the error, and the next attempt of {name} succeeds; or terminate them"),
             Self::Hanging => format!("restart the worker, and {name} runs again; if it needs this long, raise attention.hanging_after"),

@@ -131,8 +131,8 @@ const backlogColumns = (hub: string): Column<BacklogRow>[] => [
     id: "delayed",
     title: "Delayed",
     number: true,
-    value: (row) => row.delayed,
-    cell: (row) => <Figure value={row.delayed} />,
+    value: (row) => row.delayed - row.parked,
+    cell: (row) => <Figure value={row.delayed - row.parked} />,
   },
   {
     id: "parked",

@@ -131,6 +131,19 @@ fn instance(id: &str, status: &str) -> Value {
     instance
 }
 
+#[tokio::test]
+async fn the_backlog_shows_a_parked_item_once() {
+    let api = FakeApi::start().await;
+    let row = json!({ "kind": "activity", "name": "Pay", "queued": 0, "out": 0, "delayed": 7, "parked": 2, "workers": 1 });
+    api.answer(
+        200,
+        json!({ "asOf": "2026-12-18T12:00:00.000Z", "items": [row], "unreachablePartitions": [] }),
+    );
+    let text = typed(&api, &["backlog"]).await.results;
+    let cells = Vec::from_iter(text.split_whitespace());
+    assert!(cells.ends_with(&["5", "2", "1"]), "{text}");
+}
+
 #[test]
 fn help_texts() {
     let mut root = <Cli as clap::CommandFactory>::command();

@@ -137,7 +137,7 @@ fn waiting(found: &Backlog, clock: &Clock) -> Document {
             row.oldest_since
                 .map_or("-".to_owned(), |since| clock.age(since)),
             row.out.to_string(),
-            row.delayed.to_string(),
+            row.delayed.saturating_sub(row.parked).to_string(),
             row.parked.to_string(),
             match row.workers {
                 0 => "none".to_owned(),

@@ -6,6 +6,7 @@ use longhaul_engine::cause::Cause;
 use longhaul_engine::history::progress::{NextAttempt, Step};
 use longhaul_partition::Awaited;
 
+use super::work::CAME_BACK_ADVICE;
 use super::{Facts, format, reason};
 use crate::{attention, render};
 
@@ -146,7 +147,7 @@ impl Facts<'_> {
                     ReasonKind::AtWorker,
                     ReasonKind::Queued,
                 ],
-                "check the logs of the workers: each one returned it or lost its connection",
+                CAME_BACK_ADVICE,
             ),
             Flagged::IgnoredEvent => (
                 &[ReasonKind::ExternalEvent],

@@ -11,6 +11,10 @@ use longhaul_types::Timestamp;
 use super::{Facts, format, reason};
 use crate::render;
 
+/// Advice for a work item that is refused or parked.
+pub(super) const CAME_BACK_ADVICE: &str = "check the logs of the workers: each one returned it or lost its connection; deploy \
+                                           corrected code or the previous version, or terminate the instance";
+
 /// The workers of a task hub that still accept work. Draining workers are left out.
 pub(crate) struct WorkerPool<'a> {
     facts: &'a Facts<'a>,
@@ -241,11 +245,7 @@ impl<'a> WorkerPool<'a> {
         let times = format::count(group.setbacks.into(), "time", "times");
         let next = self.facts.when(until);
         let (kind, severity, advice) = match group.parked {
-            true => (
-                ReasonKind::Parked,
-                Concern::Attention,
-                "check the logs of the workers: each one returned it or lost its connection",
-            ),
+            true => (ReasonKind::Parked, Concern::Attention, CAME_BACK_ADVICE),
             false => (
                 ReasonKind::Retrying,
                 Concern::Ok,
