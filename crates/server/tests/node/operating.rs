@@ -163,7 +163,7 @@ async fn a_cluster_restored_from_a_backup_under_load_continues() {
         connect_to(&node, hub).await.hello().await.expect("made");
     }
     let other = connect_to(&node, "other").await;
-    start_orchestration(&other, "Unhosted", "pending").await;
+    start_orchestration(&other, "parent", "pending").await;
     let client = connect_to(&node, "default").await;
     let worker = work(client.clone());
     for number in 0..PARENTS {
@@ -208,6 +208,11 @@ async fn a_cluster_restored_from_a_backup_under_load_continues() {
         pending.expect("kept").orchestration_status(),
         OrchestrationStatus::Pending
     );
+    worker.stop().await;
+    // Without a worker, health would warn of this instance after a minute.
+    let worker = work(other.clone());
+    let output = output_of(&other, "pending").await;
+    assert_eq!(output, Some(CHILDREN.to_string()));
     worker.stop().await;
     node.stop().await;
 
