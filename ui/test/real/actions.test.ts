@@ -17,8 +17,7 @@ afterAll(async () => {
 });
 
 const status = (page: Page, word: string) => page.locator(".instance-line .status", { hasText: word }).waitFor();
-/** Takes the complaints, so that they do not fail the following tests, which share the page. */
-const calm = () => expect(here.complaints.splice(0)).toEqual([]);
+const calm = () => expect(here.complaints).toEqual([]);
 
 async function act(name: string, fill: Record<string, string> = {}, verb = name): Promise<void> {
   const { page } = here;

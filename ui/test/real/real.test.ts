@@ -28,8 +28,7 @@ afterAll(async () => {
 });
 
 const picture = (name: string) => here.page.screenshot({ path: `${OUT}real-${name}.png` });
-/** Takes the complaints, so that they do not fail the following tests, which share the page. */
-const calm = () => expect(here.complaints.splice(0)).toEqual([]);
+const calm = () => expect(here.complaints).toEqual([]);
 
 test("an empty server shows the first steps", async () => {
   await here.page
