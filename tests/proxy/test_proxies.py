@@ -163,6 +163,8 @@ def test_a_node_reports_a_proxy_that_ends_waits(nodes: list[Node], key: str):
     with Proxy(PROGRAMS["nginx"], CHANGED_AT, CHANGED, only_first | shorter), \
             closing(Program(f"https://{CHANGED}", "nginx", key, retries=False)) as program, \
             ThreadPoolExecutor(waits) as waiting:
+        # Connecting would delay the first wait, so that it begins together with the second.
+        program.client.get_orchestration_state("long")
         ended = []
         for _ in range(waits):
             ended.append(waiting.submit(program.client.wait_for_orchestration_completion, "long"))
