@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from rig import Rig, longhaul
-from support import release_keys
+from support import release_backlog, release_keys
 from support.release_program import program
 from support.stored import stored_by
 
@@ -33,5 +33,6 @@ def test_a_bucket_of_a_released_version_is_restored_and_goes_on(rig: Rig, archiv
     assert {instance: hub.completed(instance) for instance in then["outputs"]} == then["outputs"]
     for entity, state in then["entities"].items():
         hub.holds(entity, state)
+    release_backlog.check(node, described["backlog"])
     node.require_keys()
     release_keys.check(node, described["keys"])

@@ -1,13 +1,29 @@
 #!/usr/bin/env bash
 # Writes the data directories and a bucket of a version that is about to be released, and the list of everything that
 # programs can use of it. The tests of all later versions read them.
-#   tests/releases/write.sh 0.3.0
-# LONGHAUL_BIN names the binary (default: this checkout's release build, else its debug build).
+#   LONGHAUL_BIN=target/release/longhaul tests/releases/write.sh 0.4.0
 set -euo pipefail
-here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
+tests="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 version="${1:?which version?}"
-cd "$here/../sdk/python"
-"$(./venv.sh)" -m support.release_data "$here/$version"
-PYTHONPATH=.:../../buckets "$(./venv.sh)" -B "$here/write_bucket.py" "$version"
-cd "$here/../.."
+LONGHAUL_BIN="$(realpath "${LONGHAUL_BIN:?which binary?}")"
+export LONGHAUL_BIN
+
+# The data has stack traces, paths and the name of the host. So it is written from a copy, under another host name.
+neutral="$(mktemp --directory /tmp/longhaul-release.XXXXXX)"
+trap 'rm -rf "$neutral"' EXIT
+mkdir -p "$neutral/tests/sdk" "$neutral/tests/releases"
+cp --recursive "$tests/sdk/python" "$neutral/tests/sdk"
+cp --recursive "$tests/buckets" "$neutral/tests"
+cp "$tests/releases/write_bucket.py" "$neutral/tests/releases"
+cp "$LONGHAUL_BIN" "$neutral/longhaul"
+python="$(LONGHAUL_CACHE="$neutral/cache" "$tests/sdk/python/venv.sh")"
+record() {
+    LONGHAUL_BIN="$neutral/longhaul" PYTHONPATH=sdk/python:buckets env --chdir "$neutral/tests" \
+        unshare --user --map-root-user --uts -- sh -c 'hostname localhost && exec "$@"' sh "$python" -B "$@"
+}
+record -m support.release_data "releases/$version"
+record releases/write_bucket.py "$version"
+cp --recursive "$neutral/tests/releases/$version" "$neutral/tests/releases/buckets" "$tests/releases"
+
+cd "$tests/.."
 cargo test --locked --package longhaul-server --test binary surface::write -- --ignored

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from rig import BackupNode, Rig, mark, rfc3339
-from support import raw, release_keys
+from support import raw, release_backlog, release_keys
 from support.hub import Hub
+from support.release_data import without_owner
 from support.release_program import program
 from support.stored import stored_by
 from support.waiting import eventually
@@ -30,7 +31,7 @@ def state_of(node: BackupNode) -> dict[str, Any]:
 
 def record(rig: Rig) -> dict[str, Any]:
     """Fills the bucket of the rig, and returns its description."""
-    node = rig.node("node-1", {"hubs.create": "default,orders"})
+    node = rig.node("node-1", {"hubs.create": f"default,orders,{release_backlog.HUB}"})
     hub = rig.hub(node.start(), program=program)
     # The bases have these instances, and the log has the rest.
     transfer(hub, "in-base", 5)
@@ -42,6 +43,7 @@ def record(rig: Rig) -> dict[str, Any]:
     keys = release_keys.create(node)
     rig.hub(node, "orders").start("chain", instance_id="pending", input='{"n": 1}')
     hub.run("parent", {"n": 3}, instance_id="before-split")
+    backlog = release_backlog.fill(node)
     states = [state_of(node)]
 
     node.ask("partition", "split", 0)
@@ -52,14 +54,10 @@ def record(rig: Rig) -> dict[str, Any]:
     states.append(state_of(node))
     node.wait_safe()
     node.stop()
-    return {"states": states, "keys": keys, "then": {
+    return {"states": states, "keys": keys, "backlog": backlog, "then": {
         "events": [["waiting", "e", 1], ["waiting", "e", "stop"], ["locking", "go", 10]],
         "outputs": {"waiting": [1], "locking": 3},
         "entities": {"@account@a": 3, "@account@b": 7, "@account@c": 10}}}
-
-
-def without_owner(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    return member.replace(uid=0, gid=0, uname="", gname="", deep=False)
 
 
 def main(version: str) -> None:

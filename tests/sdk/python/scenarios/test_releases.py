@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from durabletask.client import OrchestrationStatus
-from support import release_keys
+from support import release_backlog, release_keys
 from support.hub import Hub, quick_reconnect
 from support.release_program import program
 from support.release_data import write
@@ -16,7 +16,8 @@ from support.server import Node, Server, binary
 from support.stored import stored_by
 from support.waiting import eventually
 
-pytestmark = pytest.mark.own_server
+# The recorded clusters have the same ports, so their tests wait for each other.
+pytestmark = [pytest.mark.own_server, pytest.mark.timeout(300)]
 
 
 @pytest.mark.parametrize("written", data_directories(), ids=str)
@@ -31,7 +32,8 @@ def test_a_backup_of_a_released_version_is_restored_and_goes_on(written: DataDir
     restored = tmp_path / "restored"
     subprocess.run([binary(), "restore", tmp_path / "backup", "--data", restored / "data"], check=True)
     # Backups of 0.2.0 have no keys.
-    _check_data(restored, {**written.described, "nodes": 1, "keys": None})
+    keys = None if " 0.2.0" in written.described["made_by"] else written.described["keys"]
+    _check_data(restored, {**written.described, "nodes": 1, "keys": keys})
 
 
 @pytest.mark.parametrize("written", data_directories(), ids=str)
@@ -54,12 +56,14 @@ def _check_data(directory: Path, description: dict, *, split: bool = False) -> N
     server = Server(directory, nodes=description["nodes"], environment={"LONGHAUL_RETENTION__DEFAULT_AFTER": "never"})
     try:
         server.start()
-        listed = server.partitions() if split else []
-        for line in (f"longhaul partition split {partition['id']}" for partition in listed):
-            # It is refused until the upgrade is over and all replicas are up.
-            eventually(lambda line=line: server.cli(line).returncode == 0, what=line)
+        if "partitions" in description:
+            assert len(server.partitions()) == description["partitions"]
+        for partition in server.partitions() if split else []:
+            server.split(partition["id"])
         assert stored_by(server) == description["readable"]
         _check_what_goes_on(server, description["then"])
+        if "backlog" in description:
+            release_backlog.check(server, description["backlog"])
         if description.get("keys"):
             server.stop()
             server.environment["LONGHAUL_AUTH__ANONYMOUS"] = "none"
@@ -68,7 +72,6 @@ def _check_data(directory: Path, description: dict, *, split: bool = False) -> N
         server.stop()
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("new_node", [0, 2])
 @pytest.mark.parametrize("build", released_builds())
 def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(build: Path, new_node: int, tmp_path: Path):
@@ -111,7 +114,6 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
             node.stop()
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("build", released_builds())
 def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_path: Path):
     released = released_program(build, tmp_path)

@@ -20,7 +20,7 @@ from typing import Any
 from durabletask.internal import orchestrator_service_pb2 as pb
 from durabletask.scheduled import ScheduleCreationOptions, ScheduledTaskClient
 
-from support import raw, release_keys
+from support import raw, release_backlog, release_keys
 from support.hub import Hub
 from support.release_program import program
 from support.server import Server, binary
@@ -52,18 +52,21 @@ def write(server: Server) -> dict[str, Any]:
     try:
         with tempfile.NamedTemporaryFile() as gate:
             _finish_some(hub, gate.name)
+        server.split(0)
         _leave_some_under_way(hub)
         _fill_with_orders(server, orders)
+        backlog = release_backlog.fill(server)
+        server.split(1)
     finally:
         orders.close()
         hub.close()
     keys = release_keys.create(server)
-    readable = stored_by(server)
+    readable, partitions = stored_by(server), len(server.partitions())
     backup = server.cli(f"longhaul backup create {server.data.with_name('backup')}")
     assert backup.returncode == 0, backup.stderr
     server.stop()
     return {"made_by": _version(), "nodes": server.nodes, "readable": readable, "then": _THEN, "keys": keys,
-            "backup": True}
+            "backup": True, "backlog": backlog, "partitions": partitions}
 
 
 def _finish_some(hub: Hub, gate: str) -> None:
@@ -167,6 +170,10 @@ def _version() -> str:
     return subprocess.run([str(binary()), "version"], check=True, capture_output=True, text=True).stdout.strip()
 
 
+def without_owner(member: tarfile.TarInfo) -> tarfile.TarInfo:
+    return member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+
+
 def main(target: Path) -> None:
     """Writes the data of one node and of a cluster of three, each with its description."""
     target.mkdir(parents=True)
@@ -178,8 +185,8 @@ def main(target: Path) -> None:
             finally:
                 server.stop()
             with tarfile.open(target / f"{name}.tar.gz", "w:gz") as archive:
-                archive.add(server.data, "data")
-                archive.add(server.data.with_name("backup"), "backup")
+                archive.add(server.data, "data", filter=without_owner)
+                archive.add(server.data.with_name("backup"), "backup", filter=without_owner)
         text = json.dumps(description, indent=1, ensure_ascii=False, sort_keys=True)
         (target / f"{name}.json").write_text(text + "\n", encoding="utf-8")
 

@@ -11,17 +11,21 @@ import signal
 import socket
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import grpc
 from durabletask.internal import orchestrator_service_pb2_grpc as stubs
 from google.protobuf import empty_pb2
 
+from support.waiting import eventually
+
 READY_WITHIN_S = 30.0
 STOP_WITHIN_S = 10.0
 
 # Ports of a cluster of several nodes. The nodes whose data is in tests/releases know each other by these ports.
 CLUSTER_PORTS = range(20_640, 20_670)
+CLUSTER_PORTS_FREE_WITHIN_S = 240.0
 
 # A port stays free until its server has started, so it could be found again.
 _given_ports: set[int] = set()
@@ -64,6 +68,21 @@ def free_port() -> int:
     raise RuntimeError("no free loopback port found")
 
 
+def _claim_cluster_ports() -> socket.socket:
+    """Waits until no other test uses CLUSTER_PORTS. They are the caller's until it closes the socket."""
+    claim = socket.socket(socket.AF_UNIX)
+
+    def is_claimed() -> bool:
+        try:
+            # An abstract name belongs to the network namespace, as ports do, and is freed when its process ends.
+            claim.bind("\0longhaul-cluster-ports")
+        except OSError:
+            return False
+        return True
+    eventually(is_claimed, within=CLUSTER_PORTS_FREE_WITHIN_S, what="the ports of a cluster")
+    return claim
+
+
 class Server:
     """A server process and the directory of its data."""
 
@@ -78,6 +97,7 @@ class Server:
         else:
             self.port, self.dashboard_port = port or free_port(), free_port()
         self._process: subprocess.Popen[bytes] | None = None
+        self._ports_claim: socket.socket | None = None
 
     @property
     def address(self) -> str:
@@ -97,6 +117,8 @@ class Server:
     def spawn(self) -> None:
         """Starts the process without waiting for it."""
         assert self._process is None, "the server is already running"
+        if self.nodes > 1 and self._ports_claim is None:
+            self._ports_claim = _claim_cluster_ports()
         # The kernel kills the server when this process ends for any reason.
         tether = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv") else []
         command = [*tether, *self.command()]
@@ -140,6 +162,11 @@ class Server:
     def partitions(self) -> list[dict]:
         return json.loads(self.cli("longhaul partition list --output json").stdout)
 
+    def split(self, partition: int) -> None:
+        """Splits a partition. That is refused until an upgrade is over and all replicas are up."""
+        line = f"longhaul partition split {partition}"
+        eventually(lambda: self.cli(line).returncode == 0, what=line)
+
     def has_placed(self, count: int) -> bool:
         """Returns whether the cluster has this many partitions, each on the nodes where it belongs."""
         listed = self.partitions()
@@ -157,16 +184,15 @@ class Server:
 
     def stop(self) -> float:
         """Stops the process with SIGTERM, or with SIGKILL after a timeout. Returns the seconds that it took."""
-        process, self._process = self._process, None
-        if process is None:
-            return 0.0
         began = time.monotonic()
-        process.send_signal(signal.SIGTERM)
-        try:
-            process.wait(STOP_WITHIN_S + 5.0)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
+        if self._process is not None:
+            self._process.send_signal(signal.SIGTERM)
+            with suppress(subprocess.TimeoutExpired):
+                self._process.wait(STOP_WITHIN_S + 5.0)
+            self.kill()
+        if self._ports_claim is not None:
+            self._ports_claim.close()
+            self._ports_claim = None
         return time.monotonic() - began
 
     def log_tail(self, characters: int = 4000) -> str:

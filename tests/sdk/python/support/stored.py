@@ -21,7 +21,7 @@ _KINDS_AT_EITHER_END = 20
 
 
 def stored_by(server: Server) -> dict[str, Any]:
-    """Describes all task hubs, with their instances, histories, entities, batches and schedules."""
+    """Describes all task hubs, with their instances, histories, entities, batches, schedules and task queues."""
     names = sorted(hub["name"] for hub in _listed(server, "hubs"))
     return {"hubs": names, **{name: _hub(server, name) for name in names}}
 
@@ -35,7 +35,11 @@ def _hub(server: Server, name: str) -> dict[str, Any]:
     finally:
         hub.close()
     schedules = _listed(server, f"hubs/{name}/schedules")
+    queues = {queue["name"]: {"settings": queue["settings"], "paused": "pause" in queue}
+              for queue in _listed(server, f"hubs/{name}/queues")}
     return {
+        # Descriptions of releases without task queues lack the field.
+        **({"queues": queues} if queues else {}),
         "instances": instances,
         "ended": sorted(instance_id for instance_id, state in instances.items() if "completedTimestamp" in state),
         "entities": {entity.instanceId: _shortened(MessageToDict(entity)) for entity in entities},
