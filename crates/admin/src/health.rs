@@ -5,7 +5,7 @@ mod replicas;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use longhaul_api::shell_word;
+use longhaul_http_types::shell_word;
 use longhaul_node::findings::finding;
 use longhaul_proto::admin::v1 as wire;
 use wire::{MovePhase, NodeState, Severity};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_api::{AttentionGroup, AttentionReason, WorkKind, command_for, shell_word};
+use longhaul_http_types::{AttentionGroup, AttentionReason, WorkKind, command_for, shell_word};
 use longhaul_proto::admin::v1 as wire;
 use wire::Severity;
 

@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use longhaul_api::Time;
+use longhaul_http_types::Time;
 
 use super::manifest::FILE_NAME;
 

@@ -1,6 +1,6 @@
 //! The status of the continuous backup, as the HTTP API and the command line show it.
 
-use longhaul_api::{BackupStatus, SealState};
+use longhaul_http_types::{BackupStatus, SealState};
 use longhaul_proto::admin::v1 as wire;
 
 use crate::in_bucket::Millis;

@@ -1,6 +1,6 @@
 //! Times as people read them: in their time zone, with the age.
 
-use longhaul_api::{Time, Zone};
+use longhaul_http_types::{Time, Zone};
 
 use crate::text;
 

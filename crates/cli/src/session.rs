@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use longhaul_api::{Time, Zone};
+use longhaul_http_types::{Time, Zone};
 use serde_json::Value;
 
 use crate::clock::Clock;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use longhaul_api::Time;
+use longhaul_http_types::Time;
 
 /// Returns the text on one line, with control characters and line ends escaped, so that it is safe to print on a
 /// terminal.

@@ -19,7 +19,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::Authority;
 use http::{Method, Uri};
-use longhaul_api::{About, ErrorCode};
+use longhaul_http_types::{About, ErrorCode};
 
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, Settings};

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use longhaul_api::{ErrorCode, KeyCreation, KeyList, LockOutList, NewKey, Session};
 use longhaul_auth::{AuditNotes, Caller, Identity, Principal, SignIn};
+use longhaul_http_types::{ErrorCode, KeyCreation, KeyList, LockOutList, NewKey, Session};
 
 use crate::refusal::Refusal;
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use longhaul_api::ErrorCode;
 use longhaul_engine::InstanceKey;
+use longhaul_http_types::ErrorCode;
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, OrchestrationIdReusePolicy, PurgeInstancesRequest, RaiseEventRequest,
     RestartInstanceRequest, ResumeRequest, RewindInstanceRequest, SuspendRequest, TerminateRequest,

@@ -1,8 +1,8 @@
 //! Decides which actions an instance allows, with the reason for each that it does not. Buttons, requests and batch
 //! jobs use the same rules.
 
-use longhaul_api::{ActionPermit, Actions, BatchAction, ErrorCode, Status};
 use longhaul_engine::InstanceView;
+use longhaul_http_types::{ActionPermit, Actions, BatchAction, ErrorCode, Status};
 use longhaul_partition::Inspection;
 
 use crate::refusal::Refusal;

@@ -9,7 +9,7 @@ use axum::extract::{Path, Query, Request};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
-use longhaul_api::encoded;
+use longhaul_http_types::encoded;
 use rust_embed::{Embed, EmbeddedFile};
 use serde::Deserialize;
 

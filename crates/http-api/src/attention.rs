@@ -2,11 +2,11 @@
 
 use std::cmp::Reverse;
 
-use longhaul_api::{
-    Attention, AttentionGroup, AttentionReason, OrchestrationRow, RowAttention, Time,
-};
 use longhaul_engine::InstanceView;
 use longhaul_engine::attention::{Flag, Reason, Summary};
+use longhaul_http_types::{
+    Attention, AttentionGroup, AttentionReason, OrchestrationRow, RowAttention, Time,
+};
 use longhaul_types::HubId;
 
 use crate::filter;

@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use longhaul_api::{Cause, Status, Time};
 use longhaul_engine::InstanceView;
 use longhaul_engine::cause::{self, CauseId, Kept, Pattern};
 use longhaul_engine::search::Order;
+use longhaul_http_types::{Cause, Status, Time};
 use longhaul_types::{InstanceId, Timestamp};
 
 use crate::render;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_api::ErrorCode;
+use longhaul_http_types::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;

@@ -9,8 +9,8 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use http::Extensions;
-use longhaul_api::ErrorCode;
 use longhaul_auth::{AuditNotes, SignIn};
+use longhaul_http_types::ErrorCode;
 use parking_lot::RwLock;
 use tower::ServiceExt;
 

@@ -1,6 +1,6 @@
 //! Computes the load of workers, for autoscalers.
 
-use longhaul_api::{Load, Time};
+use longhaul_http_types::{Load, Time};
 use longhaul_partition::WorkSelector;
 use longhaul_proto::admin::v1 as admin;
 

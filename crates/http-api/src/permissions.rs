@@ -8,11 +8,11 @@ use axum::extract::{FromRequestParts, MatchedPath, RawPathParams, Request, State
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
-use longhaul_api::{ActionPermit, Actions, ErrorCode, Overview};
 use longhaul_auth::{
     AuditNotes, Caller, CredentialKind, Needs, Right, Rights, Route, Rule, SignIn, SignInError,
     calls,
 };
+use longhaul_http_types::{ActionPermit, Actions, ErrorCode, Overview};
 
 use crate::audit;
 use crate::refusal::Refusal;

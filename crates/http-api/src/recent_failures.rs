@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 
 use futures::future::join_all;
-use longhaul_api::Cause;
 use longhaul_engine::Status;
 use longhaul_engine::query::{Span, StatusSet};
 use longhaul_engine::search::{InstanceSearch, Order, Parent};
+use longhaul_http_types::Cause;
 
 use crate::breakdown::{CauseCounts, add_steps};
 use crate::refusal::Refusal;
@@ -42,7 +42,7 @@ pub(crate) async fn causes(
 async fn find(dashboard: &Dashboard, hub: &Hub, minutes: u32) -> Result<Vec<Cause>, Refusal> {
     let to = dashboard.now();
     let (now, nanos) = to.parts();
-    let from = longhaul_api::Time::new(now - i64::from(minutes) * 60, nanos);
+    let from = longhaul_http_types::Time::new(now - i64::from(minutes) * 60, nanos);
     let wanted = InstanceSearch {
         statuses: StatusSet::NONE.with(Status::Failed),
         ended: Span {

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::rejection::{JsonRejection, QueryRejection};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
-use longhaul_api::{Error, ErrorBody, ErrorCode};
+use longhaul_http_types::{Error, ErrorBody, ErrorCode};
 use longhaul_routing::ReadError;
 use tonic::{Code, Status};
 

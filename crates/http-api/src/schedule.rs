@@ -4,8 +4,8 @@
 //! of .NET; older releases of the Python SDK used lower case with underscores. The status is a number or a name, and
 //! the interval is a `TimeSpan` or a number of seconds.
 
-use longhaul_api::{ActionPermit, Payload, Schedule, ScheduleActions, ScheduleStatus, Time};
 use longhaul_engine::query::EntityView;
+use longhaul_http_types::{ActionPermit, Payload, Schedule, ScheduleActions, ScheduleStatus, Time};
 use longhaul_types::InstanceId;
 use serde_json::{Map, Value};
 

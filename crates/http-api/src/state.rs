@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all, try_join_all};
 use http::{Request, Response};
-use longhaul_api::{
+use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_http_types::{
     About, BatchOutcome, Breakdown, Cause, Diagnostics, ErrorCode, Orchestrations, Overview,
     OverviewPoint, Severity, StatusCounts, Time,
 };
-use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::{Clock, RetentionAges};
 use longhaul_proto::admin::v1 as admin;
@@ -107,7 +107,7 @@ pub trait Hubs: Send + Sync + 'static {
     fn change(
         &self,
         name: HubName,
-        change: &longhaul_api::HubChange,
+        change: &longhaul_http_types::HubChange,
     ) -> BoxFuture<'static, Result<(), HubRefusal>>;
 
     /// Returns the task queues of a task hub, with all changes that were committed before the call.

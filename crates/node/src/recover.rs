@@ -19,7 +19,7 @@ use longhaul_bucket::Bucket;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_config::Config;
 use longhaul_engine::FeatureLevel;
-use longhaul_replay::{Cut, Repaired};
+use longhaul_recovery::{Cut, Repaired};
 use longhaul_types::{PartitionId, PartitionMap, limits};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -1,9 +1,9 @@
 //! Parses a request to change the settings of a task hub. Values are written as in the configuration.
 
-use longhaul_api::HubChange;
 use longhaul_cluster::catalog::{HubSetting, Keep};
 use longhaul_config::{AGE_MAX, Age, ByteCount, Value};
 use longhaul_http_api::HubRefusal;
+use longhaul_http_types::HubChange;
 
 /// The value by which a setting follows the configuration of the nodes again.
 const DEFAULT: &str = "default";

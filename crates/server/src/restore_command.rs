@@ -14,7 +14,7 @@ use longhaul_config::{Config, Loaded, Origin};
 use longhaul_limiter::Pause;
 use longhaul_node::Machine;
 use longhaul_node::restore::{Backup, Contents, Replayed, if_new, restore};
-use longhaul_replay::Progress;
+use longhaul_recovery::Progress;
 use serde_json::json;
 
 use crate::args::RestoreArgs;

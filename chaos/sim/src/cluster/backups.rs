@@ -8,7 +8,7 @@ use futures::FutureExt;
 use longhaul_backup::in_bucket::{Millis, Source, Window, find_all};
 use longhaul_config::{ByteCount, Config};
 use longhaul_engine::Tables;
-use longhaul_replay::{Cut, Replay, Rules};
+use longhaul_recovery::{Cut, Replay, Rules};
 use longhaul_storage::MemStore;
 use longhaul_types::PartitionId;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use longhaul_api::{Load, Time};
 use longhaul_frontend::Hubs;
+use longhaul_http_types::{Load, Time};
 use longhaul_node::RETRY_TIMEOUT;
 use longhaul_partition::{Clock, WorkSelector};
 use longhaul_proto::keda::external_scaler_server::ExternalScaler;

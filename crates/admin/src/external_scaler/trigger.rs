@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_api::Load;
 use longhaul_gateway::keda_calls::{KEY, TASK_HUB};
+use longhaul_http_types::Load;
 use longhaul_partition::{WorkKind, WorkSelector};
 use longhaul_types::{HubName, InvalidHubName};
 

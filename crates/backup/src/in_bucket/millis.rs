@@ -5,7 +5,7 @@ use std::ops::{Add, Sub};
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use longhaul_api::Time;
+use longhaul_http_types::Time;
 use longhaul_types::Timestamp;
 use serde::{Deserialize, Serialize};
 

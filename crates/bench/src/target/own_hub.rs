@@ -1,9 +1,9 @@
 //! A task hub that exists only while a benchmark runs, so that a server that is in use keeps nothing of it.
 
-use longhaul_api::{Confirmation, Hub, HubCreation, encoded};
 use longhaul_cli::exit_code::Failure;
 use longhaul_cli::manage::Api;
 use longhaul_client::Endpoint;
+use longhaul_http_types::{Confirmation, Hub, HubCreation, encoded};
 
 const HUBS: &str = "/api/v1/hubs";
 

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use longhaul_api::Time;
+use longhaul_http_types::Time;
 use serde_json::json;
 
 const PROCESSES: &str = "/proc";

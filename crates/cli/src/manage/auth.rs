@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use longhaul_api::{LockOut, LockOutList, Session as SignedIn, encoded};
+use longhaul_http_types::{LockOut, LockOutList, Session as SignedIn, encoded};
 use serde_json::json;
 
 use super::{Api, shown};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use longhaul_api::{
+use longhaul_http_types::{
     Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, Field,
 };
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! `longhaul debug`: collects diagnostics and changes the log level of a node.
 
 use clap::Subcommand;
-use longhaul_api::{HubList, LogLevel, encoded};
+use longhaul_http_types::{HubList, LogLevel, encoded};
 use serde_json::{Map, Value, json};
 
 use super::{Api, shown};

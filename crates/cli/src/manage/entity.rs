@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use clap::{Args, Subcommand};
-use longhaul_api::{CleanRequest, Cleaned, Entity, InstanceRef, Page, SignalRequest};
+use longhaul_http_types::{CleanRequest, Cleaned, Entity, InstanceRef, Page, SignalRequest};
 
 use super::input::{Input, time};
 use super::instance::tables::payload_text;

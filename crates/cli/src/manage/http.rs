@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
-use longhaul_api::{ErrorBody, ErrorCode, encoded};
 use longhaul_client::Endpoint;
 use longhaul_http_client::{HttpClient, Route, Trust};
+use longhaul_http_types::{ErrorBody, ErrorCode, encoded};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -1,7 +1,9 @@
 //! `longhaul hub`: lists, shows, creates, changes, pauses and deletes task hubs.
 
 use clap::Subcommand;
-use longhaul_api::{Confirmation, Hub, HubChange, HubCreation, HubList, PauseRequest, encoded};
+use longhaul_http_types::{
+    Confirmation, Hub, HubChange, HubCreation, HubList, PauseRequest, encoded,
+};
 use serde_json::json;
 
 use super::{Api, queue, shown};

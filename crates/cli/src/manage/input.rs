@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
-use longhaul_api::Time;
+use longhaul_http_types::Time;
 
 use crate::exit_code::Failure;
 use crate::text_file;

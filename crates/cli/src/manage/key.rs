@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use longhaul_api::{Key, KeyCreation, KeyList, KeyRotation, NewKey, encoded};
 use longhaul_auth::{HubPattern, Role};
+use longhaul_http_types::{Key, KeyCreation, KeyList, KeyRotation, NewKey, encoded};
 use serde_json::json;
 
 use super::{Api, shown};
@@ -150,7 +150,7 @@ fn create_offline(
 
 fn list(keys: &[Key]) -> Document {
     let rows = keys.iter().map(|key| {
-        let time = |at: &Option<longhaul_api::Time>| {
+        let time = |at: &Option<longhaul_http_types::Time>| {
             or_dash(at.as_ref().map(ToString::to_string).as_deref())
         };
         vec![

@@ -6,7 +6,7 @@ pub(super) mod tables;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use longhaul_api::{PauseRequest, Queue, Queues, QueuesChanged, QueuesRequest, Tenants};
+use longhaul_http_types::{PauseRequest, Queue, Queues, QueuesChanged, QueuesRequest, Tenants};
 use serde_json::{Map, Value, json};
 
 use super::{Api, shown};

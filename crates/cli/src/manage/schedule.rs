@@ -1,7 +1,7 @@
 //! `longhaul schedule`: lists and changes schedules, which SDKs create.
 
 use clap::Subcommand;
-use longhaul_api::{InstanceRef, Page, Schedule, Time};
+use longhaul_http_types::{InstanceRef, Page, Schedule, Time};
 use serde_json::json;
 
 use super::{Api, Identified, shown};

@@ -1,7 +1,7 @@
 //! Arguments that select instances.
 
 use clap::Args;
-use longhaul_api::shell_word;
+use longhaul_http_types::shell_word;
 
 /// A filter, and whether it applies to sub-orchestrations.
 #[derive(Debug, Args)]

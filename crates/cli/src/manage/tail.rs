@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use longhaul_api::{OrchestrationRow, Orchestrations, Time};
+use longhaul_http_types::{OrchestrationRow, Orchestrations, Time};
 use serde::Serialize;
 
 use super::selection::Selection;

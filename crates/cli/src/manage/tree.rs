@@ -1,6 +1,6 @@
 //! `longhaul instance tree`: shows an instance with all its sub-orchestrations.
 
-use longhaul_api::{ChildRow, Orchestration, Page, Status};
+use longhaul_http_types::{ChildRow, Orchestration, Page, Status};
 use serde_json::{Value, json};
 
 use super::{Api, Identified};

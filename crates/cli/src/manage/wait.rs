@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_api::{Concern, Orchestration, Why};
+use longhaul_http_types::{Concern, Orchestration, Why};
 
 use super::instance::{Goal, tables};
 use super::{Api, Watched, shown};
@@ -120,7 +120,7 @@ pub(super) async fn until(
                 FailureKind::TimedOut,
                 format!(
                     "{id} is not in that state after {limit}; see `{}`",
-                    longhaul_api::command_for("instance why", id, api.hub())
+                    longhaul_http_types::command_for("instance why", id, api.hub())
                 ),
             )
         })??,

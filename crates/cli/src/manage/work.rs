@@ -1,7 +1,7 @@
 //! `longhaul worker` and `longhaul backlog`: connected workers and waiting work items.
 
 use clap::Subcommand;
-use longhaul_api::{Backlog, NameFilter, WorkKind, Worker, Workers};
+use longhaul_http_types::{Backlog, NameFilter, WorkKind, Worker, Workers};
 
 use super::{Api, shown};
 use crate::clock::Clock;

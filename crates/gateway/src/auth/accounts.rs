@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_api::{self as api, KeyCreation, KeyList, LockOut, LockOutList, Session, Time};
 use longhaul_auth::{
     AuditNotes, CERTIFICATES, Caller, Credential, CredentialKind, Derived, Identity, KeyRecord,
     NewKey, Principal, Revoke, RevokeKind, Right, Rights, Role, SignIn, SignInError,
@@ -14,6 +13,7 @@ use longhaul_auth::{
 use longhaul_cluster::catalog::{Command, Reply};
 use longhaul_cluster::meta::Meta;
 use longhaul_http_api::{AccountError, Accounts, JobChange, OverTls};
+use longhaul_http_types::{self as api, KeyCreation, KeyList, LockOut, LockOutList, Session, Time};
 use longhaul_partition::Randomness;
 
 use super::Gate;

@@ -14,11 +14,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_api::Time;
 use longhaul_auth::{
     AuditNotes, Audited, Caller, Change, CredentialKind, Identity, Needs, Noted, Rule,
 };
 use longhaul_config::{Audit, Auth};
+use longhaul_http_types::Time;
 use longhaul_telemetry::log_queue::{self, Log};
 use longhaul_telemetry::logs::AUDIT_TARGET;
 use parking_lot::Mutex;

@@ -7,13 +7,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
-use longhaul_api::Time;
 use longhaul_auth::{
     Caller, Credential, CredentialKind, Derived, Identity, KEY_PREFIX, KeyHash, KeyId, Proof,
     Right, SignInError, UnverifiedToken,
 };
 use longhaul_cluster::catalog::{Catalog, Keys};
 use longhaul_config::Auth;
+use longhaul_http_types::Time;
 use longhaul_partition::Clock;
 use longhaul_proto::admin::v1::Finding;
 use longhaul_types::Timestamp;

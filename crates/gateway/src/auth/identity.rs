@@ -195,7 +195,7 @@ async fn discovery(
     let base = format!(
         "{}/{}",
         origin(&client, &uri, &headers),
-        longhaul_api::encoded(&tenant)
+        longhaul_http_types::encoded(&tenant)
     );
     Json(json!({
         "issuer": base,

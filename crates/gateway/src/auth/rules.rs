@@ -43,7 +43,7 @@ pub(crate) enum KeyFileError {
     NoKey(PathBuf, InvalidKey),
     #[error("{0} has no valid keys: {1}")]
     Keys(PathBuf, String),
-    #[error("{0} can be changed by other users; run `chmod go-w {word}`", word = longhaul_api::shell_word(&.0.to_string_lossy()))]
+    #[error("{0} can be changed by other users; run `chmod go-w {word}`", word = longhaul_http_types::shell_word(&.0.to_string_lossy()))]
     WritableByOthers(PathBuf),
 }
 

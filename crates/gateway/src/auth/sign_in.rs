@@ -17,12 +17,12 @@ use axum::{Extension, Router};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
-use longhaul_api::encoded;
 use longhaul_auth::{
     AuditNotes, Claims, Credential, CredentialKind, Derived, Identity, KeyHash, UnverifiedToken,
     Verified,
 };
 use longhaul_config::SignIn;
+use longhaul_http_types::encoded;
 use longhaul_partition::Randomness;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

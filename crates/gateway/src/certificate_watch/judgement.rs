@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use longhaul_api::Time;
+use longhaul_http_types::Time;
 use longhaul_node::findings::finding;
 use longhaul_proto::admin::v1::{Finding, Severity};
 

@@ -1,8 +1,10 @@
 //! State of a batch job. It is the input of the job's orchestration.
 
-use longhaul_api::{Batch, BatchAction, BatchFailure, BatchRequest, BatchState, Term, Time, Zone};
 use longhaul_auth::Identity;
 use longhaul_engine::{InstanceView, Status};
+use longhaul_http_types::{
+    Batch, BatchAction, BatchFailure, BatchRequest, BatchState, Term, Time, Zone,
+};
 use serde::{Deserialize, Serialize};
 
 use super::selection::Counted;
@@ -286,7 +288,7 @@ fn terms(q: &str, root: bool, clock: &Clock) -> Vec<Term> {
     let mut terms = filter.terms;
     if adds_root {
         terms.push(Term {
-            field: longhaul_api::Field::Root,
+            field: longhaul_http_types::Field::Root,
             text: "root:true".to_owned(),
             label: "without sub-orchestrations".to_owned(),
         });

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
-use longhaul_api::{Batch, BatchOutcome, Status};
 use longhaul_engine::InstanceKey;
+use longhaul_http_types::{Batch, BatchOutcome, Status};
 use longhaul_types::{HubId, InstanceId};
 
 use super::Job;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use longhaul_api::{ActionPermit, BatchAction, BatchPlan, ErrorCode, Time, Zone};
 use longhaul_engine::attention::Selector;
 use longhaul_engine::search::InstanceSearch;
 use longhaul_engine::{InstanceView, Status};
+use longhaul_http_types::{ActionPermit, BatchAction, BatchPlan, ErrorCode, Time, Zone};
 use longhaul_types::InstanceId;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use longhaul_api::{ErrorCode, Time};
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_http_types::{ErrorCode, Time};
 use longhaul_partition::Awaited;
 use longhaul_types::InstanceId;
 use tokio::time::Instant;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures::StreamExt;
-use longhaul_api::Cause;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::history::failure::mentions;
+use longhaul_http_types::Cause;
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_routing::ReadError;

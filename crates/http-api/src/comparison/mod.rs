@@ -2,7 +2,7 @@
 
 mod steps;
 
-use longhaul_api::{ComparedStep, Difference, Time};
+use longhaul_http_types::{ComparedStep, Difference, Time};
 use longhaul_proto::sidecar::HistoryEvent;
 use similar::{Algorithm, DiffOp, capture_diff_slices};
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use longhaul_api::{Step, StepKind, StepOutcome, Time};
+use longhaul_http_types::{Step, StepKind, StepOutcome, Time};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
 use xxhash_rust::xxh3::xxh3_64;

@@ -1,7 +1,7 @@
 //! Reads and writes the term `attention:`.
 
-use longhaul_api::{AttentionReason, Field};
 use longhaul_engine::attention::Reason;
+use longhaul_http_types::{AttentionReason, Field};
 
 use super::BadFilter;
 use super::terms::{Parsed, Test, bad};

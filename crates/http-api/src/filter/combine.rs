@@ -1,10 +1,10 @@
 //! Adds terms and their negations to a filter. Where an index or an older node can test a term, it goes into the field
 //! that these read, and otherwise into the conditions.
 
-use longhaul_api::{Status, Term};
 use longhaul_engine::attention;
 use longhaul_engine::query::Span;
 use longhaul_engine::search::{Condition, Parent, Text};
+use longhaul_http_types::{Status, Term};
 
 use super::terms::{Test, bad};
 use super::times::{Clock, narrow};

@@ -13,10 +13,10 @@ mod terms;
 mod times;
 mod words;
 
-use longhaul_api::{Status, Term, Time};
 use longhaul_engine::attention::Selector;
 use longhaul_engine::query::{Span, StatusSet};
 use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
+use longhaul_http_types::{Status, Term, Time};
 use longhaul_types::{HubId, InstanceId};
 
 use crate::render;

@@ -1,8 +1,8 @@
 //! Parses the value of each filter field.
 
-use longhaul_api::{Field, Status};
 use longhaul_engine::attention::Reason;
 use longhaul_engine::search::{Condition, Parent, Tag, Text};
+use longhaul_http_types::{Field, Status};
 use longhaul_types::InstanceId;
 
 use super::times::{self, Clock};

@@ -1,8 +1,8 @@
 //! Parses the times, days and durations of a filter.
 
-use longhaul_api::{Field, Time, Zone};
 use longhaul_engine::query::Span;
 use longhaul_engine::search::Condition;
+use longhaul_http_types::{Field, Time, Zone};
 
 use super::BadFilter;
 use super::terms::{Parsed, Test, bad};

@@ -1,6 +1,6 @@
 //! Converts stored history events to the type of the API.
 
-use longhaul_api::{HistoryEvent, HistoryEventType as Type, Payload};
+use longhaul_http_types::{HistoryEvent, HistoryEventType as Type, Payload};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent as Stored, OrchestrationStatus, TraceContext};
 

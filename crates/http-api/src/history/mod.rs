@@ -3,9 +3,9 @@
 mod event;
 
 use bytes::Bytes;
-use longhaul_api::Time;
 use longhaul_engine::history::Frames;
 use longhaul_engine::history::read::{execution_time, is_redelivered, time_of};
+use longhaul_http_types::Time;
 use longhaul_proto::sidecar::HistoryEvent;
 use prost::Message;
 
@@ -34,13 +34,13 @@ pub(crate) fn render(
     index: u64,
     event: &Bytes,
     context: Context<'_>,
-) -> Option<longhaul_api::HistoryEvent> {
+) -> Option<longhaul_http_types::HistoryEvent> {
     let decoded = HistoryEvent::decode(event.clone()).ok()?;
     let Delivery {
         started_at,
         redelivered,
     } = Delivery::of(event);
-    Some(longhaul_api::HistoryEvent {
+    Some(longhaul_http_types::HistoryEvent {
         started_at,
         redelivered,
         ..event::render(index, decoded, context)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use longhaul_api::{ErrorCode, QueuesChanged};
+use longhaul_http_types::{ErrorCode, QueuesChanged};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_types::{HubId, HubName};
 

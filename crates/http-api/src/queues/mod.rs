@@ -5,7 +5,7 @@ mod notes;
 pub(crate) mod settings;
 
 use futures::future::try_join_all;
-use longhaul_api::{self as api, Time};
+use longhaul_http_types::{self as api, Time};
 use longhaul_limiter::{HubQueues, Need, Pause, Queue, Tenant};
 use longhaul_partition::TenantFigures;
 use longhaul_proto::admin::v1 as admin;

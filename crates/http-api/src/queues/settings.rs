@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_api::{QueueSettings, TenantSettings};
+use longhaul_http_types::{QueueSettings, TenantSettings};
 use longhaul_limiter::{self as limiter, Definition, Invalid, Limits, Pause, Priority, Rate};
 use serde_json::Value;
 

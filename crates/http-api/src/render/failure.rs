@@ -1,7 +1,7 @@
 //! Converts failures of user programs, including their causes.
 
-use longhaul_api::Failure;
 use longhaul_engine::cause::Cause;
+use longhaul_http_types::Failure;
 use longhaul_proto::sidecar::TaskFailureDetails;
 use prost::Message;
 use prost_types::value::Kind;

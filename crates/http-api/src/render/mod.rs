@@ -4,8 +4,8 @@ mod failure;
 mod payload;
 mod rows;
 
-use longhaul_api::{Status, Time, WorkKind};
 use longhaul_engine::Status as Stored;
+use longhaul_http_types::{Status, Time, WorkKind};
 use longhaul_partition::WorkKind as Kind;
 use longhaul_types::Timestamp;
 

@@ -1,6 +1,6 @@
 //! Payloads of user programs: converted as text, without interpretation, and cut at a maximum size.
 
-use longhaul_api::Payload;
+use longhaul_http_types::Payload;
 
 /// Prefixes of the references with which SDKs replace large payloads that they store elsewhere. Source:
 /// `LargePayloadStorage` of the .NET and Python SDKs.

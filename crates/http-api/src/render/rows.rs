@@ -1,8 +1,8 @@
 //! Converts instances to rows of lists.
 
-use longhaul_api::OrchestrationRow;
 use longhaul_engine::InstanceView;
 use longhaul_engine::cause::Cause;
+use longhaul_http_types::OrchestrationRow;
 
 use super::{in_short, shortened, status, time};
 

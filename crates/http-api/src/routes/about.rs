@@ -1,7 +1,7 @@
 //! Routes about this server and node.
 
 use axum::extract::State;
-use longhaul_api::{About, Diagnostics, LogLevel};
+use longhaul_http_types::{About, Diagnostics, LogLevel};
 
 use super::{Answer, answer};
 use crate::json::Body;

@@ -6,10 +6,10 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse};
-use longhaul_api::{
+use longhaul_auth::{Principal, SignIn};
+use longhaul_http_types::{
     Key, KeyCreation, KeyList, KeyRotation, LockOut, LockOutList, NewKey, Session, SessionRequest,
 };
-use longhaul_auth::{Principal, SignIn};
 
 use super::{Answer, Done, answer};
 use crate::accounts::OverTls;

@@ -2,11 +2,11 @@
 //! SDKs. The change is durable when the response is sent.
 
 use axum::extract::{Path, State};
-use longhaul_api::{
+use longhaul_engine::InstanceKey;
+use longhaul_http_types::{
     ActionPermit, Actions, InstanceRef, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest,
     RestartRequest, TerminateRequest,
 };
-use longhaul_engine::InstanceKey;
 
 use super::instance::{key, view};
 use super::orchestrations::input;

@@ -1,7 +1,7 @@
 //! Route that counts the instances that need attention.
 
 use axum::extract::{Path, State};
-use longhaul_api::Attention;
+use longhaul_http_types::Attention;
 
 use super::{Answer, answer};
 use crate::attention::shown;

@@ -6,11 +6,11 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use futures::future::join_all;
-use longhaul_api::{
-    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, ErrorCode,
-};
 use longhaul_engine::search::{Direction, InstanceSearch, Tag, Text};
 use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_http_types::{
+    Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, ErrorCode,
+};
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, SkipGracefulOrchestrationTerminationsRequest,
 };

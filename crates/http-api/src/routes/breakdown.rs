@@ -1,8 +1,8 @@
 //! Route that counts the instances that match a filter.
 
 use axum::extract::{Path, RawQuery, State};
-use longhaul_api::Breakdown;
 use longhaul_engine::search::Order;
+use longhaul_http_types::Breakdown;
 use longhaul_types::HubId;
 use serde::Deserialize;
 use utoipa::IntoParams;

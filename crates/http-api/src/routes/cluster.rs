@@ -1,7 +1,7 @@
 //! Routes for nodes and partitions.
 
 use axum::extract::{Path, State};
-use longhaul_api::{
+use longhaul_http_types::{
     BackupStatus, Cluster, ClusterNode, ClusterPartition, Learner, MetaGroup, Move, MovePhase,
     NodeChoice, NodeState, NodeStateRequest,
 };

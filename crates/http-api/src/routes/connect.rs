@@ -1,7 +1,7 @@
 //! The route with connection string and example programs.
 
 use axum::extract::State;
-use longhaul_api::{Connect, Snippet};
+use longhaul_http_types::{Connect, Snippet};
 use longhaul_types::HubName;
 use serde::Deserialize;
 use utoipa::IntoParams;

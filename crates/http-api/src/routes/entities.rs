@@ -2,9 +2,11 @@
 
 use axum::extract::{Path, State};
 use axum::response::Response;
-use longhaul_api::{CleanRequest, Cleaned, Entity, InstanceRef, Page, SignalRequest, Why, encoded};
 use longhaul_engine::InstanceKey;
 use longhaul_engine::query::EntityView;
+use longhaul_http_types::{
+    CleanRequest, Cleaned, Entity, InstanceRef, Page, SignalRequest, Why, encoded,
+};
 use longhaul_proto::sidecar::{
     CleanEntityStorageRequest, EntityMetadata, EntityQuery, QueryEntitiesRequest,
     SignalEntityRequest,

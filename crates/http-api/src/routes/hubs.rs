@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use longhaul_api::{
+use longhaul_engine::search::{Direction, InstanceSearch};
+use longhaul_http_types::{
     Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, Retention, RetentionAge,
     Status, StatusCounts,
 };
-use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_partition::RetentionAges;
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::{HubId, HubName};
@@ -96,7 +96,7 @@ pub(super) async fn create(
     }
     if dashboard.hubs().resolve(&name).is_some() {
         return Err(Refusal::new(
-            longhaul_api::ErrorCode::AlreadyExists,
+            longhaul_http_types::ErrorCode::AlreadyExists,
             format!("a task hub named {name} exists already"),
         ));
     }
@@ -144,7 +144,7 @@ fn need_management(dashboard: &Dashboard, caller: &Permitted) -> Result<(), Refu
         return Ok(());
     }
     let message = "only callers who have signed in create and delete task hubs here";
-    Err(Refusal::new(longhaul_api::ErrorCode::PermissionDenied, message)
+    Err(Refusal::new(longhaul_http_types::ErrorCode::PermissionDenied, message)
         .hint("sign in with a key, list the task hub in hubs.create, or set hubs.manage_over_rpc = true"))
 }
 

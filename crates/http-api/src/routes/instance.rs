@@ -6,11 +6,11 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::future::join_all;
-use longhaul_api::{
+use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_http_types::{
     Ancestor, ChildRow, Orchestration, Page, Payload, Pending, PendingItem, PendingKind,
     PendingState, Why, encoded,
 };
-use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_partition::{Awaited, ItemLocation, ItemStatus};
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_proto::sidecar::history_event::EventType;
@@ -109,7 +109,7 @@ pub(super) async fn get(
         partition: client.id().0,
         history_events: inspection.map(|it| it.record.history_events),
         actions,
-        cli: longhaul_api::command_for("instance get", key.id.as_str(), &hub.name),
+        cli: longhaul_http_types::command_for("instance get", key.id.as_str(), &hub.name),
         row: attention::rows(&dashboard, std::slice::from_ref(&view))
             .await
             .remove(0),

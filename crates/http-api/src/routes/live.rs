@@ -10,9 +10,9 @@ use axum::extract::State;
 use axum::http::{HeaderName, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures::Stream;
-use longhaul_api::{ErrorCode, InstanceChanged, ListChanged, LiveHello, LiveOverview};
 use longhaul_auth::Right;
 use longhaul_engine::InstanceKey;
+use longhaul_http_types::{ErrorCode, InstanceChanged, ListChanged, LiveHello, LiveOverview};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Interval, MissedTickBehavior};
@@ -237,7 +237,13 @@ fn every(interval: Duration) -> Interval {
 /// Returns the newest figures and the severity of the worst problem.
 pub(crate) async fn pulse(
     dashboard: &Dashboard,
-) -> Result<(longhaul_api::OverviewPoint, longhaul_api::Severity), Refusal> {
+) -> Result<
+    (
+        longhaul_http_types::OverviewPoint,
+        longhaul_http_types::Severity,
+    ),
+    Refusal,
+> {
     let (now, health) = tokio::join!(
         overview::newest(dashboard),
         overview::read_health(dashboard)

@@ -27,7 +27,7 @@ use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use longhaul_api::ErrorBody;
+use longhaul_http_types::ErrorBody;
 use utoipa::OpenApi;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
 use utoipa_axum::routes;
@@ -48,10 +48,10 @@ pub(crate) use live::{LISTENERS_MAX, pulse};
     ),
     components(schemas(
         ErrorBody,
-        longhaul_api::LiveHello,
-        longhaul_api::LiveOverview,
-        longhaul_api::ListChanged,
-        longhaul_api::InstanceChanged,
+        longhaul_http_types::LiveHello,
+        longhaul_http_types::LiveOverview,
+        longhaul_http_types::ListChanged,
+        longhaul_http_types::InstanceChanged,
     )),
     tags(
         (name = "server", description = "The server and its health"),

@@ -3,11 +3,11 @@
 use axum::Json;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderName, StatusCode, header};
-use longhaul_api::{
-    ErrorCode, InstanceRef, Orchestration, Orchestrations, StartRequest, StatusCounts, Zone,
-};
 use longhaul_auth::Right;
 use longhaul_engine::search::{Direction, Order};
+use longhaul_http_types::{
+    ErrorCode, InstanceRef, Orchestration, Orchestrations, StartRequest, StatusCounts, Zone,
+};
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationIdReusePolicy};
 use longhaul_types::HubId;
 use serde::{Deserialize, Serialize};

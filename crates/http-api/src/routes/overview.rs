@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use futures::future::try_join_all;
-use longhaul_api::{
+use longhaul_http_types::{
     FailingName, Finding, Health, HubSummary, NameSummary, OldestWork, Overview, OverviewPoint,
     Series, Severity, StatusCounts, Time,
 };

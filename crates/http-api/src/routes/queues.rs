@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
-use longhaul_api::{
+use longhaul_http_types::{
     self as api, PauseRequest, QueueSettings, Queues, QueuesChanged, QueuesRequest, Tenants,
 };
 use longhaul_limiter::{Change, Definition, HubQueues, Pause, Queue, QueueName, queue_name};

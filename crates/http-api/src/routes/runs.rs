@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use axum::extract::{Path, State};
 use bytes::Bytes;
-use longhaul_api::{Comparison, RewindPlan, RewoundActivity, RewoundChild};
 use longhaul_engine::plan_rewind;
+use longhaul_http_types::{Comparison, RewindPlan, RewoundActivity, RewoundChild};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
 use prost::Message;

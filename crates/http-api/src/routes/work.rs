@@ -1,7 +1,7 @@
 //! Routes for connected workers and the backlog.
 
 use axum::extract::{Path, State};
-use longhaul_api::{
+use longhaul_http_types::{
     Backlog, BacklogRow, ErrorCode, Load, NameFilter, Slots, SlotsByKind, WorkKind, Worker,
     WorkerFilters, Workers,
 };

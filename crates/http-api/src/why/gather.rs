@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
-use longhaul_api::{ChainLink, Concern, Reason, ReasonKind, Why, WorkKind};
 use longhaul_engine::history::progress::Progress;
 use longhaul_engine::{InstanceKey, Status};
+use longhaul_http_types::{ChainLink, Concern, Reason, ReasonKind, Why, WorkKind};
 use longhaul_limiter::{Account, HubQueues};
 use longhaul_partition::{Awaited, Inspection, TenantFigures};
 use longhaul_proto::sidecar::HistoryEvent;

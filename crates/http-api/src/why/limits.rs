@@ -1,6 +1,6 @@
 //! Explains the wait of a work item by a pause, or by a limit of its task queue.
 
-use longhaul_api::{Concern, Reason, ReasonKind, shell_word};
+use longhaul_http_types::{Concern, Reason, ReasonKind, shell_word};
 use longhaul_limiter::{Hold, Limits, Need, Pause};
 use longhaul_partition::TenantFigures;
 

@@ -16,10 +16,10 @@ mod work;
 
 use std::collections::BTreeMap;
 
-use longhaul_api::{Concern, Reason, ReasonKind, Time, Why, WorkKind};
 use longhaul_engine::Status;
 use longhaul_engine::attention::Flag;
 use longhaul_engine::history::progress::Progress;
+use longhaul_http_types::{Concern, Reason, ReasonKind, Time, Why, WorkKind};
 use longhaul_limiter::Account;
 use longhaul_partition::{Awaited, Inspection, TenantFigures};
 use longhaul_proto::admin::v1::WorkerStream;

@@ -1,9 +1,9 @@
 //! Explains what the history and the leader's flag show: a failure, steps that are tried again, an ignored event.
 
-use longhaul_api::{Concern, Reason, ReasonKind, WorkKind, command_for};
 use longhaul_engine::attention::Reason as Flagged;
 use longhaul_engine::cause::Cause;
 use longhaul_engine::history::progress::{NextAttempt, Step};
+use longhaul_http_types::{Concern, Reason, ReasonKind, WorkKind, command_for};
 use longhaul_partition::Awaited;
 
 use super::work::CAME_BACK_ADVICE;

@@ -6,8 +6,8 @@ mod steps;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use longhaul_api::Concern::{Attention, Ok as Fine};
-use longhaul_api::ReasonKind as Kind;
+use longhaul_http_types::Concern::{Attention, Ok as Fine};
+use longhaul_http_types::ReasonKind as Kind;
 use longhaul_limiter::HubQueues;
 use longhaul_partition::{ItemLocation, ItemStatus, Recorded, StreamAddress};
 use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, Work};

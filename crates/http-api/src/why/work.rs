@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_api::{Concern, Reason, ReasonKind, WorkKind, WorkerRef};
+use longhaul_http_types::{Concern, Reason, ReasonKind, WorkKind, WorkerRef};
 use longhaul_limiter::{Hold, PRIORITY_TAG};
 use longhaul_partition::{Awaited, Filters, ItemLocation, ItemStatus, NameFilter, StreamAddress};
 use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, WorkerStream};

@@ -8,7 +8,7 @@ use longhaul_backup::in_bucket::Millis;
 use longhaul_cluster::meta::{self, Version};
 use longhaul_config::Config;
 use longhaul_engine::tables::PartitionState;
-use longhaul_replay::Cut;
+use longhaul_recovery::Cut;
 use longhaul_replication::read_commands;
 use longhaul_storage::records::{Position, decode_partition_row};
 use longhaul_storage::{Store, keys};

@@ -6,7 +6,7 @@ use longhaul_backup::manifest;
 use longhaul_cluster::catalog::Command;
 use longhaul_cluster::{decode_commands, encode_commands};
 use longhaul_config::Config;
-use longhaul_replay::{Cut, Progress, Replay, ReplayError};
+use longhaul_recovery::{Cut, Progress, Replay, ReplayError};
 use longhaul_types::PartitionMap;
 use xxhash_rust::xxh3::xxh3_64;
 

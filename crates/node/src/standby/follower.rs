@@ -14,7 +14,7 @@ use longhaul_cluster::durable_file::{DurableFile, Sync};
 use longhaul_config::Config;
 use longhaul_engine::TableFault;
 use longhaul_engine::seal::Seal;
-use longhaul_replay::{Cut, Replay, ReplayError};
+use longhaul_recovery::{Cut, Replay, ReplayError};
 use longhaul_storage::Store;
 use parking_lot::Mutex;
 use prost::Message;

@@ -1,6 +1,6 @@
 //! Formats plans, jobs and outcomes. The word "failed" is used only for instances that have this status.
 
-use longhaul_api::{
+use longhaul_http_types::{
     Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchOutcomeCounts, BatchPlan,
     BatchRequest, BatchState,
 };
@@ -27,7 +27,7 @@ pub(super) fn counted(outcome: &BatchOutcomeCounts) -> String {
     counts.sort_by_key(|(status, _)| {
         (
             !status.is_terminal(),
-            **status == longhaul_api::Status::Completed,
+            **status == longhaul_http_types::Status::Completed,
         )
     });
     let counts = counts
@@ -214,11 +214,11 @@ pub(super) fn one(job: &Batch) -> Document {
     said.extend(job.created_by.clone().map(|by| ("created by", by)));
     said.extend(job.error.clone().map(|error| ("error", error)));
     if job.failed + job.skipped > 0 {
-        let command = longhaul_api::command_for("batch failures", &job.id, &job.hub);
+        let command = longhaul_http_types::command_for("batch failures", &job.id, &job.hub);
         said.push(("reasons", command));
     }
     if job.done > 0 && job.action != BatchAction::Purge {
-        let command = longhaul_api::command_for("batch outcome", &job.id, &job.hub);
+        let command = longhaul_http_types::command_for("batch outcome", &job.id, &job.hub);
         said.push(("details", command));
     }
     Document::facts(said)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_api::{Batch, BatchOutcome, BatchState, Time, command_for};
+use longhaul_http_types::{Batch, BatchOutcome, BatchState, Time, command_for};
 
 use super::super::{Api, instance, shown};
 use super::tables;

@@ -1,6 +1,6 @@
 //! `longhaul instance attention`: the instances that will probably not finish by themselves.
 
-use longhaul_api::Attention;
+use longhaul_http_types::Attention;
 
 use super::super::selection::list_command;
 use super::{Api, shown};

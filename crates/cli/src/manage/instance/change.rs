@@ -1,6 +1,6 @@
 //! Starts and changes instances.
 
-use longhaul_api::{
+use longhaul_http_types::{
     InstanceRef, Orchestration, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest,
     RestartRequest, StartRequest, TerminateRequest,
 };

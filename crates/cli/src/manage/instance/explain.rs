@@ -1,6 +1,6 @@
 //! Explains failures: their causes, what a rewind would do, and how two runs differ.
 
-use longhaul_api::{
+use longhaul_http_types::{
     Breakdown, ComparedStep, Comparison, Difference, Field, RewindPlan, Step, StepKind,
     StepOutcome, Term,
 };

@@ -7,7 +7,7 @@ mod read;
 pub(super) mod tables;
 
 use clap::{Args, Subcommand, ValueEnum};
-use longhaul_api::Status;
+use longhaul_http_types::Status;
 
 use super::input::{Input, tag};
 use super::selection::Selection;

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use longhaul_api::{History, Orchestration, Orchestrations, Why};
+use longhaul_http_types::{History, Orchestration, Orchestrations, Why};
 
 use super::super::wait::ended;
 use super::{Api, HistoryArgs, Identified, ListArgs, WaitArgs, Watched, shown, tables};

@@ -1,6 +1,6 @@
 //! Formats instances and histories as tables.
 
-use longhaul_api::{
+use longhaul_http_types::{
     Failure, HistoryEvent, Orchestration, OrchestrationRow, Orchestrations, Payload, Time, Why,
 };
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use longhaul_api::QueueSettings;
+use longhaul_http_types::QueueSettings;
 use serde::Deserialize;
 
 use crate::exit_code::Failure;

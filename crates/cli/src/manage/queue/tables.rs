@@ -1,6 +1,6 @@
 //! Task queues and their tenants as text.
 
-use longhaul_api::{Pause, Queue, Queues, QueuesChanged, TenantSettings, Tenants};
+use longhaul_http_types::{Pause, Queue, Queues, QueuesChanged, TenantSettings, Tenants};
 
 use crate::clock::Clock;
 use crate::document::{Document, Fit};

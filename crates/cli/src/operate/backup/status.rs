@@ -1,7 +1,7 @@
 //! `longhaul backup status`: how far the continuous backup has got.
 
-use longhaul_api::{BackupStatus, SealState};
 use longhaul_backup::shown_status;
+use longhaul_http_types::{BackupStatus, SealState};
 use serde_json::json;
 
 use super::super::{Failure, Outcome, Session, Target, cluster::open};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderName, StatusCode, header};
-use longhaul_api::{ErrorCode, Time, encoded};
 use longhaul_auth::Right;
+use longhaul_http_types::{ErrorCode, Time, encoded};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, PurgeInstancesRequest,

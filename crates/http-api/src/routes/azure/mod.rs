@@ -18,7 +18,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::routing::{MethodRouter, get, post};
 use axum::{Json, Router};
-use longhaul_api::ErrorCode;
+use longhaul_http_types::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::permissions::Permitted;
@@ -200,13 +200,13 @@ fn contains(wanted: Option<&Containing>, text: &str) -> bool {
 /// A period that includes `start` and excludes `end`.
 #[derive(Debug, Clone, Copy, Default, serde::Deserialize)]
 struct Between {
-    start: Option<longhaul_api::Time>,
-    end: Option<longhaul_api::Time>,
+    start: Option<longhaul_http_types::Time>,
+    end: Option<longhaul_http_types::Time>,
 }
 
 impl Between {
     fn span(self) -> longhaul_engine::query::Span {
-        let stored = |time: longhaul_api::Time| {
+        let stored = |time: longhaul_http_types::Time| {
             let (seconds, nanos) = time.parts();
             longhaul_types::Timestamp { seconds, nanos }
         };

@@ -2,11 +2,11 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
-use longhaul_api::{Status, StatusCounts};
 use longhaul_engine::history::numbered_start;
 use longhaul_engine::query::StatusSet;
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_http_types::{Status, StatusCounts};
 use longhaul_types::InstanceId;
 use serde::Deserialize;
 use serde_json::{Value, json};

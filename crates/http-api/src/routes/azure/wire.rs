@@ -68,7 +68,7 @@ pub(super) fn status(status: Status) -> &'static str {
 /// Parses a status by its protobuf name or its short name.
 pub(super) fn status_named(name: &str) -> Option<Status> {
     let name = name.strip_prefix("ORCHESTRATION_STATUS_").unwrap_or(name);
-    longhaul_api::Status::parse(name).map(crate::render::status_to_engine)
+    longhaul_http_types::Status::parse(name).map(crate::render::status_to_engine)
 }
 
 /// Converts an instance without its payloads. Azure's API names some fields differently in lists and in single
