@@ -260,63 +260,66 @@ impl Meta {
     ///
     /// # Errors
     /// [`StartError`].
-    pub async fn start(setup: MetaSetup) -> Result<Self, StartError> {
-        let machine = CatalogMachine::open(setup.state_file)?;
-        let copy = machine.copy();
-        let group = Group::start(GroupSetup {
-            id: GROUP,
-            node: setup.me.node,
-            // The catalog is small, so a snapshot of it is cheap.
-            config: GroupConfig {
-                holds_log: false,
-                ..setup.group_config
-            },
-            log: setup.log,
-            machine: Box::new(machine),
-            network: setup.network,
-            seed: setup.seed,
-            on_fault: setup.on_fault,
+    #[inline(never)]
+    pub fn start(setup: MetaSetup) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let machine = CatalogMachine::open(setup.state_file)?;
+            let copy = machine.copy();
+            let group = Group::start(GroupSetup {
+                id: GROUP,
+                node: setup.me.node,
+                // The catalog is small, so a snapshot of it is cheap.
+                config: GroupConfig {
+                    holds_log: false,
+                    ..setup.group_config
+                },
+                log: setup.log,
+                machine: Box::new(machine),
+                network: setup.network,
+                seed: setup.seed,
+                on_fault: setup.on_fault,
+            })
+            .await?;
+            let first = setup.first;
+            let voters = first.as_ref().map(FirstNodes::voters);
+            if let Some(voters) = voters.filter(|voters| voters.contains(&setup.me.node)) {
+                // Each first voter initialises the group with the same voters, so neither their order nor the loss of one
+                // matters.
+                group.initialize(voters).await?;
+            }
+            let inner = Arc::new_cyclic(|inner| Inner {
+                me: setup.me,
+                first,
+                group,
+                copy,
+                rpc: RpcEndpoint::start(RpcSetup {
+                    links: setup.links,
+                    class: Class::Control,
+                    answers: Arc::new(Control(inner.clone())),
+                    events: Arc::new(Silent),
+                }),
+                controller: setup.controller,
+                hosting: setup.hosting,
+                process: setup.seed,
+                requests: AtomicU64::new(0),
+                proposals: Semaphore::new(PROPOSALS_MAX),
+                groups: Mutex::default(),
+                reports: Mutex::default(),
+                started: Instant::now(),
+                removed: watch::Sender::new(false),
+            });
+            let mut jobs = JoinSet::new();
+            jobs.spawn(maintenance::keep_links(inner.clone()));
+            jobs.spawn(maintenance::keep_checkpoints(inner.clone()));
+            jobs.spawn(maintenance::keep_membership(inner.clone()));
+            jobs.spawn(maintenance::raise_protocol(inner.clone()));
+            jobs.spawn(controller_loop::run(inner.clone()));
+            Ok(Self(Arc::new(Running {
+                inner,
+                jobs: Mutex::new(jobs),
+                refusal: OnceLock::new(),
+            })))
         })
-        .await?;
-        let first = setup.first;
-        let voters = first.as_ref().map(FirstNodes::voters);
-        if let Some(voters) = voters.filter(|voters| voters.contains(&setup.me.node)) {
-            // Each first voter initialises the group with the same voters, so neither their order nor the loss of one
-            // matters.
-            group.initialize(voters).await?;
-        }
-        let inner = Arc::new_cyclic(|inner| Inner {
-            me: setup.me,
-            first,
-            group,
-            copy,
-            rpc: RpcEndpoint::start(RpcSetup {
-                links: setup.links,
-                class: Class::Control,
-                answers: Arc::new(Control(inner.clone())),
-                events: Arc::new(Silent),
-            }),
-            controller: setup.controller,
-            hosting: setup.hosting,
-            process: setup.seed,
-            requests: AtomicU64::new(0),
-            proposals: Semaphore::new(PROPOSALS_MAX),
-            groups: Mutex::default(),
-            reports: Mutex::default(),
-            started: Instant::now(),
-            removed: watch::Sender::new(false),
-        });
-        let mut jobs = JoinSet::new();
-        jobs.spawn(maintenance::keep_links(inner.clone()));
-        jobs.spawn(maintenance::keep_checkpoints(inner.clone()));
-        jobs.spawn(maintenance::keep_membership(inner.clone()));
-        jobs.spawn(maintenance::raise_protocol(inner.clone()));
-        jobs.spawn(controller_loop::run(inner.clone()));
-        Ok(Self(Arc::new(Running {
-            inner,
-            jobs: Mutex::new(jobs),
-            refusal: OnceLock::new(),
-        })))
     }
 
     pub(crate) fn downgrade(&self) -> WeakMeta {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
+use futures::future::BoxFuture;
 use longhaul_config::Config;
 use longhaul_http_api::{Connecting, LateApi};
 use longhaul_node::Endpoints;
@@ -106,74 +107,79 @@ impl BoundGateway {
     ///
     /// # Errors
     /// The settings of sign-in cannot be used.
-    pub async fn open(
+    #[inline(never)]
+    pub fn open<'a>(
         self,
-        config: &Config,
-        data: &DataDir,
-        machine: &Machine,
+        config: &'a Config,
+        data: &'a DataDir,
+        machine: &'a Machine,
         page: MetricsPage,
-    ) -> anyhow::Result<(Gateway, Endpoints)> {
-        let Self {
-            sockets,
-            tls,
-            certificates,
-        } = self;
-        let ports = sockets.ports();
-        let mut settings = config.auth.clone();
-        settings.anonymous = auth::decide(config, &ports, data)?;
-        let gate = Gate::new(settings, machine.clock.clone()).context("auth")?;
-        let connecting = Connecting {
-            tls: tls.as_ref().map(ClientTls::described),
-            needs_sign_in: !gate.lets_everyone_work(),
-        };
-        let health = HealthReporter::new();
-        let pages = Pages {
-            readiness: Readiness::new(health.clone()).await,
-            metrics: Metrics {
-                page,
-                gauges: Arc::default(),
-            },
-            about: about(&ports, data, config, connecting),
-            api: LateApi::default(),
-            sign_in: auth::routes(&gate, machine.randomness.clone(), tls.clone()),
-            gate,
-        };
-        let Served { grpc, peers, http } = sockets.serve_http(pages.clone(), tls.clone());
-        // A node has only one address for other nodes.
-        let peers = peers.and_then(|it| Some((it.sockets.into_iter().next()?, it.address)));
-        let endpoints = Endpoints {
-            peers: match peers {
-                Some((socket, address)) => Box::new(GrpcPeerPort::open(config, socket, address)?),
-                None => Box::new(NoPeerPort),
-            },
-            clients: ports.grpc.clone(),
-        };
-        let Pages {
-            readiness,
-            metrics,
-            about,
-            api,
-            gate,
-            sign_in,
-        } = pages;
-        let gateway = Gateway {
-            ports,
-            about,
-            readiness,
-            gate,
-            metrics,
-            api,
-            connecting,
-            stopping: ShutdownSignals::default(),
-            tls,
-            jobs: vec![certificates.clone().start(machine.clock.clone())],
-            certificates,
-            health,
-            sign_in,
-            reserved: grpc,
-            http,
-        };
-        Ok((gateway, endpoints))
+    ) -> BoxFuture<'a, anyhow::Result<(Gateway, Endpoints)>> {
+        Box::pin(async move {
+            let Self {
+                sockets,
+                tls,
+                certificates,
+            } = self;
+            let ports = sockets.ports();
+            let mut settings = config.auth.clone();
+            settings.anonymous = auth::decide(config, &ports, data)?;
+            let gate = Gate::new(settings, machine.clock.clone()).context("auth")?;
+            let connecting = Connecting {
+                tls: tls.as_ref().map(ClientTls::described),
+                needs_sign_in: !gate.lets_everyone_work(),
+            };
+            let health = HealthReporter::new();
+            let pages = Pages {
+                readiness: Readiness::new(health.clone()).await,
+                metrics: Metrics {
+                    page,
+                    gauges: Arc::default(),
+                },
+                about: about(&ports, data, config, connecting),
+                api: LateApi::default(),
+                sign_in: auth::routes(&gate, machine.randomness.clone(), tls.clone()),
+                gate,
+            };
+            let Served { grpc, peers, http } = sockets.serve_http(pages.clone(), tls.clone());
+            // A node has only one address for other nodes.
+            let peers = peers.and_then(|it| Some((it.sockets.into_iter().next()?, it.address)));
+            let endpoints = Endpoints {
+                peers: match peers {
+                    Some((socket, address)) => {
+                        Box::new(GrpcPeerPort::open(config, socket, address)?)
+                    }
+                    None => Box::new(NoPeerPort),
+                },
+                clients: ports.grpc.clone(),
+            };
+            let Pages {
+                readiness,
+                metrics,
+                about,
+                api,
+                gate,
+                sign_in,
+            } = pages;
+            let gateway = Gateway {
+                ports,
+                about,
+                readiness,
+                gate,
+                metrics,
+                api,
+                connecting,
+                stopping: ShutdownSignals::default(),
+                tls,
+                jobs: vec![certificates.clone().start(machine.clock.clone())],
+                certificates,
+                health,
+                sign_in,
+                reserved: grpc,
+                http,
+            };
+            Ok((gateway, endpoints))
+        })
     }
 }
 
@@ -212,52 +218,56 @@ impl Gateway {
     ///
     /// # Errors
     /// Another process has taken the port.
-    pub async fn serve(
-        &mut self,
-        config: &Config,
-        node: &Node,
+    #[inline(never)]
+    pub fn serve<'a>(
+        &'a mut self,
+        config: &'a Config,
+        node: &'a Node,
         service: SdkService,
         routes: Router,
-    ) -> anyhow::Result<GrpcPort> {
-        let routes = http::probes(self.readiness.clone())
-            .merge(routes)
-            .merge(self.api.routes(exposure(&self.ports.grpc)))
-            .merge(self.sign_in.clone());
-        let health = HealthServer::new(HealthService::from_health_reporter(self.health.clone()));
-        let services = Services::new(
-            service,
-            &longhaul_frontend::SERVICES,
-            side_routes(health, routes)?,
-        );
-        // A single node leads its partitions after a moment. Clients that connect before would be refused, so it
-        // accepts none until then.
-        drop(timeout(RETRY_TIMEOUT, node.wait_for_leaders()).await);
-        let mut sockets = Vec::new();
-        for reserved in self.reserved.drain(..) {
-            sockets.extend(reserved.listen()?.sockets);
-        }
-        let (gate, guard) = (
-            self.gate.clone(),
-            Guard::new(self.gate.clone(), &sdk_service::default_hub(config)),
-        );
-        self.jobs.extend(
-            self.tls
-                .as_ref()
-                .map(|tls| tls.follow_files(move || gate.refresh())),
-        );
-        let serving = Serving {
-            service: move |peer| guard.service(services.clone(), peer),
-            tls: self.tls.clone(),
-            on_responsiveness: on_responsiveness(node.router.worker_streams().clone()),
-        };
-        let server = GrpcServer::start(sockets, &serving, &config.grpc);
-        // Calls are accepted from now on, and retried while their partition has no leader.
-        drop(timeout(LEADERS_TIMEOUT, node.wait_for_leaders()).await);
-        Ok(GrpcPort {
-            probe: self.start_probe(node, &server).await,
-            server,
-            readiness: self.readiness.clone(),
-            stopping: self.stopping.clone(),
+    ) -> BoxFuture<'a, anyhow::Result<GrpcPort>> {
+        Box::pin(async move {
+            let routes = http::probes(self.readiness.clone())
+                .merge(routes)
+                .merge(self.api.routes(exposure(&self.ports.grpc)))
+                .merge(self.sign_in.clone());
+            let health =
+                HealthServer::new(HealthService::from_health_reporter(self.health.clone()));
+            let services = Services::new(
+                service,
+                &longhaul_frontend::SERVICES,
+                side_routes(health, routes)?,
+            );
+            // A single node leads its partitions after a moment. Clients that connect before would be refused, so it
+            // accepts none until then.
+            drop(timeout(RETRY_TIMEOUT, node.wait_for_leaders()).await);
+            let mut sockets = Vec::new();
+            for reserved in self.reserved.drain(..) {
+                sockets.extend(reserved.listen()?.sockets);
+            }
+            let (gate, guard) = (
+                self.gate.clone(),
+                Guard::new(self.gate.clone(), &sdk_service::default_hub(config)),
+            );
+            self.jobs.extend(
+                self.tls
+                    .as_ref()
+                    .map(|tls| tls.follow_files(move || gate.refresh())),
+            );
+            let serving = Serving {
+                service: move |peer| guard.service(services.clone(), peer),
+                tls: self.tls.clone(),
+                on_responsiveness: on_responsiveness(node.router.worker_streams().clone()),
+            };
+            let server = GrpcServer::start(sockets, &serving, &config.grpc);
+            // Calls are accepted from now on, and retried while their partition has no leader.
+            drop(timeout(LEADERS_TIMEOUT, node.wait_for_leaders()).await);
+            Ok(GrpcPort {
+                probe: self.start_probe(node, &server).await,
+                server,
+                readiness: self.readiness.clone(),
+                stopping: self.stopping.clone(),
+            })
         })
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use longhaul_cluster::catalog::{Catalog, ClusterSpec};
 use longhaul_cluster::meta::Meta;
@@ -101,30 +102,33 @@ impl Node {
     ///
     /// # Errors
     /// The cluster refuses this node, or the content of the directory cannot be recovered.
-    pub async fn start(
-        setup: NodeSetup<'_>,
-        data: &mut DataDir,
+    #[inline(never)]
+    pub fn start<'a>(
+        setup: NodeSetup<'a>,
+        data: &'a mut DataDir,
         endpoints: Endpoints,
-    ) -> anyhow::Result<Self> {
-        let NodeSetup {
-            config,
-            machine,
-            readiness,
-            ..
-        } = setup;
-        first_start::settle(config, data, machine).await?;
-        let spec = membership::cluster_spec(config, &*machine.randomness)?;
-        let (member, port) =
-            membership::become_member(config, data, endpoints, spec, machine).await?;
-        let files = Files::open(config, data, &member, machine, Some(readiness)).await?;
-        check_log(&files.wal)?;
-        data.note_log()?;
-        let connections = member.connect(port, &setup.components)?;
-        // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.
-        tokio::select! {
-            node = Self::start_groups(&setup, data, member, files.clone(), connections) => node,
-            never = readiness.report_while_starting(|| files.lacks_room()) => match never {},
-        }
+    ) -> BoxFuture<'a, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let NodeSetup {
+                config,
+                machine,
+                readiness,
+                ..
+            } = setup;
+            first_start::settle(config, data, machine).await?;
+            let spec = membership::cluster_spec(config, &*machine.randomness)?;
+            let (member, port) =
+                membership::become_member(config, data, endpoints, spec, machine).await?;
+            let files = Files::open(config, data, &member, machine, Some(readiness)).await?;
+            check_log(&files.wal)?;
+            data.note_log()?;
+            let connections = member.connect(port, &setup.components)?;
+            // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.
+            tokio::select! {
+                node = Self::start_groups(&setup, data, member, files.clone(), connections) => node,
+                never = readiness.report_while_starting(|| files.lacks_room()) => match never {},
+            }
+        })
     }
 
     /// Starts the meta group's replica and those of the partitions.

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::future::LocalBoxFuture;
 use longhaul_backup::in_bucket::Millis;
 use longhaul_bucket::{Bucket, Location};
 use longhaul_config::Config;
@@ -59,55 +60,62 @@ pub fn is_promoted(dir: &Path) -> bool {
 ///
 /// # Errors
 /// The directory cannot be used, or the backup needs a later release.
-pub async fn run(origin: Origin, config: &Config, machine: &Machine) -> anyhow::Result<()> {
-    check_release(longhaul_backup::manifest::ROWS_FORMAT, config)?;
-    let data = &config.node.data_dir;
-    let restoring = Restoring::begin(data)?;
-    let control = Control::of(data);
-    control.begin()?;
-    let status = Arc::new(Mutex::new(Status {
-        url: origin.url.to_string(),
-        ..Status::default()
-    }));
-    let showing = show(status.clone(), control.clone(), machine.clone());
-    let showing = AbortOnDropHandle::new(tokio::spawn(showing));
-    let mut follower = Follower::open(origin, status, config, machine)?;
-    let (contents, id, promotion) = loop {
-        let request = tokio::select! {
-            request = control.next_request() => request,
-            error = follower.run() => return Err(error),
+#[inline(never)]
+pub fn run<'a>(
+    origin: Origin,
+    config: &'a Config,
+    machine: &'a Machine,
+) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    Box::pin(async move {
+        check_release(longhaul_backup::manifest::ROWS_FORMAT, config)?;
+        let data = &config.node.data_dir;
+        let restoring = Restoring::begin(data)?;
+        let control = Control::of(data);
+        control.begin()?;
+        let status = Arc::new(Mutex::new(Status {
+            url: origin.url.to_string(),
+            ..Status::default()
+        }));
+        let showing = show(status.clone(), control.clone(), machine.clone());
+        let showing = AbortOnDropHandle::new(tokio::spawn(showing));
+        let mut follower = Follower::open(origin, status, config, machine)?;
+        let (contents, id, promotion) = loop {
+            let request = tokio::select! {
+                request = control.next_request() => request,
+                error = follower.run() => return Err(error),
+            };
+            match promotion::decide(&mut follower, request.is_forced, machine).await {
+                Ok(decided) => break decided,
+                Err(refusal) => control.refuse(&request, format!("{refusal:#}"))?,
+            }
         };
-        match promotion::decide(&mut follower, request.is_forced, machine).await {
-            Ok(decided) => break decided,
-            Err(refusal) => control.refuse(&request, format!("{refusal:#}"))?,
-        }
-    };
-    let predecessor = follower
-        .following
-        .as_ref()
-        .map(|it| it.replay.source().id.clone());
-    let new = NewCluster {
-        id,
-        contents: &contents,
-        rows: RowsAt::Store(follower.close()?),
-        partitions: None,
-        predecessor: predecessor.as_deref().filter(|_| !promotion.is_announced),
-    };
-    showing.abort();
-    drop(showing.await);
-    std::fs::write(data.join(PROMOTED), "").context("cannot write in the data directory")?;
-    let created = new.create(restoring, config, machine).await;
-    let outcome = created.as_ref().map(|()| promotion.clone());
-    control.end(outcome.map_err(|error| format!("{error:#}")))?;
-    created?;
-    let Promotion {
-        cluster_id,
-        as_of_ms,
-        is_complete,
-        ..
-    } = promotion;
-    tracing::info!(cluster = cluster_id, as_of = %as_of_ms, is_complete, "an operator has promoted this standby");
-    Ok(())
+        let predecessor = follower
+            .following
+            .as_ref()
+            .map(|it| it.replay.source().id.clone());
+        let new = NewCluster {
+            id,
+            contents: &contents,
+            rows: RowsAt::Store(follower.close()?),
+            partitions: None,
+            predecessor: predecessor.as_deref().filter(|_| !promotion.is_announced),
+        };
+        showing.abort();
+        drop(showing.await);
+        std::fs::write(data.join(PROMOTED), "").context("cannot write in the data directory")?;
+        let created = new.create(restoring, config, machine).await;
+        let outcome = created.as_ref().map(|()| promotion.clone());
+        control.end(outcome.map_err(|error| format!("{error:#}")))?;
+        created?;
+        let Promotion {
+            cluster_id,
+            as_of_ms,
+            is_complete,
+            ..
+        } = promotion;
+        tracing::info!(cluster = cluster_id, as_of = %as_of_ms, is_complete, "an operator has promoted this standby");
+        Ok(())
+    })
 }
 
 /// Keeps the status file and the metric up to date, also while the replay is busy. Never returns.

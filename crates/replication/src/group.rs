@@ -11,7 +11,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::FutureExt;
+use futures::{FutureExt, future::BoxFuture};
+
 use longhaul_wal::{GroupId, GroupLog};
 use openraft::{
     async_runtime::WatchReceiver,
@@ -206,110 +207,114 @@ impl Group {
     ///
     /// # Errors
     /// [`StartError`]. A retry does not help with any of them.
-    pub async fn start(setup: GroupSetup) -> Result<Self, StartError> {
-        let GroupSetup {
-            id,
-            node,
-            config,
-            log,
-            machine,
-            network,
-            seed,
-            on_fault,
-        } = setup;
-        let settings = config
-            .to_openraft()
-            .map_err(|error| StartError::Config(error.into()))?;
-        let faults = Faults::new(id, on_fault);
-        let solo = SingleVoter::default();
-        let (matched, snapshots) = (MatchIndexes::default(), SentSnapshots::default());
-        let note = ReplicaRecord::of(&log).map_err(|fault| StartError::Recovery(fault.into()))?;
-        if note.rolled_back {
-            return Err(RolledBack.into());
-        }
-        if let Some(diverged) = note.diverged {
-            return Err(StartError::Diverged(diverged.to_string()));
-        }
-        let guard = ElectionGuard::new(note.previous_end);
-        let log = LogStore::new(log, solo.clone(), matched.clone(), faults.clone());
-        let staging = machine.staging();
-        let mut machine = StateMachine::new(
-            machine,
-            log.clone(),
-            config.checkpoint_thread,
-            faults.clone(),
-        )
-        .map_err(|fault| StartError::State(fault.into()))?;
-        let progress = machine.progress();
-        let recovered = progress.borrow().durable;
-        let finished = machine.finished();
-        let replayed = machine.recover().await;
-        replayed.map_err(|error| StartError::Recovery(error.into()))?;
-        let raft = Raft::new(
-            node,
-            Arc::new(settings),
-            network.of(id, node, matched, snapshots.clone()),
-            log.clone(),
-            machine,
-        );
-        let raft = Runtime::scope(seed, raft)
-            .await
-            .map_err(|fatal| StartError::Recovery(fatal.into()))?;
-
-        let (leadership_sender, leadership) = watch::channel(Leadership::default());
-        let (stop, stop_receiver) = watch::channel(false);
-        let follow = ReplicaMonitor {
-            node,
-            raft: raft.clone(),
-            machine: progress.clone(),
-            leadership: leadership_sender,
-            solo: solo.clone(),
-            faults,
-            stop: stop_receiver,
-            attachment: network.attach(
+    #[inline(never)]
+    pub fn start(setup: GroupSetup) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let GroupSetup {
                 id,
                 node,
-                Attached::new(
-                    raft.clone(),
-                    guard.clone(),
-                    staging,
-                    log.clone(),
-                    finished.clone(),
+                config,
+                log,
+                machine,
+                network,
+                seed,
+                on_fault,
+            } = setup;
+            let settings = config
+                .to_openraft()
+                .map_err(|error| StartError::Config(error.into()))?;
+            let faults = Faults::new(id, on_fault);
+            let solo = SingleVoter::default();
+            let (matched, snapshots) = (MatchIndexes::default(), SentSnapshots::default());
+            let note =
+                ReplicaRecord::of(&log).map_err(|fault| StartError::Recovery(fault.into()))?;
+            if note.rolled_back {
+                return Err(RolledBack.into());
+            }
+            if let Some(diverged) = note.diverged {
+                return Err(StartError::Diverged(diverged.to_string()));
+            }
+            let guard = ElectionGuard::new(note.previous_end);
+            let log = LogStore::new(log, solo.clone(), matched.clone(), faults.clone());
+            let staging = machine.staging();
+            let mut machine = StateMachine::new(
+                machine,
+                log.clone(),
+                config.checkpoint_thread,
+                faults.clone(),
+            )
+            .map_err(|fault| StartError::State(fault.into()))?;
+            let progress = machine.progress();
+            let recovered = progress.borrow().durable;
+            let finished = machine.finished();
+            let replayed = machine.recover().await;
+            replayed.map_err(|error| StartError::Recovery(error.into()))?;
+            let raft = Raft::new(
+                node,
+                Arc::new(settings),
+                network.of(id, node, matched, snapshots.clone()),
+                log.clone(),
+                machine,
+            );
+            let raft = Runtime::scope(seed, raft)
+                .await
+                .map_err(|fatal| StartError::Recovery(fatal.into()))?;
+
+            let (leadership_sender, leadership) = watch::channel(Leadership::default());
+            let (stop, stop_receiver) = watch::channel(false);
+            let follow = ReplicaMonitor {
+                node,
+                raft: raft.clone(),
+                machine: progress.clone(),
+                leadership: leadership_sender,
+                solo: solo.clone(),
+                faults,
+                stop: stop_receiver,
+                attachment: network.attach(
+                    id,
+                    node,
+                    Attached::new(
+                        raft.clone(),
+                        guard.clone(),
+                        staging,
+                        log.clone(),
+                        finished.clone(),
+                    ),
                 ),
-            ),
-            guard: guard.clone(),
-            given_up: None,
-        };
-        tokio::spawn(follow.run());
-        let comparison = Comparison {
-            group: id,
-            node,
-            raft: raft.clone(),
-            network,
-            leadership: leadership.clone(),
-            finished,
-        };
-        tokio::spawn(comparison.run());
-        Ok(Self(Arc::new(Replica {
-            id,
-            node,
-            raft,
-            log,
-            guard,
-            solo,
-            rounds: ReadIndexBatches::default(),
-            machine: progress,
-            leadership,
-            stop,
-            election_timeout_max: config.election_timeout_max,
-            checkpoint: Mutex::new(recovered),
-            keeps_log: config.keeps_log,
-            holds_log: config.holds_log,
-            purgeable: parking_lot::Mutex::default(),
-            kept_after: parking_lot::Mutex::new(if config.has_backup { 0 } else { u64::MAX }),
-            snapshots,
-            catching_up: parking_lot::Mutex::new(CatchingUp::NotBegun),
-        })))
+                guard: guard.clone(),
+                given_up: None,
+            };
+            tokio::spawn(follow.run());
+            let comparison = Comparison {
+                group: id,
+                node,
+                raft: raft.clone(),
+                network,
+                leadership: leadership.clone(),
+                finished,
+            };
+            tokio::spawn(comparison.run());
+            Ok(Self(Arc::new(Replica {
+                id,
+                node,
+                raft,
+                log,
+                guard,
+                solo,
+                rounds: ReadIndexBatches::default(),
+                machine: progress,
+                leadership,
+                stop,
+                election_timeout_max: config.election_timeout_max,
+                checkpoint: Mutex::new(recovered),
+                keeps_log: config.keeps_log,
+                holds_log: config.holds_log,
+                purgeable: parking_lot::Mutex::default(),
+                kept_after: parking_lot::Mutex::new(if config.has_backup { 0 } else { u64::MAX }),
+                snapshots,
+                catching_up: parking_lot::Mutex::new(CatchingUp::NotBegun),
+            })))
+        })
     }
 
     /// Returns the group's id.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
@@ -27,10 +28,13 @@ const JOBS_AT_ONCE: u32 = 2;
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Runs batch jobs until the node stops.
-pub async fn run(api: crate::Api) {
-    let dashboard = api.dashboard().clone();
-    let stopping = dashboard.stopping().clone();
-    stopping.run_until_cancelled_owned(serve(dashboard)).await;
+#[inline(never)]
+pub fn run(api: crate::Api) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let dashboard = api.dashboard().clone();
+        let stopping = dashboard.stopping().clone();
+        stopping.run_until_cancelled_owned(serve(dashboard)).await;
+    })
 }
 
 async fn serve(dashboard: Dashboard) {
