@@ -155,16 +155,15 @@ mod tests {
     /// With `LONGHAUL_REWRITE=1` in the environment, the test writes the files instead of comparing them.
     #[test]
     fn generated_files_are_up_to_date() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         for (path, content) in [
             ("testdata/matrix.txt", matrix()),
             ("../../docs/reference/rights.md", reference_page()),
         ] {
-            let file = root.join(path);
+            let file = Path::new(path);
             if std::env::var_os("LONGHAUL_REWRITE").is_some() {
-                fs::write(&file, content).expect("written");
+                fs::write(file, content).expect("written");
             } else {
-                let found = fs::read_to_string(&file).unwrap_or_default();
+                let found = fs::read_to_string(file).unwrap_or_default();
                 assert_eq!(
                     found, content,
                     "{path} differs; run `cargo xtask generate`, and check who may do what now"

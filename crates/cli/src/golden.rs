@@ -4,7 +4,7 @@
 use std::path::Path;
 
 pub(crate) fn check(name: &str, output: &str) {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
+    let dir = Path::new("testdata");
     let path = dir.join(format!("{name}.txt"));
     if std::env::var_os("LONGHAUL_WRITE_GOLDEN").is_some() {
         std::fs::write(&path, output).expect("written");

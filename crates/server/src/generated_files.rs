@@ -22,9 +22,7 @@ fn generated_files_are_up_to_date() {
             longhaul_http_api::openapi() + "\n",
         ),
     ] {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../..")
-            .join(path);
+        let file = Path::new("../..").join(path);
         if std::env::var_os("LONGHAUL_REWRITE").is_some() {
             fs::write(&file, content).expect("written");
         } else {

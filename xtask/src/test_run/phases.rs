@@ -388,7 +388,7 @@ mod tests {
 
     #[test]
     fn every_suite_of_the_repository_has_a_phase() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let root = Path::new("..");
         let files = crate::files::sources(&root).expect("listed");
         let suites = files
             .iter()

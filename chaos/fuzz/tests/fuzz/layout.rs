@@ -22,7 +22,7 @@ fn names(dir: &Path) -> BTreeSet<String> {
 #[test]
 fn every_target_has_a_corpus_and_a_binary() {
     let targets = BTreeSet::from(TARGETS.map(|target| target.name.to_owned()));
-    let libfuzzer = Path::new(env!("CARGO_MANIFEST_DIR")).join("libfuzzer");
+    let libfuzzer = Path::new("libfuzzer");
     assert_eq!(names(&corpora()), targets);
     assert_eq!(names(&libfuzzer.join("fuzz_targets")), targets);
     let manifest = fs::read_to_string(libfuzzer.join("Cargo.toml")).expect("readable");

@@ -3,7 +3,7 @@
 //! The names of the files determine the changes, so that a failure can be reproduced. A failure prints the input.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ const ADDRESS_SPACE: u64 = 4 << 30;
 
 /// Returns the directory of the corpora.
 pub(crate) fn corpora() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus")
+    PathBuf::from("corpus")
 }
 
 /// Returns the files of a target's corpus and its seeds, sorted by name.

@@ -113,12 +113,12 @@ fn what_was_found_is_not_read_for_placeholders_and_is_cut() {
 /// With `LONGHAUL_REWRITE=1` in the environment, writes the page instead of comparing it.
 #[test]
 fn generated_files_are_up_to_date() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/limits.md");
+    let file = Path::new("../../docs/reference/limits.md");
     let content = page::page();
     if std::env::var_os("LONGHAUL_REWRITE").is_some() {
-        std::fs::write(&file, content).expect("written");
+        std::fs::write(file, content).expect("written");
     } else {
-        let found = std::fs::read_to_string(&file).unwrap_or_default();
+        let found = std::fs::read_to_string(file).unwrap_or_default();
         assert!(
             found == content,
             "docs/reference/limits.md differs; run `cargo xtask generate`"

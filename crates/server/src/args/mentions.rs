@@ -62,7 +62,7 @@ fn refusal(command: &str) -> Option<String> {
 
 #[test]
 fn commands_in_messages_and_documents_exist() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = Path::new("../..");
     let mut texts = Vec::new();
     for place in PLACES {
         files(&root.join(place), &mut texts);

@@ -191,7 +191,7 @@ impl Build {
     fn of_this_checkout() -> Self {
         Self {
             program: env!("CARGO_BIN_EXE_longhaul").into(),
-            sources: Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."),
+            sources: PathBuf::from("../.."),
         }
     }
 

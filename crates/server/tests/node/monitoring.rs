@@ -60,7 +60,7 @@ async fn monitored_metrics_exist() {
         Some(family.split_once(' ')?.0)
     });
     let known: BTreeSet<&str> = families.chain(LATER).collect();
-    let monitoring = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/monitoring");
+    let monitoring = Path::new("../../deploy/monitoring");
     for file in ["alerts.yml", "longhaul.json"] {
         let text = fs::read_to_string(monitoring.join(file)).expect("readable");
         let asked = names(&text);

@@ -19,9 +19,7 @@ fn check<T: Debug + PartialEq>(
     encoded: &[u8],
     decode: impl FnOnce(Bytes) -> Result<T, Corrupt>,
 ) {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join("testdata")
-        .join(name);
+    let path = PathBuf::from("testdata").join(name);
     let path = path.with_extension("hex");
     if std::env::var_os("LONGHAUL_REWRITE_GOLDEN").is_some() {
         std::fs::write(&path, to_hex(encoded)).expect("the file can be written");

@@ -72,10 +72,7 @@ mod tests {
     #[test]
     fn table_has_exactly_the_metrics_that_the_sources_record() {
         let mut recorded = BTreeSet::new();
-        add_names(
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join(".."),
-            &mut recorded,
-        );
+        add_names(Path::new(".."), &mut recorded);
         let listed = super::super::all()
             .map(|metric| metric.name.to_owned())
             .collect();

@@ -1,7 +1,7 @@
 //! Seeds from the data of stores, logs and configurations, and from tokens.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use longhaul_config::default_file;
 use longhaul_engine::history::event;
@@ -19,7 +19,7 @@ const AT: Timestamp = Timestamp {
 };
 
 fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    PathBuf::from("../..")
 }
 
 fn from_hex(text: &str) -> Vec<u8> {

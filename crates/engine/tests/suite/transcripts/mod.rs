@@ -141,7 +141,7 @@ fn every_transcript_is_run() {
 }
 
 fn directory() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/suite/transcripts")
+    PathBuf::from("tests/suite/transcripts")
 }
 
 fn check(name: &str) {

@@ -171,9 +171,7 @@ async fn http_routes_are_open_to_the_roles_in_the_table() {
 
 /// Returns the methods of the services in a `.proto` file, as `Service/Method`.
 fn methods_in(file: &str) -> BTreeSet<String> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../proto")
-        .join(file);
+    let path = Path::new("../../proto").join(file);
     let text = std::fs::read_to_string(path).expect("readable");
     let mut service = "";
     let mut methods = BTreeSet::new();
