@@ -26,4 +26,4 @@ record releases/write_bucket.py "$version"
 cp --recursive "$neutral/tests/releases/$version" "$neutral/tests/releases/buckets" "$tests/releases"
 
 cd "$tests/.."
-cargo test --locked --package longhaul-server --test binary surface::write -- --ignored
+cargo test --locked --package longhaul-server --test suite binary::surface::write -- --ignored

@@ -1,7 +1,7 @@
 //! The rights that each call needs, and whether it is audited: one table for the checks, the reference page and the tests.
 //!
-//! A call that is missing here is refused, and a test finds it: `crates/server/tests/node/access/calls.rs` compares these lists
-//! with the services and routes of the server.
+//! A call that is missing here is refused, and a test finds it: `crates/server/tests/suite/node/access/calls.rs` compares
+//! these lists with the services and routes of the server.
 
 mod http;
 mod rpcs;

@@ -6,7 +6,7 @@ use longhaul_proto::{
     sidecar::{HistoryEvent, TaskCompletedEvent, history_event::EventType, work_item::Request},
 };
 
-use crate::{
+use crate::backend_service::{
     raw::{RawWorker, episode, event},
     stage::{Stage, check_refused, count, history_of, patiently, start},
 };

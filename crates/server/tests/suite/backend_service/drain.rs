@@ -6,7 +6,7 @@ use longhaul_client::{
     worker::{Registry, Slots},
 };
 
-use crate::{
+use crate::backend_service::{
     gate::Gate,
     orchestrations::sequence,
     stage::{Stage, output_of, start},

@@ -17,7 +17,7 @@ use longhaul_proto::sidecar::{
     EntityOperationSignaledEvent, history_event::EventType, work_item::Request,
 };
 
-use crate::{
+use crate::backend_service::{
     raw::RawWorker,
     stage::{Stage, found, output_of, patiently, start},
 };

@@ -12,7 +12,9 @@ use longhaul_proto::sidecar::{
     OrchestrationStatus, OrchestratorAction, OrchestratorStartedEvent, history_event::EventType,
 };
 
-use crate::stage::{Stage, check_refused, end_of, found, output_of, patiently, start};
+use crate::backend_service::stage::{
+    Stage, check_refused, end_of, found, output_of, patiently, start,
+};
 
 /// An orchestrator that waits for as many events as its input says, and returns their inputs in order.
 pub(crate) fn collector(turn: &Turn<'_>) -> Vec<OrchestratorAction> {

@@ -11,7 +11,7 @@ use longhaul_proto::sidecar::{
     orchestrator_action::OrchestratorActionType,
 };
 
-use crate::{
+use crate::backend_service::{
     gate::Gate,
     stage::{
         Stage, check_refused, count, first_execution_of, found, history_of, output_of, patiently,

@@ -2,7 +2,7 @@
 
 use longhaul_proto::backend::v1::WorkItemMetrics;
 
-use crate::{
+use crate::backend_service::{
     raw::RawWorker,
     stage::{Stage, found, patiently, start},
 };

@@ -17,7 +17,7 @@ use longhaul_proto::sidecar::{
 };
 use tokio::sync::watch;
 
-use crate::{
+use crate::backend_service::{
     gate::Gate,
     stage::{KEPT, Stage, count, end_of, found, history_of, output_of, patiently, start},
 };

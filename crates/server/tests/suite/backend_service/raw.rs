@@ -10,7 +10,7 @@ use longhaul_proto::{
     },
 };
 
-use crate::stage::patiently;
+use crate::backend_service::stage::patiently;
 
 /// An open stream of work items. Dropping it has the same effect as a crash of the worker.
 pub(crate) struct RawWorker(WorkItemStream);

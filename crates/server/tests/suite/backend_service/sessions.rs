@@ -3,7 +3,7 @@
 use longhaul_client::worker::Registry;
 use longhaul_proto::sidecar::history_event::EventType;
 
-use crate::{
+use crate::backend_service::{
     events::collector,
     gate::Gate,
     orchestrations::sequence,

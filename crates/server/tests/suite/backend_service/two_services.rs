@@ -7,7 +7,9 @@ use longhaul_client::{
 };
 use longhaul_proto::sidecar::{OrchestratorAction, history_event::EventType};
 
-use crate::stage::{KEPT, Stage, count, found, history_of, output_of, patiently, start};
+use crate::backend_service::stage::{
+    KEPT, Stage, count, found, history_of, output_of, patiently, start,
+};
 
 const ROUNDS: usize = 6;
 

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 
-use crate::dev::{Dev, longhaul, path_text};
+use crate::binary::dev::{Dev, longhaul, path_text};
 
 /// Checks that the command fails, with an error that contains all of `parts`.
 #[track_caller]
@@ -204,7 +204,7 @@ fn the_version_names_the_commit() {
     // The checkout may have newer commits than the build.
     let git = |args: &[&str]| Command::new("git").args(args).output();
     let is_checkout = git(&["rev-parse", "HEAD"]).is_ok_and(|output| output.status.success());
-    let is_archive = !include_str!("../../src/commit.txt").starts_with('$');
+    let is_archive = !include_str!("../../../src/commit.txt").starts_with('$');
     if is_checkout && option_env!("LONGHAUL_COMMIT").is_none() && !is_archive {
         let ancestor = git(&["merge-base", "--is-ancestor", commit, "HEAD"]).expect("git runs");
         assert!(ancestor.status.success(), "{version}: {ancestor:?}");

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use longhaul_auth::NewKey;
 
-use crate::dev::{Dev, longhaul, path_text};
+use crate::binary::dev::{Dev, longhaul, path_text};
 
 /// Returns a text as editors and shells save it, and as it is copied out of YAML.
 fn variants(clean: &str) -> [Vec<u8>; 3] {

@@ -12,7 +12,7 @@ use rustix::process::{Signal, geteuid};
 use tempfile::TempDir;
 use tonic::{Code, Request, Status};
 
-use crate::dev::{Dev, Stub, longhaul, path_text};
+use crate::binary::dev::{Dev, Stub, longhaul, path_text};
 
 const IMAGE_BYTES: u64 = 400 << 20;
 /// Far longer than a node takes to detect that its disk is full, or has free space again.

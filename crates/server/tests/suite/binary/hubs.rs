@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use longhaul_proto::sidecar::{CreateInstanceRequest, DeleteTaskHubRequest, GetInstanceRequest};
 use rustix::process::Signal;
 
-use crate::dev::{Dev, Stub};
+use crate::binary::dev::{Dev, Stub};
 
 const ORDERS: u32 = 40;
 

@@ -25,7 +25,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::dev::{Dev, longhaul, path_text};
+use crate::binary::dev::{Dev, longhaul, path_text};
 
 const TOKEN: &str = "token-of-the-pod";
 

@@ -2,7 +2,7 @@
 
 use longhaul_proto::sidecar::GetInstanceRequest;
 
-use crate::dev::{Dev, longhaul};
+use crate::binary::dev::{Dev, longhaul};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_is_not_read_loses_counted_lines_and_blocks_no_call() {

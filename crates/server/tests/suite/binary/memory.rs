@@ -12,7 +12,7 @@ use longhaul_proto::sidecar::{
 use longhaul_proto::sidecar::{InstanceBatch, TerminateRequest};
 use tonic::Code;
 
-use crate::dev::{Dev, Stub};
+use crate::binary::dev::{Dev, Stub};
 
 /// Limit of the address space, of which an idle server uses 300 MiB.
 const ADDRESS_SPACE: u64 = 1 << 30;
@@ -110,7 +110,7 @@ async fn more_inputs_than_fit_are_refused_and_the_others_survive_a_crash() {
 
 #[test]
 fn the_settings_of_the_allocator_are_part_of_the_binary() {
-    let mut command = crate::dev::longhaul(&["version"]);
+    let mut command = crate::binary::dev::longhaul(&["version"]);
     let output = command
         .env("_RJEM_MALLOC_CONF", "confirm_conf:true")
         .output();

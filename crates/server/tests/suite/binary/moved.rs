@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::dev::{Dev, longhaul};
+use crate::binary::dev::{Dev, longhaul};
 
 /// Far longer than the cluster takes to become ready.
 const TIMEOUT: Duration = Duration::from_secs(90);

@@ -10,7 +10,7 @@ use std::process::Stdio;
 use longhaul_auth::NewKey;
 use serde_json::{Value, json};
 
-use crate::dev::{Dev, longhaul, path_text};
+use crate::binary::dev::{Dev, longhaul, path_text};
 
 /// At least this many secrets are looked for.
 const SECRETS_MIN: usize = 40;

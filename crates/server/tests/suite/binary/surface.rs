@@ -20,7 +20,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use self::crates::{add_members, add_module, is_of_name};
-use crate::dev::Dev;
+use crate::binary::dev::Dev;
 
 /// Everything that programs can use of one version, as the lines of its `surface.txt`.
 type Surface = BTreeSet<String>;

@@ -14,8 +14,8 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use rustix::process::Signal;
 use tonic::Streaming;
 
-use crate::collector::{Collector, Manner, text};
-use crate::dev::{Dev, Stub, longhaul, path_text};
+use crate::binary::collector::{Collector, Manner, text};
+use crate::binary::dev::{Dev, Stub, longhaul, path_text};
 
 const START: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 const ORCHESTRATION_SPAN: &str = "00f067aa0ba902b7";

@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 
-use crate::support::{dashboard_port, new_dir, start, until};
+use crate::node::support::{dashboard_port, new_dir, start, until};
 
 /// A node that asks callers to sign in, with its admin key.
 struct Guarded {

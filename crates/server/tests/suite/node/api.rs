@@ -22,7 +22,7 @@ use longhaul_server::server::Server;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
-use crate::support::{connect_to, dashboard_port, new_dir, start, start_in};
+use crate::node::support::{connect_to, dashboard_port, new_dir, start, start_in};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const HUB: &str = "/api/v1/hubs/default";

@@ -8,7 +8,7 @@ use longhaul_config::{ClientTls, Tls};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
-use crate::support::{Http, dashboard_port, findings, get, new_dir, start, until};
+use crate::node::support::{Http, dashboard_port, findings, get, new_dir, start, until};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

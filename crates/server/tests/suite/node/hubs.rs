@@ -18,7 +18,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::support::{channel, new_dir, start, start_in};
+use crate::node::support::{channel, new_dir, start, start_in};
 
 /// Adds the header with the task hub to every call.
 #[derive(Clone)]

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use http::StatusCode;
 
-use crate::support::{Http, check_metrics_page, dashboard_port, get, new_dir, start_in};
+use crate::node::support::{Http, check_metrics_page, dashboard_port, get, new_dir, start_in};
 
 /// Metrics that appear only after their first event, with TLS, with a bucket or on a standby, which this node does not have.
 const LATER: [&str; 30] = [

@@ -16,7 +16,7 @@ use longhaul_server::restore_command;
 use longhaul_server::server::Server;
 use tokio::time::timeout;
 
-use crate::support::{channel, connect_to, new_dir, start_in};
+use crate::node::support::{channel, connect_to, new_dir, start_in};
 
 /// Far longer than any step of the tests takes.
 const TIMEOUT: Duration = Duration::from_secs(60);

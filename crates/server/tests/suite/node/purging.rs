@@ -12,7 +12,7 @@ use longhaul_proto::large_payloads::{
 };
 use longhaul_proto::sidecar::{CreateInstanceRequest, GetWorkItemsRequest, OrchestratorResponse};
 
-use crate::support::{channel, connect_to, new_dir, next_turn, start, start_in, until};
+use crate::node::support::{channel, connect_to, new_dir, next_turn, start, start_in, until};
 
 async fn create(client: &Client, id: &str, input: &str) {
     let request = CreateInstanceRequest {

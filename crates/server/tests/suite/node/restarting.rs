@@ -4,7 +4,7 @@ use std::fs;
 
 use longhaul_server::server::Server;
 
-use crate::support::{connect_to, new_dir, start, start_in};
+use crate::node::support::{connect_to, new_dir, start, start_in};
 
 fn cluster_of(node: &Server) -> String {
     let formed = node.about().formed.get();
@@ -78,7 +78,7 @@ async fn a_lost_catalog_is_recovered_or_detected() {
     let hubs = node.hubs();
     // On a slow disk, a node stops before its last checkpoint.
     let catalog = dir.path().join("data/catalog");
-    crate::support::until(async || catalog.exists().then_some(())).await;
+    crate::node::support::until(async || catalog.exists().then_some(())).await;
     node.stop().await;
     fs::remove_file(catalog).expect("there");
     match start(&dir, |config| config.hubs.dynamic = false).await {

@@ -11,8 +11,8 @@ use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_server::server::Server;
 use tempfile::TempDir;
 
-use crate::operating::{on, start_orchestration, text, typed};
-use crate::support::{channel, connect_to, findings, new_dir, start, until};
+use crate::node::operating::{on, start_orchestration, text, typed};
+use crate::node::support::{channel, connect_to, findings, new_dir, start, until};
 
 /// The directories and addresses of three nodes.
 struct Machines {

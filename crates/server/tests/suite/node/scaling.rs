@@ -15,7 +15,9 @@ use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-use crate::support::{channel, complete_turn, connect_to, new_dir, next_turn, start, start_in};
+use crate::node::support::{
+    channel, complete_turn, connect_to, new_dir, next_turn, start, start_in,
+};
 
 /// Far longer than any step of the tests takes.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use tonic_reflection::pb::{v1, v1alpha};
 
-use crate::support::{
+use crate::node::support::{
     Http, channel, check_metrics_page, connect_to, dashboard_port, get, new_dir, start, start_in,
 };
 

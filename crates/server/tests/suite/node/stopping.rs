@@ -20,7 +20,9 @@ use tokio::net::TcpListener;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-use crate::support::{Http, channel, connect_to, dashboard_port, get, new_dir, start, start_in};
+use crate::node::support::{
+    Http, channel, connect_to, dashboard_port, get, new_dir, start, start_in,
+};
 
 async fn open_stream(stub: &mut Stub<Channel>) -> Streaming<WorkItem> {
     let opened = stub.get_work_items(GetWorkItemsRequest::default()).await;

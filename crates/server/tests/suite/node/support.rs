@@ -181,7 +181,7 @@ pub(crate) fn check_metrics_page(page: &str) {
 
 /// Checks that the reference lists a metric with its type, and with the labels of its first series on the page.
 fn check_reference(page: &str, name: &str, kind: &str) {
-    let reference = include_str!("../../../../docs/reference/metrics.md");
+    let reference = include_str!("../../../../../docs/reference/metrics.md");
     let row = format!("| `{name}` | {kind} |");
     let row = reference.lines().find_map(|line| line.strip_prefix(&row));
     let row = row.unwrap_or_else(|| panic!("the reference lacks the {kind} {name}"));

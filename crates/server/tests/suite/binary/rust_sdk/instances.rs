@@ -99,7 +99,7 @@ async fn workers_and_waiting_clients_continue_over_tls_after_the_server_was_kill
     patiently(async {
         let dir = tempfile::tempdir()?;
         let start = |port: &str| {
-            let mut command = crate::dev::longhaul(&[
+            let mut command = crate::binary::dev::longhaul(&[
                 "dev",
                 "--tls",
                 "--dashboard-port=0",

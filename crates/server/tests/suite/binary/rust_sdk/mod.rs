@@ -11,7 +11,7 @@ use std::time::Duration;
 use longhaul::client::{self, Instance, Status};
 use longhaul::{Client, Ctx, Data, Error, Event, Program, Result, Task, Worker};
 
-use crate::dev::Dev;
+use crate::binary::dev::Dev;
 
 const MOMENT: Duration = Duration::from_millis(20);
 const NEXT: Event<u32> = Event::named("next");

@@ -7,7 +7,7 @@ use longhaul::{History, testing};
 use tracing_subscriber::fmt::MakeWriter;
 
 use super::*;
-use crate::dev::longhaul;
+use crate::binary::dev::longhaul;
 
 /// Returns what a command prints about the server.
 fn printed(server: &Dev, words: &[&str]) -> String {

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::issuer::{Issuer, claims};
 use super::{Guarded, one_header, start_instance, until};
-use crate::support::new_dir;
+use crate::node::support::new_dir;
 
 struct AuditFile(TempDir);
 
@@ -115,11 +115,11 @@ async fn every_way_to_end_or_replace_an_instance_names_the_person() {
         .await
         .expect("allowed");
     loop {
-        let turn = crate::support::next_turn(&mut stream)
+        let turn = crate::node::support::next_turn(&mut stream)
             .await
             .expect("a turn");
         if turn.0 == "restarted" {
-            break crate::support::complete_turn(&client, turn).await;
+            break crate::node::support::complete_turn(&client, turn).await;
         }
     }
     post("orchestrations/restarted/purge", json!({})).await;

@@ -20,7 +20,7 @@ const HUBS: [&str; 2] = ["own", "other"];
 
 /// Returns who may make a call, from the committed table: the roles in their own task hub, and in another one.
 fn expected(call: &str) -> [Vec<String>; 2] {
-    let table = include_str!("../../../../auth/testdata/matrix.txt");
+    let table = include_str!("../../../../../auth/testdata/matrix.txt");
     let line = table
         .lines()
         .find_map(|line| line.strip_prefix(call)?.strip_prefix(" | "));
@@ -112,7 +112,7 @@ fn expected_all() -> [Vec<String>; 2] {
 
 /// Methods of both services of the SDKs have the same names, but not always the same needs.
 fn expected_rpc(service: &str, method: &str) -> [Vec<String>; 2] {
-    let table = include_str!("../../../../auth/testdata/matrix.txt");
+    let table = include_str!("../../../../../auth/testdata/matrix.txt");
     let (_, of_service) = table
         .split_once(&format!("\n{service}\n"))
         .expect("in the table");

@@ -7,7 +7,7 @@ use longhaul_proto::sidecar::GetWorkItemsRequest;
 use serde_json::{Value, json};
 
 use super::{Guarded, one_header, start_instance, until};
-use crate::support::{complete_turn, next_turn};
+use crate::node::support::{complete_turn, next_turn};
 
 async fn hub_names(node: &Guarded) -> String {
     let hubs = node

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::issuer::{Issuer, claims};
 use super::{Guarded, end_of, start_instance};
-use crate::support::next_turn;
+use crate::node::support::next_turn;
 
 const LIST: &str = "/api/v1/hubs/orders/orchestrations";
 

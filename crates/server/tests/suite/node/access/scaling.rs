@@ -4,7 +4,7 @@ use http::Method;
 use tonic::Code;
 
 use super::Guarded;
-use crate::scaling::{Keda, next};
+use crate::node::scaling::{Keda, next};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keda_signs_in_with_a_key_from_the_environment_of_the_workers() {

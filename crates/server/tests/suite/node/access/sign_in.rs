@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::issuer::{CLIENT_SECRET, Issuer, claims};
 use super::{Guarded, cookie_of};
-use crate::support::new_dir;
+use crate::node::support::new_dir;
 
 async fn node_with(issuer: &Issuer) -> (Guarded, TempDir) {
     let dir = new_dir();
@@ -81,7 +81,7 @@ async fn a_person_with_200_groups_in_user_info_gets_a_short_cookie() {
         audit.lines().filter(is_hers).count()
     };
     // Another thread writes the lines.
-    crate::support::until(async || (sign_ins() >= 3).then_some(())).await;
+    crate::node::support::until(async || (sign_ins() >= 3).then_some(())).await;
     assert_eq!(sign_ins(), 3);
 
     let mut claims = claims(&issuer.url);

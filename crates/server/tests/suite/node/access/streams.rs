@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 use super::{Guarded, end_of, start_instance, until};
-use crate::support::{complete_turn, dashboard_port, next_turn};
+use crate::node::support::{complete_turn, dashboard_port, next_turn};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expired_stream_gets_no_work_and_ends_when_it_has_none() {

@@ -3,7 +3,7 @@
 use longhaul_client::Code;
 
 use super::*;
-use crate::operating::{on, text, typed};
+use crate::node::operating::{on, text, typed};
 
 /// Starts an instance whose input has this size.
 async fn start_with(client: &Client, bytes: usize) -> Result<(), Code> {

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Identity};
 
 use super::{Guarded, until};
-use crate::support::{Http, dashboard_port, get, new_dir, start};
+use crate::node::support::{Http, dashboard_port, get, new_dir, start};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 

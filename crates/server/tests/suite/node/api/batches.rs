@@ -6,7 +6,7 @@ use longhaul_server::server::Server;
 use serde_json::{Value, json};
 
 use super::{HUB, done, get, typed, until, work};
-use crate::support::{connect_to, new_dir, start, start_in};
+use crate::node::support::{connect_to, new_dir, start, start_in};
 
 async fn begin(node: &Server, name: &str, id: &str) {
     done(

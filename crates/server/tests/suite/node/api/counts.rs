@@ -13,7 +13,7 @@ use longhaul_server::server::Server;
 use serde_json::{Value, json};
 
 use super::{HUB, done, get, ids, until};
-use crate::support::{connect_to, new_dir, start};
+use crate::node::support::{connect_to, new_dir, start};
 
 const SEEDS: [u64; 3] = [1, 2, 3];
 const ORDERS: usize = 60;
