@@ -1,13 +1,12 @@
 //! Damages the files of a stopped log. The log must then either open with everything it
 //! acknowledged, or refuse and name the reason.
 
-mod common;
-
 use std::path::Path;
 
-use common::{A, Acks, B, IDENTITY, Node, config, entries, entry, segments, watermark};
 use longhaul_wal::testing::{SimFiles, forged_record, forged_segment};
 use longhaul_wal::{Config, Entry, Identity, Loss, OpenError, Wal};
+
+use crate::common::{A, Acks, B, IDENTITY, Node, config, entries, entry, segments, watermark};
 
 /// The acknowledged entries and vote of each group.
 type State = Vec<(Vec<Entry>, Option<Vec<u8>>)>;

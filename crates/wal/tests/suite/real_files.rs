@@ -1,7 +1,5 @@
 //! The log with its writer thread, on real files.
 
-mod common;
-
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -10,8 +8,9 @@ use std::sync::{Arc, Barrier, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::{A, Acks, IDENTITY, entries, entry};
 use longhaul_wal::{Config, File, Files, GroupId, GroupLog, Lock, OpenError, RealFiles, Wal};
+
+use crate::common::{A, Acks, IDENTITY, entries, entry};
 
 fn open(config: &Config) -> Result<Wal, OpenError> {
     Wal::open(config.clone(), IDENTITY, Arc::new(RealFiles))

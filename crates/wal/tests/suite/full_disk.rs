@@ -1,13 +1,12 @@
 //! While the disk is full, the log waits and loses nothing. It continues by itself.
 
-mod common;
-
 use std::io::ErrorKind;
 use std::thread;
 
-use common::{A, Acks, Node, config, entries, segments};
 use longhaul_wal::testing::SimFiles;
 use longhaul_wal::{Config, Progress};
+
+use crate::common::{A, Acks, Node, config, entries, segments};
 
 /// More than a segment holds.
 const ENTRIES: std::ops::Range<u64> = 0..20;

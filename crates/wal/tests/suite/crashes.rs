@@ -4,15 +4,14 @@
 //! After every restart, the log must be equal to the model after some number of operations: at
 //! least all that were acknowledged, at most all that were called.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use bytes::Bytes;
-use common::{Acks, Dice, Node, config, entry};
 use longhaul_wal::testing::SimFiles;
 use longhaul_wal::{Config, Entry, GroupId, GroupLog, OpenError, Stats};
+
+use crate::common::{Acks, Dice, Node, config, entry};
 
 const GROUPS: u32 = 3;
 

@@ -1,17 +1,16 @@
 //! Guarantees to callers, on a disk that works and on one that does not.
 
-mod common;
-
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common::{A, Acks, B, Node, config, entries, entry, segments, watermark};
 use longhaul_wal::testing::SimFiles;
 use longhaul_wal::{
     BatchStats, Config, GroupId, Hooks, Observer, OpenError, Progress, Wal, WalFault,
 };
+
+use crate::common::{A, Acks, B, IDENTITY, Node, config, entries, entry, segments, watermark};
 
 #[test]
 fn a_batch_holds_everything_queued_and_completes_in_order_after_one_sync() {
@@ -347,8 +346,8 @@ fn a_record_damaged_while_the_log_is_open_is_an_error_not_a_hole() {
         segment_bytes: 8 << 10,
         ..config
     };
-    let wal = Wal::open(config, common::IDENTITY, Arc::new(longhaul_wal::RealFiles))
-        .expect("a first start");
+    let wal =
+        Wal::open(config, IDENTITY, Arc::new(longhaul_wal::RealFiles)).expect("a first start");
     let log = wal.group(A);
     let (sender, receiver) = sync_channel(1);
     log.append(
@@ -600,8 +599,8 @@ fn a_panicking_callback_is_a_fault_not_a_silent_end() {
         segment_bytes: 8 << 10,
         ..Config::new(dir.path().join("wal"))
     };
-    let wal = Wal::open(config, common::IDENTITY, Arc::new(longhaul_wal::RealFiles))
-        .expect("a first start");
+    let wal =
+        Wal::open(config, IDENTITY, Arc::new(longhaul_wal::RealFiles)).expect("a first start");
     wal.group(A).save_vote(
         "x".into(),
         Box::new(|_| panic!("a callback panics (expected)")),

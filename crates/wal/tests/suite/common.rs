@@ -1,6 +1,5 @@
 //! Shared by the tests: a log on a simulated disk without a writer thread, and a record of the
 //! operations that it acknowledged.
-#![allow(unreachable_pub, dead_code, reason = "each test binary uses its part")]
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -12,16 +11,16 @@ use longhaul_wal::{
     Writer,
 };
 
-pub const IDENTITY: Identity = Identity {
+pub(crate) const IDENTITY: Identity = Identity {
     cluster_id: *b"cluster-of-tests",
     node_id: 1,
 };
 
-pub const A: GroupId = GroupId(1);
-pub const B: GroupId = GroupId(2);
+pub(crate) const A: GroupId = GroupId(1);
+pub(crate) const B: GroupId = GroupId(2);
 
 /// Returns a configuration with the smallest segments, so that a few kilobytes fill several.
-pub fn config() -> Config {
+pub(crate) fn config() -> Config {
     let hooks = Hooks {
         // Tests count attempts and do not wait.
         pause: Arc::new(|_| {}),
@@ -34,7 +33,7 @@ pub fn config() -> Config {
     }
 }
 
-pub fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
+pub(crate) fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
     Entry {
         term,
         index,
@@ -43,7 +42,7 @@ pub fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
 }
 
 /// Creates the entries `range` of term 1, each with `bytes` bytes that depend on its index.
-pub fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<Entry> {
+pub(crate) fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<Entry> {
     range
         .map(|index| entry(1, index, vec![index as u8; bytes]))
         .collect()
@@ -51,27 +50,27 @@ pub fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<Entry> {
 
 /// The log of a node on a simulated disk. The test runs its writer.
 #[derive(Debug)]
-pub struct Node {
-    pub wal: Wal,
-    pub writer: Writer,
+pub(crate) struct Node {
+    pub(crate) wal: Wal,
+    pub(crate) writer: Writer,
 }
 
 impl Node {
-    pub fn open(files: &SimFiles) -> Result<Node, OpenError> {
+    pub(crate) fn open(files: &SimFiles) -> Result<Node, OpenError> {
         Node::open_with(files, config())
     }
 
-    pub fn open_with(files: &SimFiles, config: Config) -> Result<Node, OpenError> {
+    pub(crate) fn open_with(files: &SimFiles, config: Config) -> Result<Node, OpenError> {
         let (wal, writer) = Wal::open_unthreaded(config, IDENTITY, Arc::new(files.clone()))?;
         Ok(Node { wal, writer })
     }
 
-    pub fn group(&self, id: GroupId) -> GroupLog {
+    pub(crate) fn group(&self, id: GroupId) -> GroupLog {
         self.wal.group(id)
     }
 
     /// Runs the writer until it is idle.
-    pub fn run(&mut self) {
+    pub(crate) fn run(&mut self) {
         for _ in 0..10_000 {
             if self.writer.run_once() != Progress::Worked {
                 return;
@@ -81,7 +80,7 @@ impl Node {
     }
 
     /// Appends entries and waits until they are durable.
-    pub fn append(&mut self, id: GroupId, entries: Vec<Entry>) {
+    pub(crate) fn append(&mut self, id: GroupId, entries: Vec<Entry>) {
         let acks = Acks::default();
         self.group(id).append(entries, acks.next());
         self.run();
@@ -89,7 +88,7 @@ impl Node {
     }
 
     /// Closes the log as a server does.
-    pub fn close(self) {
+    pub(crate) fn close(self) {
         let Node { wal, mut writer } = self;
         wal.close().expect("no fault");
         for _ in 0..10_000 {
@@ -106,13 +105,13 @@ type Completed = (usize, Result<(), WalFault>);
 
 /// Collects the results of operations, in the order in which they came.
 #[derive(Clone, Default)]
-pub struct Acks {
+pub(crate) struct Acks {
     results: Arc<Mutex<Vec<Completed>>>,
     issued: Arc<Mutex<usize>>,
 }
 
 impl Acks {
-    pub fn next(&self) -> Done {
+    pub(crate) fn next(&self) -> Done {
         let mut issued = self.issued.lock().unwrap();
         let number = *issued;
         *issued += 1;
@@ -121,12 +120,12 @@ impl Acks {
     }
 
     /// Returns how many operations got a callback.
-    pub fn issued(&self) -> usize {
+    pub(crate) fn issued(&self) -> usize {
         *self.issued.lock().unwrap()
     }
 
     /// Returns the results, and checks that they came in the order of the operations.
-    pub fn results(&self) -> Vec<Result<(), String>> {
+    pub(crate) fn results(&self) -> Vec<Result<(), String>> {
         let results = self.results.lock().unwrap();
         assert!(
             results
@@ -143,7 +142,7 @@ impl Acks {
 
     /// Returns how many operations were acknowledged as durable, and checks that none was after a
     /// failed one.
-    pub fn acknowledged(&self) -> usize {
+    pub(crate) fn acknowledged(&self) -> usize {
         let results = self.results();
         let acknowledged = results.iter().take_while(|result| result.is_ok()).count();
         assert!(
@@ -155,7 +154,7 @@ impl Acks {
 }
 
 /// Returns the paths of the segments, oldest first.
-pub fn segments(files: &SimFiles) -> Vec<PathBuf> {
+pub(crate) fn segments(files: &SimFiles) -> Vec<PathBuf> {
     files
         .paths()
         .into_iter()
@@ -163,26 +162,26 @@ pub fn segments(files: &SimFiles) -> Vec<PathBuf> {
         .collect()
 }
 
-pub fn watermark() -> PathBuf {
+pub(crate) fn watermark() -> PathBuf {
     "data/wal.watermark".into()
 }
 
 /// The random number generator SplitMix64.
-pub struct Dice(pub u64);
+pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
-    pub fn roll(&mut self) -> u64 {
+    pub(crate) fn roll(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let value = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let value = (value ^ value >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
         value ^ value >> 31
     }
 
-    pub fn below(&mut self, bound: u64) -> u64 {
+    pub(crate) fn below(&mut self, bound: u64) -> u64 {
         self.roll() % bound
     }
 
-    pub fn one_in(&mut self, n: u64) -> bool {
+    pub(crate) fn one_in(&mut self, n: u64) -> bool {
         self.below(n) == 0
     }
 }

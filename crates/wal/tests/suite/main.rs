@@ -1,0 +1,8 @@
+//! Tests of the log through its interface, on a simulated disk and on real files.
+
+mod behaviour;
+mod common;
+mod crashes;
+mod damage;
+mod full_disk;
+mod real_files;
