@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The limiter's state is not replicated. Each leader opens a session with it, in which it first reports all that it holds. These
-//! rules keep a limit while leaders change; `tests/model.rs` breaks a limit without each of them.
+//! rules keep a limit while leaders change; `tests/suite/model.rs` breaks a limit without each of them.
 //!
 //! 1. A new limiter grants nothing until the ranges of its sessions cover all instances.
 //! 2. A leader confirms its leadership after it has learnt the limiter's id, and before it opens a session.

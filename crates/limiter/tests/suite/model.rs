@@ -3,20 +3,19 @@
 //! Messages are lost, late and reordered. Leaders and limiters are replaced, and go on for a while without knowing it. Partitions
 //! are split. The counters leave out the work of a deposed leader, because its leases have ended. No partition is silent for 30 s.
 //!
-//! `cargo test -p longhaul-limiter --test model -- --ignored --nocapture` runs more seeds, and prints how many exceed a limit.
-
-mod common;
+//! `cargo test -p longhaul-limiter --test suite -- --ignored --nocapture` runs more seeds, and prints how many exceed a limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use common::{Item, definition, limit, ms, usage, with};
 use longhaul_limiter::{
     Account, Answer, Gate, Grant, HubQueues, LaneKey, Limiter, Need, Place, Priority, Report,
     SessionId,
 };
 use longhaul_types::HashRange;
+
+use crate::common::{Item, definition, limit, ms, usage, with};
 
 // All times are in milliseconds.
 const STEP: u64 = 20;

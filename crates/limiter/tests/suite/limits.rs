@@ -1,17 +1,16 @@
 //! Gates and a limiter without faults between them: the order of the work, and the use of the limits.
 
-mod common;
-
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::{Item, definition, limit, ms, usage, with};
 use longhaul_limiter::{
     Account, Answer, Change, Definition, Gate, HubQueues, LaneKey, Limit, Limiter, Limits, Need,
     PERMIT_LIFETIME, Pause, Place, Priority, SILENCE_MAX, SessionId, Status,
 };
 use longhaul_types::HashRange;
+
+use crate::common::{Item, definition, limit, ms, usage, with};
 
 const QUEUE: &str = "work";
 const PARTITIONS: usize = 4;
