@@ -38,7 +38,7 @@ fn contract_equals_recorded_facts() {
 
 fn recorded_facts() -> Facts {
     let json: Value =
-        serde_json::from_str(include_str!("facts/wire.json")).expect("facts are JSON");
+        serde_json::from_str(include_str!("../facts/wire.json")).expect("facts are JSON");
     let mut facts = Facts::new();
     for (path, file) in entries(&json["files"]) {
         let package = text(&file["package"]);
