@@ -3,6 +3,7 @@
 //! ```text
 //! transcripts/  scripts with the changes that their commands cause, to be read in reviews
 //! properties/   random commands and a random worker: invariants that must always hold
+//! model/        random steps in the engine and in a small model of its rules: both behave alike
 //! programs/     random orchestrations that fail, are repaired and rewound: their replays never diverge
 //! the rest      tables of cases for one subject each
 //! support/      partitions that tests control step by step, and a decoder of history events
@@ -21,6 +22,7 @@ mod event_bytes;
 mod event_reading;
 mod framing;
 mod history_rules;
+mod model;
 mod opaque_values;
 mod programs;
 mod properties;

@@ -10,7 +10,7 @@ use super::Model;
 use super::entities::{Entity, Queued};
 use super::post::Says;
 use super::slip::Slip;
-use crate::values::{Event, Id, What};
+use crate::model::values::{Event, Id, What};
 
 /// A critical section.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use longhaul_engine::{
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
 
 use super::observe;
-use crate::values::Reply;
+use crate::model::values::Reply;
 
 /// The only task hub.
 pub(super) const HUB: HubId = HubId(1);

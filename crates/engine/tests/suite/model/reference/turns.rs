@@ -15,7 +15,7 @@ use super::orchestrations::{Beginning, Pending};
 use super::post::Says;
 use super::slip::Slip;
 use super::time::Timer;
-use crate::values::{
+use crate::model::values::{
     Act, Deed, Event, Failure, Finish, Id, Reply, Request, Status, Text, TurnAnswer, What,
 };
 

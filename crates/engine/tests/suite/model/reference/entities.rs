@@ -13,7 +13,7 @@ use super::locks::Section;
 use super::orchestrations::Beginning;
 use super::post::Says;
 use super::slip::Slip;
-use crate::values::{
+use crate::model::values::{
     BatchAnswer, EntityView, Event, Failure, Finish, Id, Reply, Request, Sent, Text, What,
 };
 

@@ -4,7 +4,7 @@ use super::Model;
 use super::orchestrations::{Beginning, Instance};
 use super::post::Says;
 use super::slip::Slip;
-use crate::values::{Event, Id, Reply, Status, Text, What};
+use crate::model::values::{Event, Id, Reply, Status, Text, What};
 
 impl Instance {
     fn is_terminating(&self) -> bool {

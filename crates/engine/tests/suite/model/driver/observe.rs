@@ -10,7 +10,7 @@ use longhaul_types::Timestamp;
 use prost::Message;
 
 use super::engine::failure_type;
-use crate::values::{
+use crate::model::values::{
     EntityView, Event, Failure, InstanceView, Parent, Reply, Request, Started, Status, Text, What,
 };
 

@@ -11,7 +11,7 @@ use super::children::{ChildEnd, NewChild};
 use super::entities::Operation;
 use super::locks::Section;
 use super::rewind::RewoundChild;
-use crate::values::{Event, Id, Text};
+use crate::model::values::{Event, Id, Text};
 
 /// Maps the id of an instance or entity to its town.
 pub(crate) type Map = Rc<dyn Fn(&str) -> usize>;

@@ -39,7 +39,7 @@ use proptest::test_runner::{FileFailurePersistence, TestRunner};
 use reference::Slip;
 
 /// The file in which proptest stores failed cases.
-const REGRESSIONS: &str = "tests/model/regressions.txt";
+const REGRESSIONS: &str = "tests/suite/model/regressions.txt";
 
 const LEVELS: [FeatureLevel; 2] = [FeatureLevel::V0_3, FeatureLevel::V0_2];
 

@@ -6,7 +6,7 @@ use longhaul_types::Timestamp;
 
 use super::Model;
 use super::slip::Slip;
-use crate::values::{Event, Id, What};
+use crate::model::values::{Event, Id, What};
 
 /// A timer that has not fired.
 #[derive(Clone)]

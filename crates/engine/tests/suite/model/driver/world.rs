@@ -14,7 +14,7 @@ use super::engine::{home, key};
 use super::steps::{ENTITIES, IDS, Management, Step};
 use super::work::told;
 use super::{Difference, World, pick_from};
-use crate::values::{Id, NewInstance, Request, Reuse, Status, What};
+use crate::model::values::{Id, NewInstance, Request, Reuse, Status, What};
 
 impl World {
     pub(super) fn take(&mut self, step: &Step) -> Result<(), Difference> {

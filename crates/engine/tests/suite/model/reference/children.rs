@@ -4,7 +4,7 @@
 use super::Model;
 use super::orchestrations::{Beginning, Instance};
 use super::post::Says;
-use crate::values::{Event, Failure, Id, Parent, Status, Text, What};
+use crate::model::values::{Event, Failure, Id, Parent, Status, Text, What};
 
 /// Link from a child to its parent.
 #[derive(Clone, Debug, PartialEq, Eq)]

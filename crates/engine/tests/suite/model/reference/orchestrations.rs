@@ -11,7 +11,7 @@ use super::post::Says;
 use super::slip::Slip;
 use super::time::Timer;
 use super::turns::Task;
-use crate::values::{
+use crate::model::values::{
     Event, Failure, Id, InstanceView, NewInstance, Parent, Reply, Reuse, Started, Status, Tags,
     Text, What,
 };

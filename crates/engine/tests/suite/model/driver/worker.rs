@@ -12,8 +12,8 @@ use longhaul_types::Timestamp;
 use super::engine::worker_failure;
 use super::names::Names;
 use super::steps::{BatchWork, Choice, ENTITIES, IDS, Sending, TurnWork};
-use crate::reference::{BatchItem, TurnItem};
-use crate::values::{
+use crate::model::reference::{BatchItem, TurnItem};
+use crate::model::values::{
     Act, BatchAnswer, Deed, Event, Finish, Id, Sent, Status, Tags, Text, TurnAnswer, What,
 };
 
@@ -385,7 +385,7 @@ pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> B
         false => Finish::Succeeded(request.input.clone()),
     });
     let before = batch.state.clone().unwrap_or_default();
-    let did = |request: &crate::values::Request| format!(" {}", request.operation);
+    let did = |request: &crate::model::values::Request| format!(" {}", request.operation);
     let state = operations
         .iter()
         .map(did)

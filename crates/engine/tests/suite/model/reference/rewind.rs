@@ -12,7 +12,7 @@ use super::orchestrations::{Beginning, Instance};
 use super::post::Says;
 use super::slip::Slip;
 use super::time::Timer;
-use crate::values::{Event, Failure, Id, Reply, Status, Text, What};
+use crate::model::values::{Event, Failure, Id, Reply, Status, Text, What};
 
 /// Message of a rewound parent to a child that it waits for.
 pub(super) struct RewoundChild {

@@ -33,8 +33,8 @@ use self::engine::{Engine, home, key};
 use self::names::Names;
 use self::steps::Step;
 use self::worker::Fresh;
-use crate::reference::{BatchItem, Map, Model, Slip, TaskItem, TurnItem};
-use crate::values::{Event, Id};
+use crate::model::reference::{BatchItem, Map, Model, Slip, TaskItem, TurnItem};
+use crate::model::values::{Event, Id};
 
 /// The time at which every run begins.
 const START: Timestamp = Timestamp {

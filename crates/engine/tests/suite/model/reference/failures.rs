@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::values::{Event, What};
+use crate::model::values::{Event, What};
 
 /// The part of a history that a rewind removes.
 #[derive(Default)]

@@ -46,7 +46,7 @@ use post::Post;
 pub(crate) use slip::Slip;
 pub(crate) use turns::{TaskItem, TurnItem};
 
-use crate::values::{EntityView, Event, Id, InstanceView};
+use crate::model::values::{EntityView, Event, Id, InstanceView};
 
 /// The whole state of the model.
 pub(crate) struct Model {
