@@ -1,9 +1,8 @@
 //! Tests the simulation itself: a bug in the node's surroundings breaks a promise within a few seeds.
 
-mod common;
-
-use common::expect_caught;
 use longhaul_sim::{Sabotage, run};
+
+use crate::common::expect_caught;
 
 /// Promises of which one is broken when something durable is lost.
 const LOSS: [&str; 11] = [

@@ -1,7 +1,4 @@
 //! Reads from the environment which seeds to run, and checks their outcomes.
-//!
-//! Each test program uses a part of this.
-#![allow(dead_code)]
 
 use std::collections::BTreeMap;
 use std::io::Write;

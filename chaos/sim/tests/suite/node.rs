@@ -1,9 +1,8 @@
 //! Runs seeds of a single node, in each of which all promises must be kept.
 
-mod common;
-
-use common::{expect_kept, seeds};
 use longhaul_sim::{Sabotage, run};
+
+use crate::common::{expect_kept, seeds};
 
 /// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
 const SEEDS: u64 = 300;

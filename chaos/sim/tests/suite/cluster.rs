@@ -1,9 +1,8 @@
 //! Runs seeds of a cluster, in each of which all promises must be kept.
 
-mod common;
-
-use common::{chosen_seed, expect_kept, seeds};
 use longhaul_sim::{Sabotage, cluster};
+
+use crate::common::{chosen_seed, expect_kept, seeds};
 
 /// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
 const SEEDS: u64 = 200;

@@ -1,10 +1,9 @@
 //! Tests the simulation itself: a bug in the surroundings of a cluster's nodes breaks a promise within a few seeds.
 
-mod common;
-
-use common::expect_caught;
 use longhaul_sim::cluster::{Counted, Trouble};
 use longhaul_sim::{Sabotage, cluster};
+
+use crate::common::expect_caught;
 
 /// Promises of which one is broken when something durable or acknowledged is lost.
 const LOSS: [&str; 15] = [

@@ -1,0 +1,4 @@
+//! Plants bugs, each of which the simulation must catch.
+
+mod cluster;
+mod node;
