@@ -47,51 +47,22 @@ const OUTSIDE_WORLD: &[&str] = &[
     "metrics",
 ];
 
-pub(super) const TABLE: &[Rule] = &[
+/// The rules for all packages, in the groups of the code map, each with its heading.
+pub(super) const GROUPS: [(&str, &[Rule]); 6] = [
+    ("Foundations", FOUNDATIONS),
+    ("One partition", PARTITION),
+    ("The cluster", CLUSTER),
+    ("Ports", PORTS),
+    ("Clients", CLIENTS),
+    ("Tests and tools", TESTS),
+];
+
+const FOUNDATIONS: &[Rule] = &[
     rule(
         "longhaul-types",
         "names, ids, timestamps, limits",
         &[],
         OUTSIDE_WORLD,
-    ),
-    rule(
-        "longhaul-auth",
-        "who may do what: keys, tokens, grants, and the rights that each call needs; pure",
-        &[],
-        OUTSIDE_WORLD,
-    ),
-    rule(
-        "longhaul-engine",
-        "the partition's state machine; pure",
-        &["longhaul-types"],
-        OUTSIDE_WORLD,
-    ),
-    rule(
-        "longhaul-placement",
-        "which nodes hold which partitions; pure",
-        &["longhaul-types"],
-        OUTSIDE_WORLD,
-    ),
-    rule(
-        "longhaul-limiter",
-        "task queues: definitions, selection, and limits for the whole cluster; pure",
-        &["longhaul-types"],
-        OUTSIDE_WORLD,
-    ),
-    rule(
-        "longhaul-cluster",
-        "formation, the meta group and the controller",
-        &[
-            "longhaul-limiter",
-            "longhaul-auth",
-            "longhaul-types",
-            "longhaul-placement",
-            "longhaul-proto",
-            "longhaul-peer",
-            "longhaul-replication",
-            "longhaul-wal",
-        ],
-        &["rocksdb", "openraft", "axum", "rand", "getrandom"],
     ),
     rule(
         "longhaul-contract",
@@ -106,141 +77,22 @@ pub(super) const TABLE: &[Rule] = &[
         &["tokio", "rocksdb", "openraft", "axum"],
     ),
     rule(
-        "longhaul-peer",
-        "streams of frames between nodes: connections, handshakes, TLS",
-        &["longhaul-types", "longhaul-proto"],
-        &["openraft", "rocksdb", "axum", "rand", "getrandom"],
-    ),
-    rule(
-        "longhaul-wal",
-        "the node's write-ahead log",
-        &["longhaul-types"],
-        &["tokio", "tonic", "prost", "openraft", "rocksdb"],
-    ),
-    rule(
-        "longhaul-storage",
-        "records, keys and checkpoints, over RocksDB or memory",
-        &["longhaul-types", "longhaul-engine", "longhaul-proto"],
-        &["tokio", "tonic", "openraft", "axum"],
-    ),
-    rule(
-        "longhaul-replication",
-        "Raft groups over the log; the only crate that uses openraft",
-        &[
-            "longhaul-types",
-            "longhaul-wal",
-            "longhaul-proto",
-            "longhaul-peer",
-        ],
-        &["rocksdb", "axum", "tonic"],
-    ),
-    rule(
-        "longhaul-partition",
-        "the runtime around the engine: proposing, dispatching, timers, outbox",
-        &[
-            "longhaul-limiter",
-            "longhaul-types",
-            "longhaul-engine",
-            "longhaul-storage",
-            "longhaul-replication",
-        ],
-        &["tonic", "axum", "rocksdb", "openraft"],
-    ),
-    rule(
-        "longhaul-routing",
-        "calls to the leader of a partition, on this node or another",
-        &[
-            "longhaul-limiter",
-            "longhaul-types",
-            "longhaul-engine",
-            "longhaul-storage",
-            "longhaul-partition",
-            "longhaul-peer",
-            "longhaul-proto",
-        ],
-        &["tonic", "axum", "rocksdb", "openraft", "rand", "getrandom"],
-    ),
-    rule(
-        "longhaul-frontend",
-        "gRPC for the SDKs",
-        &[
-            "longhaul-auth",
-            "longhaul-types",
-            "longhaul-engine",
-            "longhaul-partition",
-            "longhaul-routing",
-            "longhaul-proto",
-        ],
-        &["rocksdb", "openraft"],
-    ),
-    rule(
-        "longhaul-client",
-        "calls and the work-item stream of the public API",
-        &["longhaul-contract"],
-        &["rocksdb", "openraft"],
-    ),
-    rule(
-        "longhaul",
-        "the crate `longhaul`: orchestrations as async functions",
-        &["longhaul-contract", "longhaul-client"],
-        &["tonic", "rocksdb", "openraft"],
-    ),
-    rule(
-        "longhaul-demo",
-        "the shop of `longhaul dev --demo`",
-        &["longhaul"],
-        &["tonic", "prost", "rocksdb", "openraft"],
-    ),
-    rule(
         "longhaul-http-types",
         "the types of the HTTP API",
         &[],
         &["tokio", "prost", "tonic", "axum", "rocksdb", "openraft"],
     ),
     rule(
-        "longhaul-http-api",
-        "the HTTP API, and the dashboard's embedded files",
-        &[
-            "longhaul-backup",
-            "longhaul-limiter",
-            "longhaul-auth",
-            "longhaul-types",
-            "longhaul-engine",
-            "longhaul-partition",
-            "longhaul-routing",
-            "longhaul-proto",
-            "longhaul-client",
-            "longhaul-http-types",
-            "longhaul",
-        ],
-        &["rocksdb", "openraft", "rand", "getrandom"],
+        "longhaul-auth",
+        "who may do what: keys, tokens, grants, and the rights that each call needs; pure",
+        &[],
+        OUTSIDE_WORLD,
     ),
     rule(
-        "longhaul-cli",
-        "subcommands that are clients, such as `instance` and `hub`",
-        &[
-            "longhaul-bucket",
-            "longhaul-backup",
-            "longhaul-http-client",
-            "longhaul-auth",
-            "longhaul-types",
-            "longhaul-proto",
-            "longhaul-client",
-            "longhaul-http-types",
-        ],
-        &["rocksdb", "openraft"],
-    ),
-    rule(
-        "longhaul-bench",
-        "`longhaul bench`: workloads, and what they measure",
-        &[
-            "longhaul-http-types",
-            "longhaul-client",
-            "longhaul-proto",
-            "longhaul-cli",
-            "longhaul-process",
-        ],
-        &["rocksdb", "openraft"],
+        "longhaul-peer",
+        "streams of frames between nodes: connections, handshakes, TLS",
+        &["longhaul-types", "longhaul-proto"],
+        &["openraft", "rocksdb", "axum", "rand", "getrandom"],
     ),
     rule(
         "longhaul-bucket",
@@ -249,26 +101,10 @@ pub(super) const TABLE: &[Rule] = &[
         &["tonic", "axum", "rocksdb", "openraft"],
     ),
     rule(
-        "longhaul-recovery",
-        "applies logs outside of Raft up to a consistent state, for restores, standbys and recovery",
-        &[
-            "longhaul-types",
-            "longhaul-engine",
-            "longhaul-storage",
-            "longhaul-backup",
-        ],
-        &["tokio", "tonic", "rocksdb", "openraft"],
-    ),
-    rule(
-        "longhaul-backup",
-        "the formats of backups, in directories and buckets, and the times that they can restore",
-        &[
-            "longhaul-bucket",
-            "longhaul-proto",
-            "longhaul-types",
-            "longhaul-http-types",
-        ],
-        &["tokio", "tonic", "rocksdb", "openraft"],
+        "longhaul-http-client",
+        "the HTTP client of the command line and the server",
+        &[],
+        &["tonic", "rocksdb", "openraft"],
     ),
     rule(
         "longhaul-process",
@@ -300,6 +136,122 @@ pub(super) const TABLE: &[Rule] = &[
         ],
         &["axum", "rocksdb", "openraft"],
     ),
+];
+
+const PARTITION: &[Rule] = &[
+    rule(
+        "longhaul-engine",
+        "the partition's state machine; pure",
+        &["longhaul-types"],
+        OUTSIDE_WORLD,
+    ),
+    rule(
+        "librocksdb-sys",
+        "compiles RocksDB, in `crates/rocksdb`",
+        &[],
+        &["tokio", "openraft"],
+    ),
+    rule(
+        "longhaul-storage",
+        "records, keys and checkpoints, over RocksDB or memory",
+        &["longhaul-types", "longhaul-engine", "longhaul-proto"],
+        &["tokio", "tonic", "openraft", "axum"],
+    ),
+    rule(
+        "longhaul-wal",
+        "the node's write-ahead log",
+        &["longhaul-types"],
+        &["tokio", "tonic", "prost", "openraft", "rocksdb"],
+    ),
+    rule(
+        "longhaul-replication",
+        "Raft groups over the log; the only crate that uses openraft",
+        &[
+            "longhaul-types",
+            "longhaul-wal",
+            "longhaul-proto",
+            "longhaul-peer",
+        ],
+        &["rocksdb", "axum", "tonic"],
+    ),
+    rule(
+        "longhaul-partition",
+        "the runtime around the engine: proposing, dispatching, timers, outbox",
+        &[
+            "longhaul-limiter",
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-storage",
+            "longhaul-replication",
+        ],
+        &["tonic", "axum", "rocksdb", "openraft"],
+    ),
+];
+
+const CLUSTER: &[Rule] = &[
+    rule(
+        "longhaul-placement",
+        "which nodes hold which partitions; pure",
+        &["longhaul-types"],
+        OUTSIDE_WORLD,
+    ),
+    rule(
+        "longhaul-limiter",
+        "task queues: definitions, selection, and limits for the whole cluster; pure",
+        &["longhaul-types"],
+        OUTSIDE_WORLD,
+    ),
+    rule(
+        "longhaul-cluster",
+        "formation, the meta group and the controller",
+        &[
+            "longhaul-limiter",
+            "longhaul-auth",
+            "longhaul-types",
+            "longhaul-placement",
+            "longhaul-proto",
+            "longhaul-peer",
+            "longhaul-replication",
+            "longhaul-wal",
+        ],
+        &["rocksdb", "openraft", "axum", "rand", "getrandom"],
+    ),
+    rule(
+        "longhaul-routing",
+        "calls to the leader of a partition, on this node or another",
+        &[
+            "longhaul-limiter",
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-storage",
+            "longhaul-partition",
+            "longhaul-peer",
+            "longhaul-proto",
+        ],
+        &["tonic", "axum", "rocksdb", "openraft", "rand", "getrandom"],
+    ),
+    rule(
+        "longhaul-backup",
+        "the formats of backups, in directories and buckets, and the times that they can restore",
+        &[
+            "longhaul-bucket",
+            "longhaul-proto",
+            "longhaul-types",
+            "longhaul-http-types",
+        ],
+        &["tokio", "tonic", "rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul-recovery",
+        "applies logs outside of Raft up to a consistent state, for restores, standbys and recovery",
+        &[
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-storage",
+            "longhaul-backup",
+        ],
+        &["tokio", "tonic", "rocksdb", "openraft"],
+    ),
     rule(
         "longhaul-node",
         "a running node: its data directory, membership, replicas and background jobs",
@@ -326,6 +278,40 @@ pub(super) const TABLE: &[Rule] = &[
         ],
         &["axum", "rocksdb", "openraft"],
     ),
+];
+
+const PORTS: &[Rule] = &[
+    rule(
+        "longhaul-frontend",
+        "gRPC for the SDKs",
+        &[
+            "longhaul-auth",
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-partition",
+            "longhaul-routing",
+            "longhaul-proto",
+        ],
+        &["rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul-http-api",
+        "the HTTP API, and the dashboard's embedded files",
+        &[
+            "longhaul-backup",
+            "longhaul-limiter",
+            "longhaul-auth",
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-partition",
+            "longhaul-routing",
+            "longhaul-proto",
+            "longhaul-client",
+            "longhaul-http-types",
+            "longhaul",
+        ],
+        &["rocksdb", "openraft", "rand", "getrandom"],
+    ),
     rule(
         "longhaul-gateway",
         "the public ports: TLS, sign-in, rights, the audit log and rate limits",
@@ -349,7 +335,7 @@ pub(super) const TABLE: &[Rule] = &[
     ),
     rule(
         "longhaul-admin",
-        "the Admin service: status, findings, task hubs, keys, backups; the scaler for KEDA",
+        "the Admin service: status, findings, changes of nodes and partitions, backups; the scaler for KEDA",
         &[
             "longhaul-routing",
             "longhaul-limiter",
@@ -400,28 +386,57 @@ pub(super) const TABLE: &[Rule] = &[
         ],
         &["rocksdb", "openraft"],
     ),
+];
+
+const CLIENTS: &[Rule] = &[
     rule(
-        "longhaul-fuzz",
-        "fuzz targets, in `chaos/fuzz`",
+        "longhaul-client",
+        "calls and the work-item stream of the public API",
+        &["longhaul-contract"],
+        &["rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul",
+        "the crate `longhaul`: orchestrations as async functions",
+        &["longhaul-contract", "longhaul-client"],
+        &["tonic", "rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul-demo",
+        "the shop of `longhaul dev --demo`",
+        &["longhaul"],
+        &["tonic", "prost", "rocksdb", "openraft"],
+    ),
+    rule(
+        "longhaul-cli",
+        "subcommands that are clients, such as `instance` and `hub`",
         &[
+            "longhaul-bucket",
+            "longhaul-backup",
+            "longhaul-http-client",
+            "longhaul-auth",
             "longhaul-types",
-            "longhaul-engine",
             "longhaul-proto",
-            "longhaul-wal",
-            "longhaul-storage",
-            "longhaul-replication",
-            "longhaul-partition",
-            "longhaul-frontend",
-            "longhaul-config",
+            "longhaul-client",
+            "longhaul-http-types",
         ],
-        &["tokio", "rocksdb", "openraft"],
+        &["rocksdb", "openraft"],
     ),
     rule(
-        "longhaul-chaos",
-        "faults of real processes, in `chaos/live`",
-        &["longhaul-proto", "longhaul-client", "longhaul"],
-        &["tonic", "rocksdb", "openraft", "axum"],
+        "longhaul-bench",
+        "`longhaul bench`: workloads, and what they measure",
+        &[
+            "longhaul-http-types",
+            "longhaul-client",
+            "longhaul-proto",
+            "longhaul-cli",
+            "longhaul-process",
+        ],
+        &["rocksdb", "openraft"],
     ),
+];
+
+const TESTS: &[Rule] = &[
     rule(
         "longhaul-sim",
         "the deterministic simulation, in `chaos/sim`",
@@ -446,16 +461,26 @@ pub(super) const TABLE: &[Rule] = &[
         &["tonic", "rocksdb", "openraft", "rand", "getrandom"],
     ),
     rule(
-        "librocksdb-sys",
-        "compiles RocksDB, in `crates/rocksdb`",
-        &[],
-        &["tokio", "openraft"],
+        "longhaul-chaos",
+        "faults of real processes, in `chaos/live`",
+        &["longhaul-proto", "longhaul-client", "longhaul"],
+        &["tonic", "rocksdb", "openraft", "axum"],
     ),
     rule(
-        "longhaul-http-client",
-        "the HTTP client of the command line and the server",
-        &[],
-        &["tonic", "rocksdb", "openraft"],
+        "longhaul-fuzz",
+        "fuzz targets, in `chaos/fuzz`",
+        &[
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-proto",
+            "longhaul-wal",
+            "longhaul-storage",
+            "longhaul-replication",
+            "longhaul-partition",
+            "longhaul-frontend",
+            "longhaul-config",
+        ],
+        &["tokio", "rocksdb", "openraft"],
     ),
     rule(
         "xtask",
@@ -494,7 +519,8 @@ pub(super) fn violations(metadata: &Value) -> Result<Vec<String>> {
             .iter()
             .filter(|dependency| dependency["kind"].as_str() != Some("dev"))
             .filter_map(|dependency| dependency["name"].as_str());
-        match TABLE.iter().find(|rule| rule.package == name) {
+        let mut rules = GROUPS.iter().flat_map(|(_, rules)| *rules);
+        match rules.find(|rule| rule.package == name) {
             Some(rule) => found.extend(broken_by(rule, dependencies)),
             None => found.push(format!("{name} has no row in {}", file!())),
         }
