@@ -182,7 +182,7 @@ restore:
   paused: false
 
 # Makes this release a standby, which follows the bucket of a cluster at another site. It needs `replicaCount: 1`. Its pod is not
-# ready until it is promoted, so do not use `helm --wait`. docs/operate/kubernetes.md shows how to promote it.
+# ready until it is promoted, so do not use `helm --wait`. docs/operate/kubernetes-backups.md shows how to promote it.
 standby:
   enabled: false
   # The bucket to follow. Defaults to `backup.url`, into which the standby uploads after its promotion.

@@ -11,7 +11,7 @@ from pathlib import Path
 from support.pages import blocks_of, sections_of
 from support.server import binary
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "operate" / "backups.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "operate" / "restoring.md"
 
 
 def test_the_drill_loses_all_disks_and_no_money(tmp_path: Path):

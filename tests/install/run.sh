@@ -215,7 +215,7 @@ node_joins_a_cluster() {
 
 # The service is the first of three nodes. Its data is lost, and it is restored onto a new volume.
 cluster_is_restored() {
-    local page="$root/docs/operate/backups.md" admin=(--key-file /etc/longhaul/admin.key)
+    local page="$root/docs/operate/restoring.md" admin=(--key-file /etc/longhaul/admin.key)
     on_machine longhaul cluster init n1=127.0.0.1 n2=127.0.0.1:8091 n3=127.0.0.1:8101 --dir /root/three
     follow "$page" "Stopping the old cluster" /
     on_machine bash -ec 'cp three/n1/* /etc/longhaul/; systemctl start --no-block longhaul'
@@ -223,7 +223,7 @@ cluster_is_restored() {
     on_machine longhaul cluster wait "${admin[@]}"
     on_machine longhaul key create shop --role contributor "${admin[@]}" | on_machine tee shop.key >/dev/null
     on_machine longhaul instance start Pay --id payment --key-file shop.key
-    follow "$page" "Taking a backup" /
+    follow "$root/docs/operate/backups.md" "Taking a backup" /
 
     on_machine systemctl stop longhaul-old-n2 longhaul-old-n3
     follow "$page" "Stopping the old cluster" /

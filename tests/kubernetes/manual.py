@@ -1,11 +1,12 @@
-"""Follows docs/operate/kubernetes.md."""
+"""Follows docs/operate/kubernetes.md and docs/operate/kubernetes-backups.md."""
 
 from __future__ import annotations
 
 from commands import CHANGE_WITHIN_S, REPOSITORY, run
 from support.pages import blocks_of, sections_of
 
-SECTIONS = sections_of(REPOSITORY / "docs" / "operate" / "kubernetes.md")
+PAGES = REPOSITORY / "docs" / "operate"
+SECTIONS = sections_of(PAGES / "kubernetes.md") | sections_of(PAGES / "kubernetes-backups.md")
 
 
 def follow(title: str, *steps: int) -> str:
