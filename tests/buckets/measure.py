@@ -1,4 +1,4 @@
-"""Measures continuous backup and the standby, for the section Figures of docs/operate/backups.md.
+"""Measures continuous backup and the standby, for docs/operate/performance.md.
 
     tests/buckets/run.sh measure [ROW...]
 
