@@ -33,7 +33,7 @@ use clap::{Args, ValueEnum};
 use super::{
     load::{positive_rate, threads_default},
     output::Output,
-    target::{ScratchArgs, nodes::Nodes},
+    servers::{ScratchArgs, nodes::Nodes},
 };
 pub use report::Report;
 use rounds::Rounds;

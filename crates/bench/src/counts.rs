@@ -21,7 +21,7 @@ use self::waits::{RoundTrips, Syncs};
 use crate::load::{Errors, Figures, Load, Pace, Run, Scenario, Usage, drive};
 use crate::orchestrators::Plan;
 use crate::output::{Output, Rows};
-use crate::target::{ScratchArgs, ScratchServer};
+use crate::servers::{ScratchArgs, ScratchServer};
 
 /// Maximum time for one orchestration.
 const TIMEOUT: Duration = Duration::from_secs(60);

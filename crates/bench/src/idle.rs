@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::{
     output::{Output, Rows, mebibytes, rounded},
-    target::{ScratchArgs, ScratchServer, Stop},
+    servers::{ScratchArgs, ScratchServer, Stop},
 };
 
 /// Arguments of `longhaul bench idle`.

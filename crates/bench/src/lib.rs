@@ -54,8 +54,8 @@ mod output;
 pub mod restart;
 pub mod scale;
 pub mod sequence;
+mod servers;
 pub mod stored;
-mod target;
 
 use std::{future::Future, process::ExitCode};
 

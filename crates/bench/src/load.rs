@@ -49,7 +49,7 @@ pub(super) use window::Window;
 
 use longhaul_cli::session::Session;
 
-use super::{interrupted, target::Target, unless_interrupted};
+use super::{interrupted, servers::Target, unless_interrupted};
 use report::Report;
 use service::{Caller, Host, Hosts, Service};
 

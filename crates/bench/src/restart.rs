@@ -23,7 +23,7 @@ use super::{
     load::run_prefix,
     orchestrators::{self, Plan},
     output::{Output, Rows, mebibytes, or_dash, ratio, rounded},
-    target::{ScratchArgs, ScratchServer, Stop},
+    servers::{ScratchArgs, ScratchServer, Stop},
 };
 
 const CONNECTIONS: NonZeroUsize = NonZeroUsize::new(2).expect("two is not zero");

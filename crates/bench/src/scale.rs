@@ -15,9 +15,9 @@ use serde::Serialize;
 use crate::counts::{SLOTS, run_hello5, start_worker};
 use crate::orchestrators;
 use crate::output::{Output, Rows, rounded};
-use crate::target::nodes::Nodes;
-use crate::target::progress::metrics;
-use crate::target::{ScratchArgs, ScratchServer};
+use crate::servers::nodes::Nodes;
+use crate::servers::progress::metrics;
+use crate::servers::{ScratchArgs, ScratchServer};
 
 /// For how long a cluster is watched without load.
 const REST: Duration = Duration::from_secs(5);

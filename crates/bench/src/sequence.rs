@@ -33,7 +33,7 @@ use super::{
     load::{Units, run_prefix},
     orchestrators::{self, Plan},
     output::{Output, Rows, or_dash, ratio, rounded},
-    target::{ScratchArgs, ScratchServer, Stop},
+    servers::{ScratchArgs, ScratchServer, Stop},
 };
 
 /// The size of the ballast in the input of the orchestration, and in the input and the result of its first step.

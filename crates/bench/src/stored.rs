@@ -48,7 +48,7 @@ use super::{
     },
     orchestrators::{self, Plan},
     output::Output,
-    target::{ScratchArgs, ScratchServer, Stop},
+    servers::{ScratchArgs, ScratchServer, Stop},
 };
 pub use report::Report;
 use report::{Phase, Phases};

@@ -11,7 +11,7 @@ use super::{
     traffic::Throughput,
 };
 use crate::output::{Rows, ratio};
-use crate::target::{
+use crate::servers::{
     leaders::{self, Lead},
     nodes::Nodes,
 };

@@ -18,14 +18,14 @@ use super::{
     rounds::{Ratio, Round},
     traffic::{Fared, Traffic},
 };
-use crate::target::{
+use crate::servers::{
     leaders::{self, Lead},
     nodes::{Nodes, last_name},
     progress::Progress,
 };
 use crate::{
     output::{Rows, ratio, rounded},
-    target::Stop,
+    servers::Stop,
 };
 
 /// The interval between checks of the number of written entries.

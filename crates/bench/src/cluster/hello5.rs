@@ -7,10 +7,10 @@ use super::{
     rounds::{Order, Ratio, Round},
     traffic::{Throughput, Traffic},
 };
-use crate::target::nodes::Nodes;
+use crate::servers::nodes::Nodes;
 use crate::{
     output::{Rows, ratio},
-    target::ScratchServer,
+    servers::ScratchServer,
 };
 
 /// The measurements of the single node and of the cluster.

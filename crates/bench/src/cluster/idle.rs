@@ -12,7 +12,7 @@ use super::{
     rounds::{Ratio, Round},
 };
 use crate::output::{Rows, rounded};
-use crate::target::nodes::Nodes;
+use crate::servers::nodes::Nodes;
 
 /// CPU usage without clients.
 #[derive(Debug, Clone, Serialize)]

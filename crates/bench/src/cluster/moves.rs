@@ -15,7 +15,7 @@ use super::{
     traffic::{Fared, Traffic},
 };
 use crate::output::{Rows, rounded};
-use crate::target::{leaders, nodes::Nodes};
+use crate::servers::{leaders, nodes::Nodes};
 
 /// The measurements of the same load without and with transfers of leadership.
 #[derive(Debug, Clone, Serialize)]

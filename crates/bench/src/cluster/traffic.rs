@@ -17,7 +17,7 @@ use crate::{
     },
     orchestrators::{self, Plan},
     output::{or_dash, ratio},
-    target::ScratchServer,
+    servers::ScratchServer,
 };
 
 /// The connected clients and workers.

@@ -19,8 +19,8 @@ use super::{CountsArgs, SLOTS, TIMEOUT, check, run_alone, start_worker};
 use crate::load::{Errors, Load, Pace, called, drive};
 use crate::orchestrators::{self, ECHO, Plan, SEQUENCE};
 use crate::output::{middle, or_missing, ratio, rounded};
-use crate::target::ScratchServer;
-use crate::target::nodes::Nodes;
+use crate::servers::ScratchServer;
+use crate::servers::nodes::Nodes;
 
 /// Number of rounds in which few and many workers take turns, and of orchestrations in each.
 const ROUNDS: usize = 5;

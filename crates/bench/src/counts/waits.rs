@@ -9,10 +9,10 @@ use serde::Serialize;
 use super::{CountsArgs, SLOTS, run_alone, start_worker};
 use crate::orchestrators;
 use crate::output::rounded;
-use crate::target::ScratchServer;
-use crate::target::leaders::{self, Lead};
-use crate::target::nodes::{self, Nodes};
-use crate::target::progress::Progress;
+use crate::servers::ScratchServer;
+use crate::servers::leaders::{self, Lead};
+use crate::servers::nodes::{self, Nodes};
+use crate::servers::progress::Progress;
 
 const SYNC_DELAY: Duration = Duration::from_millis(50);
 

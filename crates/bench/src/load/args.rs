@@ -9,7 +9,7 @@ use std::{
 use clap::Args;
 
 use super::{scenario::Scenario, service::Service};
-use crate::{orchestrators::Plan, output::Output, target::TargetArgs};
+use crate::{orchestrators::Plan, output::Output, servers::TargetArgs};
 
 /// The client opens one connection per this many calls in flight, because servers often allow only 100 to 200
 /// concurrent calls per connection.

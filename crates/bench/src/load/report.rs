@@ -10,7 +10,7 @@ use super::{
 use crate::{
     empty_call,
     output::{Rows, mebibytes, or_dash, ratio, rounded},
-    target::Target,
+    servers::Target,
 };
 
 #[derive(Debug, Serialize)]

@@ -8,7 +8,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::target::ScratchServer;
+use crate::servers::ScratchServer;
 
 const APPLIED: &str = "longhaul_partition_applied_index{";
 

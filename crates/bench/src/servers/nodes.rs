@@ -9,7 +9,7 @@ use longhaul_process::Process;
 
 use super::leaders::{self, Lead};
 use super::slow_link;
-use crate::target::{ScratchArgs, ScratchServer, Stop, free_port};
+use crate::servers::{ScratchArgs, ScratchServer, Stop, free_port};
 
 /// The number of partitions of the cluster and of the single node, the default of `longhaul server`.
 const PARTITIONS: u32 = 8;
