@@ -142,12 +142,6 @@ pub struct KeyRecord {
 }
 
 impl KeyRecord {
-    /// Returns whether the key has expired at `now`.
-    #[must_use]
-    pub fn is_expired(&self, now: u64) -> bool {
-        self.expires.is_some_and(|expires| expires <= now)
-    }
-
     /// Checks that role and task hubs belong together.
     ///
     /// # Errors
