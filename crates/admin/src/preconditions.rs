@@ -17,8 +17,8 @@ use longhaul_cluster::catalog::{Catalog, Member, MemberState, Split};
 use longhaul_cluster::controller::{Contact, Observed, Obstacle, obstacle};
 use longhaul_cluster::meta::MetaStatus;
 use longhaul_replication::NodeId;
-use longhaul_types::PartitionId;
 use longhaul_types::limits::PARTITIONS_MAX;
+use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
 
 /// The time that a new member has to answer its first ping.
 const FIRST_CONTACT: Duration = Duration::from_secs(5);
@@ -232,7 +232,7 @@ impl Cluster<'_> {
         };
         let reason = match obstacle(self.catalog, &observed, id).filter(|it| *it != Obstacle::OtherSplit(id)) {
             None => return Ok(self.catalog.next_split(id)),
-            Some(Obstacle::Upgrade) => "the cluster can still go back to release 0.2; upgrade all nodes, and remove node.compatible_with".to_owned(),
+            Some(Obstacle::Upgrade) => NeedsUpgrade(Feature::Splits).to_string(),
             Some(Obstacle::OtherSplit(other)) => format!("partition {other} is being split; wait until `longhaul partition list` shows its end"),
             Some(Obstacle::Limit) => format!("a cluster has at most {PARTITIONS_MAX} partitions, each with at least 1/65536 of the instances"),
             Some(Obstacle::Lost(lost)) => format!("partition {lost} has lost its data; restore a backup"),

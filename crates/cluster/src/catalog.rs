@@ -14,7 +14,9 @@ mod tests;
 
 use longhaul_auth::{KeyId, KeyRecord, Revoke, RevokeKind};
 use longhaul_limiter::Change;
-use longhaul_types::{HubId, HubName, NodeId, PartitionCount, PartitionId, PartitionMap};
+use longhaul_types::{
+    Feature, FeatureLevel, HubId, HubName, NodeId, PartitionCount, PartitionId, PartitionMap,
+};
 
 pub use hubs::{Hub, HubSetting, HubSettings, Hubs, Keep};
 pub use keys::Keys;
@@ -53,9 +55,9 @@ pub struct Catalog {
     pub plans: Vec<Plan>,
     /// The keys with which programs and people sign in.
     pub keys: Keys,
-    /// The version of the protocol between nodes that all members have been seen to speak; 0 before version 6. It never
-    /// falls, so features that need it stay usable while a node is down. Once it is set, earlier releases cannot read the
-    /// catalog.
+    /// The version of the protocol between nodes that all members have been seen to speak; see [`Self::level`]. It never
+    /// falls, so features that need it stay usable while a node is down. It is 0 until all members run release 0.3 or a later one,
+    /// because earlier releases cannot read a catalog in which it is set.
     pub protocol: u32,
 }
 
@@ -235,22 +237,21 @@ pub enum Refusal {
     QueuesFull,
 }
 
-/// The version of the protocol from which on controllers start from the present placement, and choose among the moves.
-const PLACES_FROM_PRESENT: u32 = 6;
-
 impl Catalog {
-    /// Returns whether a member may run release 0.2, whose controller moves all replicas to their places on the hash ring.
-    pub(crate) fn may_run_release_0_2(&self) -> bool {
-        self.protocol < PLACES_FROM_PRESENT
+    /// Returns the features that all members have been seen to have.
+    #[must_use]
+    pub fn level(&self) -> FeatureLevel {
+        FeatureLevel::of_protocol(self.protocol)
+    }
+
+    /// Returns whether a member may have a controller that moves all replicas to their places on the hash ring.
+    pub(crate) fn places_on_ring(&self) -> bool {
+        !self.level().has(Feature::IncrementalPlacement)
     }
 
     /// Returns how many of [`Plan::next_moves`] all members accept.
     pub(crate) fn move_choices(&self) -> usize {
-        if self.may_run_release_0_2() {
-            1
-        } else {
-            usize::MAX
-        }
+        if self.places_on_ring() { 1 } else { usize::MAX }
     }
 
     /// Creates the catalog of a cluster without members.

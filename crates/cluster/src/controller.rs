@@ -230,7 +230,7 @@ impl Pass<'_> {
             && !self.catalog.plans.iter().any(waits_for_room)
         {
             return None;
-        } else if self.catalog.may_run_release_0_2() {
+        } else if self.catalog.places_on_ring() {
             Placement::new(spec.partitions, replicas, &candidates)
         } else {
             from(&Vec::from_iter(

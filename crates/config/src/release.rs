@@ -1,34 +1,14 @@
-//! The releases to which an upgraded node can go back.
+//! Reads and writes the release to which an upgraded node can go back.
 
-use longhaul_peer::Versions;
+use longhaul_types::Release;
 
 use super::value::{Value, quoted};
 
-/// A release that must be able to continue with the data of this node, and to be in its cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Release {
-    /// This release: all features are used.
-    Current,
-    /// Release 0.1.
-    V0_1,
-    /// Release 0.2.
-    V0_2,
-}
-
-impl Release {
-    /// Returns the versions of the protocol between nodes that this node may use. They decide which commands are in the
-    /// log, too.
-    pub fn versions(self) -> Versions {
-        match self {
-            Self::Current => Versions::OURS,
-            Self::V0_1 => Versions::OF_0_1,
-            Self::V0_2 => Versions::OF_0_2,
-        }
-    }
-}
+/// Stands for the release of this build, whose number is not accepted, because it would hold back the next upgrade.
+const CURRENT: &str = "current";
 
 impl Value for Release {
-    const EXPECTED: &'static str = "current, 0.2 or 0.1";
+    const EXPECTED: &'static str = "current, 0.3, 0.2 or 0.1";
 
     /// Takes full versions too, as `0.1.3`.
     fn from_text(text: &str) -> Option<Self> {
@@ -36,19 +16,16 @@ impl Value for Release {
             .rsplit_once('.')
             .filter(|(minor, patch)| minor.contains('.') && patch.parse::<u32>().is_ok());
         match without_patch.map_or(text, |(minor, _)| minor) {
-            "current" => Some(Self::Current),
-            "0.1" => Some(Self::V0_1),
-            "0.2" => Some(Self::V0_2),
-            _ => None,
+            CURRENT => Some(Self::Current),
+            name => Self::EARLIER.into_iter().find(|it| it.to_string() == name),
         }
     }
 
     fn to_toml(&self) -> String {
-        quoted(match self {
-            Self::Current => "current",
-            Self::V0_1 => "0.1",
-            Self::V0_2 => "0.2",
-        })
+        match self {
+            Self::Current => quoted(CURRENT),
+            earlier => quoted(earlier),
+        }
     }
 }
 
@@ -64,13 +41,24 @@ mod tests {
             ("0.1.0", Some(Release::V0_1)),
             ("0.2", Some(Release::V0_2)),
             ("0.2.1", Some(Release::V0_2)),
+            ("0.3", Some(Release::V0_3)),
+            ("0.3.0", Some(Release::V0_3)),
             ("0.1.", None),
             ("0.1.x", None),
             ("0.10", None),
-            ("0.3", None),
+            (env!("CARGO_PKG_VERSION"), None),
             ("", None),
         ] {
             assert_eq!(Release::from_text(text), release, "{text:?}");
         }
+    }
+
+    #[test]
+    fn each_earlier_release_is_written_and_offered_by_its_number() {
+        for release in Release::EARLIER {
+            assert_eq!(release.to_toml(), format!("\"{release}\""));
+            assert!(Release::EXPECTED.contains(&release.to_string()));
+        }
+        assert_eq!(Release::Current.to_toml(), "\"current\"");
     }
 }

@@ -49,8 +49,8 @@ settings! {
         /// for a day, in the directory `gone-…` of the data directory. Otherwise, it does not start again.
         rejoin: bool = false;
         /// The earliest release that must be able to continue with this node's data and to be in its cluster: 0.1, 0.2,
-        /// or current for this one. Set it when you upgrade from that release, and remove it once you are sure that you
-        /// will not go back; see docs/operate/upgrades.md. Until then, features that the earlier release does not know
+        /// 0.3, or current for this one. Set it when you upgrade from that release, and remove it once you are sure that
+        /// you will not go back; see docs/operate/upgrades.md. Until then, features that the earlier release does not know
         /// are not used.
         compatible_with: Release = "current";
     }

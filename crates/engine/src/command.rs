@@ -175,7 +175,7 @@ pub enum Command {
         /// Number of the last message it has.
         through: u64,
     },
-    /// The same for several partitions. Needs [`FeatureLevel::V0_3`].
+    /// The same for several partitions. Needs [`longhaul_types::Feature::CombinedAcks`].
     AckOutboxes(Vec<(PartitionId, u64)>),
     /// From now on, the partition follows the rules of this level, unless it follows later ones already.
     RaiseFeatureLevel(FeatureLevel),
@@ -188,19 +188,19 @@ pub enum Command {
         /// The change.
         change: BlobChange,
     },
-    /// Follows the splits of other partitions: see [`crate::split`]. Needs [`FeatureLevel::V0_3`].
+    /// Follows the splits of other partitions: see [`crate::split`]. Needs [`longhaul_types::Feature::Splits`].
     Route(PartitionMap),
     /// Splits the partition, if the command is alone in its entry and the partition knows all earlier splits. The caller of
-    /// [`crate::apply()`] does that, with [`crate::split::halves`]. Needs [`FeatureLevel::V0_3`].
+    /// [`crate::apply()`] does that, with [`crate::split::halves`]. Needs [`longhaul_types::Feature::Splits`].
     Split {
         /// The map after the split.
         map: PartitionMap,
         /// The first voters of the child.
         voters: Vec<NodeId>,
     },
-    /// Records the progress of the continuous backup. Needs [`FeatureLevel::V0_3`].
+    /// Records the progress of the continuous backup. Needs [`longhaul_types::Feature::ContinuousBackup`].
     NoteUpload(Box<UploadMark>),
-    /// Stops or resumes changes: see [`crate::seal`]. Needs [`FeatureLevel::V0_3`].
+    /// Stops or resumes changes: see [`crate::seal`]. Needs [`longhaul_types::Feature::Seals`].
     Seal(Seal),
 }
 

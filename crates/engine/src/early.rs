@@ -4,11 +4,10 @@
 //! proposed behind the message, and carries the message's [`Digest`]. If the inbox does not begin with that message when the
 //! answer is applied, the answer is stale. [`may_reach`] predicts this, so that such turns are not handed out.
 
-use longhaul_types::limits;
+use longhaul_types::{Feature, limits};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::command::{Command, Outgoing};
-use crate::feature_level::FeatureLevel;
 use crate::instance::{Activity, Dialect, InboxMessage, Instance, Status};
 use crate::key::InstanceKey;
 use crate::lists::map;
@@ -35,7 +34,7 @@ pub fn expected_message<'a>(
     command: &'a Command,
 ) -> Result<Option<(&'a InstanceKey, InboxMessage)>, TableFault> {
     // Replicas of earlier releases would apply an answer without comparing its digest.
-    if tables.partition().level < FeatureLevel::V0_3 {
+    if !tables.partition().level.has(Feature::EarlyTurns) {
         return Ok(None);
     }
     let (key, message) = match command {

@@ -9,7 +9,7 @@
 //!   map:    inline entries │ count   ──►  one for each further entry, by its number
 //! ```
 //!
-//! Spilling changes no reply and no effect. It begins at [`crate::FeatureLevel::V0_3`].
+//! Spilling changes no reply and no effect. It begins with [`longhaul_types::Feature::SpilledLists`].
 
 mod kinds;
 pub mod map;
@@ -18,7 +18,8 @@ pub mod queue;
 pub use map::Map;
 pub use queue::Queue;
 
-use crate::FeatureLevel;
+use longhaul_types::Feature;
+
 use crate::blobs::Tombstone;
 use crate::entity::{Queued, Scheduled};
 use crate::instance::{Activity, Child, InboxMessage, Timer};
@@ -109,7 +110,8 @@ impl InlineLimit {
 
     /// Returns the limit of a partition; `None` while it does not spill.
     fn of(tables: &dyn Tables) -> Option<Self> {
-        (tables.partition().level >= FeatureLevel::V0_3).then(|| tables.inline_limit())
+        let spills = tables.partition().level.has(Feature::SpilledLists);
+        spills.then(|| tables.inline_limit())
     }
 
     /// Returns how many of the first entries stay in the record, given the sizes of all.

@@ -43,7 +43,8 @@ pub enum MessageBody {
         recurse: bool,
         /// Terminate it only if it is still this child of the sender: (parent, execution, number).
         only_child_of: Option<(InstanceId, ExecutionId, u64)>,
-        /// Whether it ends without a last turn of its orchestrator. Ignored below [`crate::FeatureLevel::V0_3`].
+        /// Whether it ends without a last turn of its orchestrator. Ignored without
+        /// [`longhaul_types::Feature::TerminationWithoutWorker`].
         at_once: bool,
     },
     /// The parent was rewound and waits for this child again.

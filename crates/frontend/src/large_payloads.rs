@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use longhaul_engine::FeatureLevel;
 use longhaul_engine::blobs::Disposition;
 use longhaul_proto::large_payloads::large_payload_purge_server::LargePayloadPurge;
 use longhaul_proto::large_payloads::{
@@ -12,7 +11,7 @@ use longhaul_proto::large_payloads::{
     SetLargePayloadAutoPurgeRequest, SetLargePayloadAutoPurgeResponse,
 };
 use longhaul_routing::{Router, TombstoneId};
-use longhaul_types::{HubId, PartitionId};
+use longhaul_types::{Feature, HubId, NeedsUpgrade, PartitionId};
 use tonic::{Request, Response, Status};
 
 use crate::caller::Audit;
@@ -60,7 +59,7 @@ impl LargePayloads {
     fn router(&self) -> Result<&Router, Status> {
         let router = &self.0.dependencies.router;
         router
-            .has_level(FeatureLevel::V0_3)
+            .has(Feature::BlobPurge)
             .then_some(router)
             .ok_or_else(not_upgraded)
     }
@@ -173,7 +172,5 @@ fn outcome(result: &LargePayloadPurgeResult) -> Result<(TombstoneId, Disposition
 }
 
 fn not_upgraded() -> Status {
-    Status::failed_precondition(
-        "a node runs an earlier release, or has node.compatible_with set; finish the upgrade to purge blobs",
-    )
+    Status::failed_precondition(NeedsUpgrade(Feature::BlobPurge).to_string())
 }

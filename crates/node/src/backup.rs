@@ -31,9 +31,8 @@ use std::time::Duration;
 use longhaul_backup::in_bucket::Millis;
 use longhaul_bucket::Bucket;
 use longhaul_config::Config;
-use longhaul_engine::FeatureLevel;
 use longhaul_partition::{Clock, Partition};
-use longhaul_types::PartitionId;
+use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
@@ -44,7 +43,6 @@ use self::metered::Metered;
 use self::progress::Progress;
 use crate::data_dir::{DataDir, hex};
 use crate::node::Node;
-use crate::upgrade;
 
 /// How many callers may wait for the next upload.
 const REQUESTS_MAX: usize = 64;
@@ -140,7 +138,7 @@ impl ContinuousBackup {
             promotion::watch(shared.clone(), node.partitions.clone(), node.seal.clone());
         let (mut catalog, began) = (node.catalog.clone(), shared.clone());
         let uploading = async move {
-            let is_upgraded = catalog.wait_for(|it| upgrade::level(it) == FeatureLevel::CURRENT);
+            let is_upgraded = catalog.wait_for(|it| it.level().has(Feature::ContinuousBackup));
             if is_upgraded.await.is_ok() {
                 *began.began.lock() = Some(Instant::now());
                 tokio::join!(promotion, versions.record_all(), log, bases, expiry);
@@ -159,7 +157,7 @@ impl ContinuousBackup {
     /// The bucket cannot be written, or uploading has not begun.
     pub async fn upload_now(&self) -> Result<(), String> {
         if self.0.began.lock().is_none() {
-            return Err(report::WAITS_FOR_UPGRADE.to_owned());
+            return Err(NeedsUpgrade(Feature::ContinuousBackup).to_string());
         }
         let (request, outcome) = oneshot::channel();
         // If the job has ended, it drops the request.

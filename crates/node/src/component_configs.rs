@@ -129,7 +129,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         turn_lease_max: config.work_items.orchestration_lease_max,
         turn_patience: config.work_items.orchestration_patience,
         // Raised when the catalog says that all nodes support a later one.
-        level: FeatureLevel::V0_2,
+        level: FeatureLevel::default(),
         activity_lease_max: config.work_items.activity_lease_max,
         entity_lease_max: config.work_items.entity_lease_max,
         history_events_max: config.limits.history_events.into(),

@@ -22,16 +22,13 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use longhaul_cluster::catalog::{Catalog, Command, HubSetting, HubSettings, Refusal, Reply};
 use longhaul_config::Retention;
-use longhaul_engine::FeatureLevel;
 use longhaul_partition::{RetentionAges, RetentionPolicy};
 use longhaul_types::limits::HUBS_MAX;
-use longhaul_types::{HubId, HubName};
+use longhaul_types::{Feature, HubId, HubName, NeedsUpgrade};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-
-use crate::upgrade;
 
 pub use rpc::HubsOverRpc;
 
@@ -79,12 +76,9 @@ pub enum HubError {
         /// The name of the new hub.
         name: HubName,
     },
-    /// Some nodes run a release that does not know settings of hubs. Nothing has changed.
-    #[error(
-        "task hubs can have settings, task queues and pauses once all nodes run this release, without node.compatible_with; \
-         `longhaul cluster health` names the release of each"
-    )]
-    Upgrading,
+    /// Some nodes may run a release that does not know the change. Nothing has changed.
+    #[error("{0}; `longhaul cluster health` names the release of each node")]
+    Upgrading(NeedsUpgrade),
     /// The cluster has as many task queues as it can have. Nothing has changed.
     #[error(
         "a cluster has at most {} task queues; tenants divide the work of one",
@@ -209,7 +203,7 @@ impl HubRegistry {
     /// # Errors
     /// [`HubError`].
     pub async fn set(&self, name: &HubName, setting: HubSetting) -> Result<(), HubError> {
-        self.upgraded().await?;
+        self.require(Feature::HubSettings).await?;
         self.decide(name, Command::SetHub(name.clone(), setting))
             .await?;
         let seen = self.seen(|catalog| {
@@ -222,12 +216,12 @@ impl HubRegistry {
             .unwrap_or(Ok(()))
     }
 
-    /// Fails unless all nodes run this release.
-    async fn upgraded(&self) -> Result<(), HubError> {
+    /// Fails unless the catalog shows that all nodes have a feature.
+    async fn require(&self, feature: Feature) -> Result<(), HubError> {
         // A cluster that has just been formed or upgraded records its level within a second.
-        let upgraded = self.seen(|catalog| upgrade::level(catalog) >= FeatureLevel::V0_3);
+        let upgraded = self.seen(|catalog| catalog.level().has(feature));
         let upgraded = tokio::time::timeout(CATALOG_TIMEOUT, upgraded).await;
-        upgraded.map_err(|_| HubError::Upgrading)?
+        upgraded.map_err(|_| HubError::Upgrading(NeedsUpgrade(feature)))?
     }
 
     /// Returns the settings that the hub called `name` has of its own.

@@ -17,7 +17,7 @@ use longhaul_cluster::meta::{FirstNodes, Me, Meta, MetaSetup, ReplicaOps};
 use longhaul_config::Config;
 use longhaul_config::ListenAddress;
 use longhaul_partition::Randomness;
-use longhaul_peer::{AddressBook, ClusterId, Identity, Links};
+use longhaul_peer::{AddressBook, ClusterId, Identity, Links, Versions};
 use longhaul_replication::{GroupLog, Network, NodeId};
 use longhaul_types::{PartitionCount, PartitionId};
 use tokio::sync::watch;
@@ -81,11 +81,11 @@ pub(crate) async fn become_member(
     let logging = AbortOnDropHandle::new(tokio::spawn(log_status(formation.clone())));
     let settled = port.settle(&formation).await?;
     drop(logging);
-    let speaks = config.node.compatible_with.versions();
+    let speaks = Versions::of(config.node.compatible_with);
     if data.has_used_newer(speaks.newest)? {
         tracing::warn!(
-            compatible_with = ?config.node.compatible_with,
-            "this node has already run without node.compatible_with, so the earlier release may be unable to read its data"
+            compatible_with = %config.node.compatible_with,
+            "this node has already run with features that the release in node.compatible_with lacks, so that release may be unable to read its data"
         );
     }
     data.become_member(Membership {

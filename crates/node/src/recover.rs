@@ -14,11 +14,10 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use longhaul_backup::in_bucket::{Millis, Promoted, Record, Source};
-use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, ROWS_FORMAT};
+use longhaul_backup::manifest;
 use longhaul_bucket::Bucket;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_config::Config;
-use longhaul_engine::FeatureLevel;
 use longhaul_recovery::{Cut, Repaired};
 use longhaul_types::{PartitionId, PartitionMap, limits};
 use xxhash_rust::xxh3::xxh3_64;
@@ -75,10 +74,7 @@ impl Recovery {
         });
         let survivors: Vec<Survivor> = survivors.collect::<Result<_, _>>()?;
         let catalog = newest_catalog(&survivors)?;
-        let rows_format = match upgrade::level(catalog) {
-            FeatureLevel::V0_2 => EARLIER_ROWS_FORMAT,
-            FeatureLevel::V0_3 => ROWS_FORMAT,
-        };
+        let rows_format = upgrade::rows_format(catalog);
         check_release(rows_format, config)?;
         let scratch = Scratch(dir.join(SCRATCH));
         data_dir::remove(&scratch.0)?;

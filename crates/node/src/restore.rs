@@ -27,16 +27,15 @@ use anyhow::{Context, ensure};
 use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, ROWS_FORMAT};
 use longhaul_cluster::catalog::{Command, Reply};
 use longhaul_cluster::meta::{self, Meta};
-use longhaul_config::{Config, Release};
+use longhaul_config::Config;
 use longhaul_engine::seal::Seal;
 use longhaul_limiter::{Change, Pause};
 use longhaul_replication::{NodeId, initial_state};
-use longhaul_routing::PROTOCOL_OF_0_3;
 use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
 use longhaul_storage::repartition::repartition;
 use longhaul_storage::rows::RowBatch;
 use longhaul_storage::{Store, keys};
-use longhaul_types::{HubId, HubName, PartitionMap};
+use longhaul_types::{Feature, HubId, HubName, PartitionMap};
 
 pub use self::from_bucket::{Replayed, catalog_at};
 pub use self::from_files::{Backup, restore};
@@ -73,7 +72,7 @@ impl Contents {
     pub fn pause(&mut self, pause: &Pause, is_chosen: fn(&HubName) -> bool) -> anyhow::Result<()> {
         let commands = self.keys_and_settings.get_or_insert_default();
         // Earlier releases know no pause.
-        commands.push(Command::RaiseProtocol(PROTOCOL_OF_0_3));
+        commands.push(Command::RaiseProtocol(Feature::TaskQueues.protocol()));
         self.rows_format = ROWS_FORMAT;
         for hub in &self.hubs.listed {
             let hub = HubName::parse(&hub.name)?;
@@ -210,7 +209,7 @@ impl NewCluster<'_> {
 /// Fails if the node has to stay compatible with a release that cannot read rows of this format.
 pub(crate) fn check_release(rows_format: u32, config: &Config) -> anyhow::Result<()> {
     ensure!(
-        rows_format == EARLIER_ROWS_FORMAT || config.node.compatible_with == Release::Current,
+        rows_format == EARLIER_ROWS_FORMAT || config.node.compatible_with.has(Feature::DataFormat3),
         "the backup was taken after the upgrade to release 0.3, or is to be paused, so earlier releases cannot use it; remove node.compatible_with, or restore an older backup"
     );
     Ok(())

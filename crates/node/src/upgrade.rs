@@ -1,14 +1,14 @@
-//! Ends an upgrade: once the catalog says that all nodes run this release, raises the format of the data directory, and lets
-//! the partitions follow the rules of this release.
+//! Follows an upgrade: whenever the catalog records a higher feature level, lets the partitions follow its rules, and raises the
+//! format of the data directory if the level needs that.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_backup::manifest::{EARLIER_ROWS_FORMAT, ROWS_FORMAT};
 use longhaul_cluster::catalog::Catalog;
-use longhaul_engine::FeatureLevel;
 use longhaul_partition::WeakPartitions;
 use longhaul_replication::BlockingThread;
-use longhaul_routing::PROTOCOL_OF_0_3;
+use longhaul_types::{Feature, FeatureLevel};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -17,44 +17,79 @@ use crate::data_dir::FormatRaiser;
 /// Pause before the format is written again, for example on a full disk.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// Returns the level that all nodes of a cluster support.
-pub fn level(catalog: &Catalog) -> FeatureLevel {
-    match catalog.protocol {
-        PROTOCOL_OF_0_3.. => FeatureLevel::V0_3,
-        _ => FeatureLevel::V0_2,
+/// Returns the format of the rows in a backup of a cluster.
+#[must_use]
+pub fn rows_format(catalog: &Catalog) -> u32 {
+    if catalog.level().has(Feature::DataFormat3) {
+        ROWS_FORMAT
+    } else {
+        EARLIER_ROWS_FORMAT
     }
 }
 
-/// Starts the job. It calls `then` and ends when the upgrade is over.
+/// Starts the job. It ends when the cluster has all features of this build.
 pub(crate) fn finish_when_possible(
     mut catalog: watch::Receiver<Arc<Catalog>>,
     format: FormatRaiser,
     partitions: WeakPartitions,
-    then: impl FnOnce() + Send + 'static,
+    ping_only_neighbours: impl FnOnce() + Send + 'static,
     blocking: BlockingThread,
 ) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
-        if catalog
-            .wait_for(|it| level(it) == FeatureLevel::CURRENT)
-            .await
-            .is_err()
-        {
-            return;
-        }
-        // Earlier releases cannot read the catalog any more, so the format only gives them a clear error.
-        if let Some(partitions) = partitions.upgrade() {
-            partitions.allow_level(FeatureLevel::CURRENT);
-        }
-        then();
-        loop {
-            let format = format.clone();
-            match blocking.run(move || format.raise()).await {
-                Ok(Err(error)) => {
-                    tracing::warn!(%error, "cannot record the new format of the data directory; retrying in 5 s")
-                }
-                Ok(Ok(())) | Err(_) => return,
+        let (mut limit_pings, mut format) = (Some(ping_only_neighbours), Some(format));
+        let mut level = FeatureLevel::default();
+        while level < FeatureLevel::CURRENT {
+            level = match catalog.wait_for(move |it| it.level() > level).await {
+                Ok(catalog) => catalog.level(),
+                Err(_) => return,
+            };
+            if let Some(partitions) = partitions.upgrade() {
+                partitions.allow_level(level);
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            if let Some(limit_pings) = limit_pings.take_if(|_| level.has(Feature::NeighbourPings)) {
+                limit_pings();
+            }
+            // Earlier releases cannot read the catalog any more, so the format only gives them a clear error.
+            if let Some(format) = format.take_if(|_| level.has(Feature::DataFormat3)) {
+                raise_format(format, blocking).await;
+            }
         }
     }))
+}
+
+async fn raise_format(format: FormatRaiser, blocking: BlockingThread) {
+    loop {
+        let format = format.clone();
+        match blocking.run(move || format.raise()).await {
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "cannot record the new format of the data directory; retrying in 5 s")
+            }
+            Ok(Ok(())) | Err(_) => return,
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_config::{Config, Release};
+
+    use super::*;
+    use crate::restore::check_release;
+
+    #[test]
+    fn only_releases_before_0_3_rule_out_the_rows_of_an_upgraded_cluster() {
+        for (release, takes_them) in [
+            (Release::V0_1, false),
+            (Release::V0_2, false),
+            (Release::V0_3, true),
+            (Release::Current, true),
+        ] {
+            let mut config = Config::server();
+            config.node.compatible_with = release;
+            let takes = |rows_format| check_release(rows_format, &config).is_ok();
+            assert_eq!(takes(ROWS_FORMAT), takes_them, "{release}");
+            assert!(takes(EARLIER_ROWS_FORMAT), "{release}");
+        }
+    }
 }

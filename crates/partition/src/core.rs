@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use longhaul_engine::{FeatureLevel, Now, Reply, TableFault, Tables};
 use longhaul_replication::Leadership;
 use longhaul_storage::{PartitionTables, Rows, Store};
-use longhaul_types::{HashRange, NodeId, PartitionId};
+use longhaul_types::{Feature, HashRange, NodeId, PartitionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -31,9 +31,6 @@ pub(crate) type Caller = oneshot::Sender<Result<Reply, ProposeError>>;
 
 /// Called with errors of a partition's storage. The node stops then.
 pub(crate) type OnFault = Arc<dyn Fn(PartitionId, TableFault) + Send + Sync>;
-
-/// First version of the inter-node protocol that knows that a partition's time can be ahead of the real time.
-const KNOWS_REAL_TIME: u32 = 3;
 
 pub(crate) struct Core {
     pub(crate) tables: PartitionTables,
@@ -194,7 +191,7 @@ impl Shared {
     /// Returns the partition's time, and how far it is ahead of the real time.
     pub(crate) fn now(&self) -> Now {
         let reading = Reading::of(&*self.clock);
-        let all_understand = || self.outbox_transport.all_speak(KNOWS_REAL_TIME);
+        let all_understand = || self.outbox_transport.all_nodes_have(Feature::RealTime);
         self.time.lock().now(reading, all_understand)
     }
 

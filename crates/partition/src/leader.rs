@@ -15,7 +15,7 @@ use longhaul_engine::{
     Command, Effect, Entity, FeatureLevel, InstanceKey, InstanceView, Now, ReadBudget, Reply,
     TableFault, Tables, dispatch,
 };
-use longhaul_types::{HubId, PartitionId, Timestamp};
+use longhaul_types::{Feature, HubId, PartitionId, Timestamp};
 
 use self::rebuild::Unread;
 use crate::attention::{Signs, Surveys};
@@ -429,7 +429,9 @@ impl Leader {
                 Alarm::Expire(key) => due.expired.push(key),
                 Alarm::Terminate(key)
                     if tables.instance(&key)?.is_none_or(|it| !it.is_terminating()) => {}
-                Alarm::Terminate(key) if level >= FeatureLevel::V0_3 => due.terminating.push(key),
+                Alarm::Terminate(key) if level.has(Feature::TerminationWithoutWorker) => {
+                    due.terminating.push(key)
+                }
                 alarm @ Alarm::Terminate(_) => {
                     self.arm(now.real() + UPGRADE_POLL, alarm, notifications)
                 }

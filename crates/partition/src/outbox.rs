@@ -13,7 +13,7 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use longhaul_engine::outbox::{self, Delivery, Part};
 use longhaul_engine::{Command, FeatureLevel, Reply, Tables};
-use longhaul_types::{PartitionId, Timestamp, limits};
+use longhaul_types::{Feature, PartitionId, Timestamp, limits};
 use tokio::sync::{oneshot, watch};
 
 use crate::core::Shared;
@@ -31,9 +31,9 @@ pub trait OutboxTransport: Send + Sync + 'static {
     /// Delivers messages. Returns the number of the last message that the target has received from their source.
     fn deliver(&self, delivery: Delivery) -> BoxFuture<'static, Result<u64, ProposeError>>;
 
-    /// Returns whether all nodes of the cluster support this version of the inter-node protocol. Commands and fields
-    /// that are new in a version are put into the log only if they do.
-    fn all_speak(&self, _version: u32) -> bool {
+    /// Returns whether all nodes of the cluster are known to have a feature. Its commands and fields are put into the log only
+    /// if they do.
+    fn all_nodes_have(&self, _feature: Feature) -> bool {
         true
     }
 }
@@ -158,13 +158,13 @@ async fn acknowledge(shared: &Shared) -> bool {
 
 /// Returns the commands that acknowledge these lanes, for nodes that support `level`.
 fn acknowledgements(lanes: &[(PartitionId, u64)], level: FeatureLevel) -> Vec<Command> {
-    match level {
-        FeatureLevel::V0_2 => lanes
-            .iter()
-            .map(|&(target, through)| Command::AckOutbox { target, through })
-            .collect(),
-        FeatureLevel::V0_3 => vec![Command::AckOutboxes(lanes.to_vec())],
+    if level.has(Feature::CombinedAcks) {
+        return vec![Command::AckOutboxes(lanes.to_vec())];
     }
+    lanes
+        .iter()
+        .map(|&(target, through)| Command::AckOutbox { target, through })
+        .collect()
 }
 
 /// Returns the next messages to deliver. Returns `None` if there are none, or if this

@@ -2,19 +2,10 @@
 
 use std::fmt;
 
-use longhaul_types::NodeId;
+use longhaul_types::{NodeId, Release};
 
 /// The versions of the inter-node protocol that a release speaks, from the oldest to the newest. Two nodes use the
-/// newest version that both speak.
-///
-/// | version | new in it |
-/// |---|---|
-/// | 1 | first version, as of commit 91804ea |
-/// | 2 | partitions apply rewinds that keep handled failures |
-/// | 3 | new leaders learn which work items are leased; partitions remember what a purge deleted; clocks are compared |
-/// | 4 | the catalog has keys |
-/// | 5 | partitions apply rewinds from a chosen step |
-/// | 6 | the catalog has the version that all members speak, lock-outs and sign-outs |
+/// newest version that both speak. [`longhaul_types::Feature`] lists what is new in each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Versions {
     /// The oldest version.
@@ -25,22 +16,17 @@ pub struct Versions {
 
 impl Versions {
     /// The versions of this release.
-    pub const OURS: Self = Self {
-        oldest: 1,
-        newest: 6,
-    };
+    pub const OURS: Self = Self::of(Release::Current);
 
-    /// The versions that release 0.1 speaks. A node that speaks only these uses nothing that 0.1 does not know.
-    pub const OF_0_1: Self = Self {
-        oldest: 1,
-        newest: 1,
-    };
-
-    /// The versions that release 0.2 speaks.
-    pub const OF_0_2: Self = Self {
-        oldest: 1,
-        newest: 5,
-    };
+    /// Returns the versions that a release speaks. A node that offers only these uses nothing that the release does not know,
+    /// also in its logs.
+    #[must_use]
+    pub const fn of(release: Release) -> Self {
+        Self {
+            oldest: 1,
+            newest: release.protocol(),
+        }
+    }
 
     /// Returns the newest version that both nodes speak; `None` if there is none.
     #[must_use]

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use longhaul_engine::blobs::{self, BlobChange, Disposition, Tombstone};
-use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply};
+use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_partition::NeededBlobs;
-use longhaul_types::{HashRange, HubId, PartitionId};
+use longhaul_types::{Feature, HashRange, HubId, PartitionId};
 
 use crate::calls::blobs::{FindNeededBlobs, Tombstones};
 use crate::errors::{ProposeError, ReadError};
@@ -56,7 +56,7 @@ impl Router {
     ) -> Result<(), ProposeError> {
         let Some(reference) = payload
             .and_then(blobs::reference)
-            .filter(|_| self.has_level(FeatureLevel::V0_3))
+            .filter(|_| self.has(Feature::BlobPurge))
         else {
             return Ok(());
         };

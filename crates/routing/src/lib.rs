@@ -42,7 +42,6 @@ pub use blobs::{DueTombstones, TombstoneId};
 pub use completions::{CompletionHandler, CompletionKind, CompletionResult, ForwardedCompletion};
 pub use errors::{ProposeError, ReadError};
 pub use leader_cache::{Placement, Replicas};
-pub use older_nodes::PROTOCOL_OF_0_3;
 pub use partition_client::PartitionClient;
 pub use router::{ClusterSetup, Router, RouterSetup};
 pub use shares::share_of;

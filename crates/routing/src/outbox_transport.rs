@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use longhaul_engine::Reply;
 use longhaul_engine::outbox::Delivery;
 use longhaul_partition::OutboxTransport;
+use longhaul_types::Feature;
 
 use crate::calls::propose::Propose;
 use crate::errors::{Failure, OUTDATED};
@@ -57,9 +58,9 @@ impl OutboxTransport for RouterTransport {
         .boxed()
     }
 
-    fn all_speak(&self, version: u32) -> bool {
+    fn all_nodes_have(&self, feature: Feature) -> bool {
         let router = self.0.upgrade().map(Router);
-        router.is_some_and(|router| router.all_speak(version))
+        router.is_some_and(|router| router.has(feature))
     }
 }
 

@@ -1,7 +1,9 @@
-//! Names, ids, time and limits: values that more than one crate must name.
+//! Names, ids, time, limits and features: values that more than one crate must name.
 //!
 //! Parse, order, hash and print; no other behaviour. No clock, no randomness, no I/O.
 
+mod feature_level;
+mod features;
 mod hash_range;
 mod hub;
 mod ids;
@@ -9,15 +11,19 @@ pub mod limits;
 mod node;
 mod partition;
 mod partition_map;
+mod release;
 pub mod text;
 mod timestamp;
 mod work_kind;
 
+pub use feature_level::FeatureLevel;
+pub use features::{Feature, NeedsUpgrade};
 pub use hash_range::HashRange;
 pub use hub::{HubId, HubName, InvalidHubName};
 pub use ids::{ExecutionId, InstanceId, InvalidInstanceId};
 pub use node::NodeId;
 pub use partition::{PartitionCount, PartitionId};
 pub use partition_map::PartitionMap;
+pub use release::Release;
 pub use timestamp::Timestamp;
 pub use work_kind::WorkKind;

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use longhaul_backup::consistency;
-use longhaul_backup::manifest::{EARLIER_ROWS_FORMAT, Exchanged, PartitionCopy, ROWS_FORMAT};
+use longhaul_backup::manifest::{Exchanged, PartitionCopy};
 use longhaul_cluster::catalog::Catalog;
-use longhaul_engine::FeatureLevel;
 use longhaul_node::backup::hubs;
 use longhaul_node::data_dir::hex;
 use longhaul_node::upgrade;
@@ -131,10 +130,7 @@ impl Coordinator {
             replicas: spec.replicas.into(),
             taken_at_ms: (self.clock_ms)(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            rows_format: match upgrade::level(after) {
-                FeatureLevel::V0_2 => EARLIER_ROWS_FORMAT,
-                FeatureLevel::V0_3 => ROWS_FORMAT,
-            },
+            rows_format: upgrade::rows_format(after),
             partitions: views.copies.iter().map(|(_, copy)| copy.clone()).collect(),
             hubs: Some(hubs::between(&before.hubs, &after.hubs)),
             keys_and_settings: Some(longhaul_cluster::encode_commands(

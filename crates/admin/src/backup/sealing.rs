@@ -12,12 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_backup::in_bucket::{Promoted, Record, Sealed};
-use longhaul_engine::FeatureLevel;
 use longhaul_engine::seal::Seal;
 use longhaul_node::backup::ContinuousBackup;
-use longhaul_node::upgrade;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_routing::Router;
+use longhaul_types::{Feature, NeedsUpgrade};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 use wire::SealState;
@@ -57,9 +56,9 @@ impl Sealing<'_> {
         let backup = self.backup.ok_or_else(|| {
             Status::failed_precondition("sealing hands the data to a standby through the continuous backup; set backup.url first")
         })?;
-        if !self.is_upgraded().await? {
+        if !self.has_seals().await? {
             return Err(Status::failed_precondition(
-                "a node runs an earlier release or has node.compatible_with; finish the upgrade first",
+                NeedsUpgrade(Feature::Seals).to_string(),
             ));
         }
         self.withdraw().await?;
@@ -84,16 +83,16 @@ impl Sealing<'_> {
 
     pub(crate) async fn unseal(&self) -> Result<(), Status> {
         // Nothing can have been sealed, and nodes of earlier releases do not know the command.
-        if !self.is_upgraded().await? {
+        if !self.has_seals().await? {
             return Ok(());
         }
         self.withdraw().await?;
         self.set(Seal::Open).await
     }
 
-    async fn is_upgraded(&self) -> Result<bool, Status> {
+    async fn has_seals(&self) -> Result<bool, Status> {
         let catalog = self.cluster.read().await.map_err(unavailable)?;
-        Ok(upgrade::level(&catalog) == FeatureLevel::CURRENT)
+        Ok(catalog.level().has(Feature::Seals))
     }
 
     /// Makes sure that no standby takes the cluster for sealed. Fails if one has taken over.

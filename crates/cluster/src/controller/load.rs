@@ -95,7 +95,7 @@ impl Pass<'_> {
                 .is_some_and(|since| *since >= after)
         };
         if after.is_zero()
-            || self.catalog.may_run_release_0_2()
+            || self.catalog.places_on_ring()
             || !self.observed.busy.keys().any(is_due)
         {
             return None;

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use longhaul_types::{NodeId, PartitionId, limits};
+use longhaul_types::{Feature, NodeId, PartitionId, limits};
 
 use super::{Contact, Observed, Pass, Step};
 use crate::catalog::{Catalog, Command, MemberState};
@@ -13,7 +13,7 @@ const PARTITIONS_PER_NODE: usize = 4;
 /// The reason why a partition cannot be split now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Nodes may still run release 0.2, or go back to it.
+    /// Nodes may still run a release without splits, or go back to one.
     Upgrade,
     /// This partition is being split.
     OtherSplit(PartitionId),
@@ -39,7 +39,8 @@ pub fn obstacle(
     partition: PartitionId,
 ) -> Option<Obstacle> {
     let lost = || catalog.map.all().find(|id| catalog.is_lost(*id));
-    let of_cluster = (catalog.may_run_release_0_2().then_some(Obstacle::Upgrade))
+    let of_cluster = (!catalog.level().has(Feature::Splits))
+        .then_some(Obstacle::Upgrade)
         .or(catalog.splitting.map(Obstacle::OtherSplit))
         .or_else(|| {
             catalog

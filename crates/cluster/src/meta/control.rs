@@ -1,6 +1,6 @@
 //! Handles the requests of other nodes about the cluster.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,19 +9,16 @@ use futures::future::BoxFuture;
 use longhaul_peer::{ConnectionEvents, RpcCaller, RpcCallerId, RpcHandler};
 use longhaul_proto::cluster::v1::{self as proto, answer, request};
 use longhaul_replication::{ProposeError, ReadError};
-use longhaul_types::{NodeId, PartitionMap};
+use longhaul_types::{Feature, NeedsUpgrade, NodeId, PartitionMap};
 use prost::Message;
 
 use super::{Inner, RequestId};
-use crate::catalog::{Command, Join, Refusal, Reply};
+use crate::catalog::{Catalog, Command, Join, Refusal, Reply};
 use crate::codec::{self, DecodeFault};
 use crate::controller::Contact;
 
 /// How long a node must be silent before a new node with the same name replaces it.
 pub(super) const SILENCE: Duration = Duration::from_secs(10);
-
-/// The protocol version from which on nodes know keys.
-const KNOWS_KEYS: u32 = 4;
 
 /// Timeout for the leader of a partition to change its group.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -186,9 +183,10 @@ impl Inner {
             return Err(not_now("the cluster has not been founded yet"));
         }
         if self.is_new_to_others(&command) {
-            return Err(not_now(
-                "not all nodes are known to run a release that has keys; upgrade or start the others first, and remove node.compatible_with",
-            ));
+            let refusal = NeedsUpgrade(Feature::Keys);
+            return Err(not_now(format!(
+                "{refusal}; also start the nodes that are down"
+            )));
         }
         let entry = codec::encode_entry(request, &self.as_replacement(command));
         match self.group.propose(term, entry).await {
@@ -213,11 +211,11 @@ impl Inner {
     /// is a key, there are none, because these cannot read the catalog.
     fn is_new_to_others(&self, command: &Command) -> bool {
         let is_new = matches!(command, Command::PutKey(_) | Command::EndSessions(_));
-        let has_keys = || {
-            self.current()
-                .is_some_and(|it| !it.keys.is_unused() || it.protocol >= KNOWS_KEYS)
+        let all_have_keys = |catalog: Arc<Catalog>| {
+            !catalog.keys.is_unused()
+                || Feature::Keys.is_available(catalog.level(), || self.rpc.common_version())
         };
-        is_new && self.rpc.common_version() < KNOWS_KEYS && !has_keys()
+        is_new && !self.current().is_some_and(all_have_keys)
     }
 
     /// Turns the request to join under the name of a silent node into a replacement of that node.

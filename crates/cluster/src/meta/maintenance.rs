@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_peer::Versions;
-use longhaul_types::NodeId;
+use longhaul_types::{FeatureLevel, NodeId};
 use tokio::time;
 
 use super::control::{CHANGE_TIMEOUT, SILENCE};
@@ -64,18 +63,18 @@ pub(super) async fn keep_checkpoints(inner: Arc<Inner>) {
     }
 }
 
-/// Records in the catalog that all members speak the protocol of this release, once this node leads and sees that they do.
+/// Records in the catalog the newest protocol version that all members speak, whenever this node leads and sees a newer one.
 pub(super) async fn raise_protocol(inner: Arc<Inner>) {
-    let newest = Versions::OURS.newest;
+    let recorded = || inner.current().map(|it| it.level()).unwrap_or_default();
     // Short at first, so that a new node has all features by the time its first client connects.
     let mut pause = Duration::from_millis(1);
-    while inner
-        .current()
-        .is_none_or(|catalog| catalog.protocol < newest)
-    {
-        if inner.leads().is_ok() && inner.all_members_speak(newest) {
+    while recorded() < FeatureLevel::CURRENT {
+        if inner.leads().is_ok()
+            && let Some(level) = inner.level_of_members().filter(|it| *it > recorded())
+        {
             // If this fails, it is repeated.
-            drop(inner.propose(Command::RaiseProtocol(newest)).await);
+            let raise = Command::RaiseProtocol(level.protocol());
+            drop(inner.propose(raise).await);
         }
         time::sleep(pause).await;
         pause = (pause + pause / 4).min(PROTOCOL_INTERVAL);
@@ -167,7 +166,8 @@ async fn introduce(inner: &Inner) -> bool {
 }
 
 impl Inner {
-    fn all_members_speak(&self, version: u32) -> bool {
+    /// Returns the level that the links show; `None` unless this node keeps links with all members.
+    fn level_of_members(&self) -> Option<FeatureLevel> {
         // The common version covers only the nodes with which this node keeps links.
         let contacts = self.contacts();
         let all_are_linked = self.current().is_some_and(|catalog| {
@@ -176,7 +176,7 @@ impl Inner {
                 .present()
                 .all(|(node, _)| contacts.contains_key(&node))
         });
-        all_are_linked && self.rpc.common_version() >= version
+        all_are_linked.then(|| FeatureLevel::of_protocol(self.rpc.common_version()))
     }
 
     fn to_keep(&self) -> BTreeSet<NodeId> {

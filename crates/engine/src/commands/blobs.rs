@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_types::{HubId, InstanceId};
+use longhaul_types::{Feature, HubId, InstanceId};
 
 use super::context::Context;
-use crate::FeatureLevel;
 use crate::blobs::{self, BlobChange, Disposition, References, Sharer, Tombstone};
 use crate::effects::Reply;
 use crate::history::read::{Stored, read};
@@ -27,7 +26,7 @@ pub(crate) fn change(
     hub: HubId,
     change: BlobChange,
 ) -> Result<Reply, TableFault> {
-    if !context.has_level(FeatureLevel::V0_3) {
+    if !context.has(Feature::BlobPurge) {
         return Ok(Reply::Refused);
     }
     let ledger = blobs::ledger(hub);
@@ -83,7 +82,7 @@ pub(crate) fn keep_sent(
     hub: HubId,
     event: &Bytes,
 ) -> Result<(), TableFault> {
-    if context.has_level(FeatureLevel::V0_3) {
+    if context.has(Feature::BlobPurge) {
         for reference in blobs::in_event(event) {
             keep(context, hub, reference.into())?;
         }

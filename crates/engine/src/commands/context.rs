@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, Timestamp};
+use longhaul_types::{ExecutionId, Feature, Timestamp};
 
 use super::delivery;
+use crate::dispatch;
 use crate::effects::{Effect, Outcome, Reply};
 use crate::instance::{InboxKind, InboxMessage};
 use crate::invariants;
@@ -14,7 +15,6 @@ use crate::lists::queue;
 use crate::message::{Message, MessageBody};
 use crate::now::Now;
 use crate::tables::{TableFault, Tables};
-use crate::{FeatureLevel, dispatch};
 
 pub(crate) struct Context<'a> {
     pub(crate) tables: &'a mut dyn Tables,
@@ -64,9 +64,9 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// Returns whether the partition follows the rules of this level.
-    pub(crate) fn has_level(&self, level: FeatureLevel) -> bool {
-        self.tables.partition().level >= level
+    /// Returns whether the partition follows the rules of a feature.
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.tables.partition().level.has(feature)
     }
 
     pub(crate) fn touch(&mut self, key: &InstanceKey) {

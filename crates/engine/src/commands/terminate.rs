@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use longhaul_types::{Timestamp, limits};
+use longhaul_types::{Feature, Timestamp, limits};
 
 use super::context::Context;
 use super::ending::{self, End, Parent, Recursion};
-use crate::FeatureLevel;
 use crate::effects::{Effect, Reply};
 use crate::history::read::{termination_output, time_of};
 use crate::history::{event, frame};
@@ -62,7 +61,7 @@ pub(crate) fn request(
     mut request: Request,
 ) -> Result<Reply, TableFault> {
     let at = context.real;
-    let needs_no_worker = context.has_level(FeatureLevel::V0_3);
+    let needs_no_worker = context.has(Feature::TerminationWithoutWorker);
     request.at_once &= needs_no_worker;
     let Some(instance) = context.tables.instance(key)? else {
         return Ok(Reply::NotFound);
@@ -102,7 +101,7 @@ pub(crate) fn pass_to_children(
     context: &mut Context<'_>,
     key: &InstanceKey,
 ) -> Result<(), TableFault> {
-    if !context.has_level(FeatureLevel::V0_3)
+    if !context.has(Feature::TerminationWithoutWorker)
         || context
             .tables
             .instance(key)?

@@ -2,12 +2,11 @@
 //! nothing.
 
 use bytes::{Bytes, BytesMut};
-use longhaul_types::{ExecutionId, limits};
+use longhaul_types::{ExecutionId, Feature, limits};
 
 use super::context::Context;
 use super::ending::{self, End, Parent, Recursion};
 use super::{blobs, locks, terminate, timers};
-use crate::FeatureLevel;
 use crate::command::{ActivityDraft, CompleteTurn, Computed, Ending, Outgoing, TimerDraft};
 use crate::early::Digest;
 use crate::effects::{Effect, Reply};
@@ -47,7 +46,7 @@ pub(crate) fn complete(
         .computed
         .as_ref()
         .is_some_and(|it| it.succession.is_some());
-    let carried = match has_continued && context.has_level(FeatureLevel::V0_3) {
+    let carried = match has_continued && context.has(Feature::OrderedPreservedEvents) {
         true => take_own_events(&key, &mut turn.messages),
         false => Vec::new(),
     };
@@ -191,7 +190,7 @@ fn end_if_terminated(
         .tables
         .instance(key)?
         .is_some_and(|it| !it.status.is_terminal());
-    match is_live && context.has_level(FeatureLevel::V0_3) {
+    match is_live && context.has(Feature::TerminationWithoutWorker) {
         true => terminate::end_now(context, key, None, &request),
         false => Ok(()),
     }

@@ -4,6 +4,7 @@ use longhaul_engine::command::Undo;
 use longhaul_engine::{Command, Reply};
 use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
+use longhaul_types::Feature;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
@@ -36,16 +37,15 @@ pub(super) async fn call(
             reason,
             undo: Undo::UnhandledFailures,
         },
-        Some(step) if dependencies.router.can_rewind_from_steps() => Command::RewindFrom {
-            key: key.clone(),
-            execution,
-            reason,
-            step,
-        },
-        Some(_) => {
-            return Err(Status::failed_precondition(
-                "a node runs an earlier release, or has node.compatible_with set; finish the upgrade to rewind from a step",
-            ));
+        Some(step) => {
+            let known = dependencies.router.require(Feature::RewindFromStep);
+            known.map_err(|refusal| Status::failed_precondition(refusal.to_string()))?;
+            Command::RewindFrom {
+                key: key.clone(),
+                execution,
+                reason,
+                step,
+            }
         }
     };
     let reply = dependencies

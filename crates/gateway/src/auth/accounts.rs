@@ -15,16 +15,15 @@ use longhaul_cluster::meta::Meta;
 use longhaul_http_api::{AccountError, Accounts, JobChange, OverTls};
 use longhaul_http_types::{self as api, KeyCreation, KeyList, LockOut, LockOutList, Session, Time};
 use longhaul_partition::Randomness;
+use longhaul_types::{Feature, NeedsUpgrade};
 
 use super::Gate;
 use super::audit::Line;
 use super::presented::{Presented, session_cookie};
 
-/// The version of the protocol between nodes from which on the catalog has revocations.
-const KNOWS_REVOCATIONS: u32 = 6;
-
-/// How long a change waits for that version. A cluster that has just been formed or upgraded records it within a second.
-const PROTOCOL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a change waits for the catalog to show a feature. A cluster that has just been formed or upgraded records it
+/// within a second.
+const FEATURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest subject that can be locked out.
 const SUBJECT_BYTES_MAX: usize = 1024;
@@ -58,17 +57,14 @@ impl NodeAccounts {
         }
     }
 
-    /// Returns whether all nodes know lock-outs and sign-outs.
-    async fn knows_revocations(&self) -> bool {
+    /// Fails unless the catalog shows that all nodes have a feature.
+    async fn require(&self, feature: Feature) -> Result<(), NeedsUpgrade> {
         let mut catalog = self.meta.catalog();
-        let known = catalog.wait_for(|catalog| {
-            catalog
-                .as_ref()
-                .is_some_and(|it| it.protocol >= KNOWS_REVOCATIONS)
-        });
-        tokio::time::timeout(PROTOCOL_TIMEOUT, known)
-            .await
-            .is_ok_and(|known| known.is_ok())
+        let known = catalog.wait_for(|it| it.as_ref().is_some_and(|it| it.level().has(feature)));
+        match tokio::time::timeout(FEATURE_TIMEOUT, known).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) | Err(_) => Err(NeedsUpgrade(feature)),
+        }
     }
 
     async fn revoke(&self, principal: Principal, kind: RevokeKind) -> Result<(), AccountError> {
@@ -311,13 +307,24 @@ impl Accounts for NodeAccounts {
 
     fn sign_out(&self, caller: Arc<Caller>) -> BoxFuture<'_, Result<(), AccountError>> {
         async move {
-            let Credential { identity, kind: CredentialKind::Session, issued: Some(issued), .. } = &caller.credential else {
+            let Credential {
+                identity,
+                kind: CredentialKind::Session,
+                issued: Some(issued),
+                ..
+            } = &caller.credential
+            else {
                 return Ok(());
             };
             match identity.principal() {
-                Some(principal) if self.knows_revocations().await => self.revoke(principal, RevokeKind::SignOut(*issued)).await,
+                Some(principal) if self.require(Feature::SignOuts).await.is_ok() => {
+                    self.revoke(principal, RevokeKind::SignOut(*issued)).await
+                }
                 _ => {
-                    tracing::warn!("a copy of a signed-out session stays valid, because not all nodes run this release without node.compatible_with");
+                    tracing::warn!(
+                        "a copy of a signed-out session stays valid, because {}",
+                        NeedsUpgrade(Feature::SignOuts)
+                    );
                     Ok(())
                 }
             }
@@ -362,12 +369,10 @@ impl Accounts for NodeAccounts {
             if let Some(subject) = endings.iter().find_map(|ending| principal.subject.strip_suffix(ending)) {
                 return Err(AccountError::Invalid(format!("the issuer is no part of a subject; lock out {subject:?}")));
             }
-            if !self.knows_revocations().await {
-                return Err(AccountError::FailedPrecondition(
-                    "lock-outs need this release on all nodes, without node.compatible_with; until then, remove the grant, \
-                     or end all sessions with DELETE /api/v1/sessions"
-                        .to_owned(),
-                ));
+            if let Err(refusal) = self.require(Feature::LockOuts).await {
+                return Err(AccountError::FailedPrecondition(format!(
+                    "{refusal}; until then, remove the grant, or end all sessions with DELETE /api/v1/sessions"
+                )));
             }
             self.revoke(principal, RevokeKind::LockOut).await
         }

@@ -7,7 +7,7 @@ use longhaul_backup::in_bucket::Millis;
 use longhaul_config::ByteCount;
 use longhaul_proto::admin::v1::backup_report::Uploaded;
 use longhaul_proto::admin::v1::{BackupReport, BackupStatus, Finding, Severity};
-use longhaul_types::PartitionId;
+use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
 use metrics::{counter, gauge};
 
 use super::{ContinuousBackup, Shared};
@@ -21,8 +21,6 @@ const GAPS: &str = "longhaul_backup_gaps_total";
 
 /// The age of the safe time, in intervals, from which on it is a finding.
 const BEHIND_INTERVALS: u32 = 10;
-
-pub(super) const WAITS_FOR_UPGRADE: &str = "the continuous backup has not begun, because a node runs an earlier release or has node.compatible_with";
 
 pub(super) fn register(shared: &Shared) {
     gauge!(INTERVAL).set(shared.settings.interval);
@@ -89,7 +87,8 @@ impl ContinuousBackup {
     pub fn findings(&self) -> Vec<Finding> {
         let shared = &*self.0;
         let Some(began) = *shared.began.lock() else {
-            let (what, advice) = (WAITS_FOR_UPGRADE.to_owned(), "finish the upgrade");
+            let what = NeedsUpgrade(Feature::ContinuousBackup).to_string();
+            let advice = "keep taking single backups until then";
             return vec![finding(
                 Severity::Note,
                 "backup-waits-for-upgrade",

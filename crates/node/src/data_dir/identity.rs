@@ -11,7 +11,7 @@ use longhaul_cluster::durable_file::{DurableFile, FileError};
 /// Version of the layout of a data directory. It is incremented by changes that older releases cannot read.
 pub const FORMAT: u32 = 3;
 
-/// The format of releases 0.1 and 0.2. A directory keeps it until all nodes of its cluster run this release.
+/// The format of releases 0.1 and 0.2. A directory keeps it until its cluster has [`longhaul_types::Feature::DataFormat3`].
 const EARLIER_FORMAT: u32 = 2;
 
 pub(super) const FILE_NAME: &str = "identity.json";

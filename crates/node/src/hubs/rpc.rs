@@ -68,7 +68,9 @@ impl HubsOverRpc {
 fn refused(error: HubError) -> ChangeRefused {
     match error {
         HubError::Full { .. } => ChangeRefused::TooMany { max: HUBS_MAX },
-        HubError::Upgrading | HubError::QueuesFull => ChangeRefused::Unavailable(error.to_string()),
+        HubError::Upgrading(_) | HubError::QueuesFull => {
+            ChangeRefused::Unavailable(error.to_string())
+        }
         HubError::Unavailable(why) => ChangeRefused::Unavailable(why),
     }
 }

@@ -7,7 +7,7 @@ use longhaul_cluster::catalog::{Catalog, Command, Refusal, Reply};
 use longhaul_cluster::meta::Meta;
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::TaskQueues;
-use longhaul_types::HubName;
+use longhaul_types::{Feature, HubName};
 use tokio::sync::watch;
 
 use super::{HubError, HubRegistry};
@@ -53,7 +53,7 @@ impl HubRegistry {
     /// # Errors
     /// [`HubError`], also while some nodes do not know task queues.
     pub async fn newest_queues(&self, name: &HubName) -> Result<Arc<HubQueues>, HubError> {
-        self.upgraded().await?;
+        self.require(Feature::TaskQueues).await?;
         let newest = self
             .decisions
             .newest()
@@ -76,7 +76,7 @@ impl HubRegistry {
         base: u64,
         change: Change,
     ) -> Result<bool, HubError> {
-        self.upgraded().await?;
+        self.require(Feature::TaskQueues).await?;
         let command = Command::ChangeQueues {
             hub: name.clone(),
             base: Some(base),

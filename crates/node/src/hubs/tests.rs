@@ -206,7 +206,8 @@ async fn settings_of_a_hub_wait_for_the_upgrade_and_stay_until_the_hub_is_delete
             .map(|ages| ages.age(Status::Failed))
     };
     let hour = HubSetting::Retention(Some(Keep::Seconds(3_600)));
-    assert_eq!(hubs.set(&orders, hour).await, Err(HubError::Upgrading));
+    let refusal = HubError::Upgrading(NeedsUpgrade(Feature::HubSettings));
+    assert_eq!(hubs.set(&orders, hour).await, Err(refusal));
     decided
         .decide(Command::RaiseProtocol(6))
         .await

@@ -1,11 +1,11 @@
 //! Reads histories, page by page.
 
 use bytes::Bytes;
-use longhaul_engine::{FeatureLevel, InstanceKey};
+use longhaul_engine::InstanceKey;
 use longhaul_partition::CommittedHistory;
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_proto::storage::v1 as stored;
-use longhaul_types::ExecutionId;
+use longhaul_types::{ExecutionId, Feature};
 
 use super::{Call, Leader, Request, Response, variant};
 use crate::codec::Malformed;
@@ -40,7 +40,7 @@ impl PartitionClient {
     /// Tells the leader that the whole history of an instance was sent to the worker that has its turn. If that fails, the
     /// leader does not accept a failure of the orchestration from this turn, and offers it again.
     pub async fn note_history_sent(&self, key: &InstanceKey) {
-        if self.router.has_level(FeatureLevel::V0_3) {
+        if self.router.has(Feature::HistoryReceipts) {
             drop(self.call(HistorySent(key.clone())).await);
         }
     }

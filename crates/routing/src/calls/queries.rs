@@ -4,7 +4,7 @@ use longhaul_engine::InstanceView;
 use longhaul_engine::query::{EndedFilter, InstanceFilter, TimePosition};
 use longhaul_engine::search::{Condition, Direction, InstanceSearch, Order, SearchPage};
 use longhaul_proto::routing::v1::{request, response};
-use longhaul_types::HubId;
+use longhaul_types::{Feature, HubId};
 
 use super::{Call, Leader, Request, Response, pages, variant};
 use crate::codec::values::{
@@ -13,11 +13,7 @@ use crate::codec::values::{
 };
 use crate::codec::{Malformed, search};
 use crate::errors::{Failure, ReadError};
-use crate::older_nodes::PROTOCOL_OF_0_3;
 use crate::partition_client::PartitionClient;
-
-const NEEDS_UPGRADE: &str =
-    "this filter needs release 0.3 on all nodes; finish the upgrade, or leave out the term `input`";
 
 impl PartitionClient {
     /// As [`longhaul_partition::Partition::query_instances`].
@@ -68,9 +64,14 @@ impl PartitionClient {
         limit: usize,
     ) -> Result<SearchPage, ReadError> {
         let mut sent = search.clone();
-        if !search.conditions.is_empty() && !self.router.all_speak(PROTOCOL_OF_0_3) {
+        if !search.conditions.is_empty()
+            && let Err(refusal) = self.router.require(Feature::SearchConditions)
+        {
             if search.conditions.iter().any(Condition::needs_partition) {
-                return Err(ReadError::Unavailable(NEEDS_UPGRADE.into()));
+                let advice = "until then, leave out the term `input`";
+                return Err(ReadError::Unavailable(
+                    format!("{refusal}; {advice}").into(),
+                ));
             }
             sent.conditions.clear();
         }

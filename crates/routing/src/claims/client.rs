@@ -14,7 +14,7 @@ use longhaul_partition::{
 use longhaul_peer::{
     ConnectionEvents, Contact, RpcChannel, RpcEndpoint, RpcError, WeakRpcEndpoint,
 };
-use longhaul_types::{HashRange, NodeId, PartitionId, PartitionMap};
+use longhaul_types::{Feature, FeatureLevel, HashRange, NodeId, PartitionId, PartitionMap};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -33,8 +33,6 @@ const LINK_TIMEOUT: Duration = Duration::from_millis(600);
 const STOP_TIMEOUT: Duration = Duration::from_millis(300);
 /// How often the conditions of these waits are checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
-/// Nodes that speak this version of the protocol keep leases for workers that reconnect.
-const KEEPS_LEASES: u32 = 3;
 
 /// Sends claims. Cheap to clone.
 #[derive(Clone)]
@@ -263,7 +261,8 @@ impl Client {
         let Some(rpc) = self.rpc() else {
             return;
         };
-        if rpc.common_version() >= KEEPS_LEASES {
+        // The client does not see the catalog, so only the links count.
+        if Feature::LeaseTakeover.is_available(FeatureLevel::default(), || rpc.common_version()) {
             let request = wire::encode_ask(Ask::Stopping(leases));
             ask_all(&rpc, linked(&rpc), &request, STOP_TIMEOUT).await;
         }

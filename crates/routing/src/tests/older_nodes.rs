@@ -12,7 +12,7 @@ use longhaul_peer::{
     Class, ConnectionEvents, Contact, RpcCaller, RpcCallerId, RpcEndpoint, RpcHandler, RpcSetup,
     Versions,
 };
-use longhaul_types::{ExecutionId, NodeId};
+use longhaul_types::{ExecutionId, Feature, NodeId};
 
 use crate::testing::{BYSTANDER, Cluster, create, done, key, until};
 
@@ -64,7 +64,7 @@ async fn a_new_command_is_proposed_once_every_node_knows_it() {
     let cluster = Cluster::start_before_upgrade().await;
     assert_eq!(proposed(&cluster), Undo::UnhandledFailures);
     assert!(remembers_purges(&cluster));
-    assert!(cluster.router(BYSTANDER).can_rewind_from_steps());
+    assert!(cluster.router(BYSTANDER).has(Feature::RewindFromStep));
 
     let first = Versions {
         oldest: 1,
@@ -91,7 +91,7 @@ async fn a_new_command_is_proposed_once_every_node_knows_it() {
     until(|| is_up(OLD)).await;
     assert_eq!(proposed(&cluster), Undo::EveryFailure);
     assert!(!remembers_purges(&cluster));
-    assert!(!cluster.router(BYSTANDER).can_rewind_from_steps());
+    assert!(!cluster.router(BYSTANDER).has(Feature::RewindFromStep));
 
     // The old node restarts with the current build.
     cluster.links.cut_off(OLD);
@@ -113,7 +113,7 @@ async fn a_node_that_was_never_reached_is_not_old_if_the_catalog_says_so() {
     let router = cluster.router(BYSTANDER);
     router.partitions().allow_level(FeatureLevel::V0_3);
     assert_eq!(proposed(&cluster), Undo::UnhandledFailures);
-    assert!(remembers_purges(&cluster) && router.can_rewind_from_steps());
+    assert!(remembers_purges(&cluster) && router.has(Feature::RewindFromStep));
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,7 +125,7 @@ async fn while_a_node_is_old_a_search_tests_views_and_refuses_what_they_lack() {
     cluster.members.send_modify(|members| {
         members.insert(OLD);
     });
-    until(|| !router.all_speak(crate::PROTOCOL_OF_0_3)).await;
+    until(|| !router.has(Feature::SearchConditions)).await;
     let count = async |condition| {
         let search = InstanceSearch {
             conditions: vec![condition],

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use longhaul_engine::FeatureLevel;
 use longhaul_engine::outbox::Inherited;
 use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::tables::PartitionState;
 use longhaul_proto::storage::v1::{self as wire, partition_state as w};
-use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap, Timestamp};
+use longhaul_types::{
+    Feature, FeatureLevel, HubId, PartitionCount, PartitionId, PartitionMap, Release, Timestamp,
+};
 
 use super::values::{out_of_range, partition_id, required, timestamp, timestamp_to_wire};
 use super::{Corrupt, InstanceCounts, backup_state, envelope, instance_counts};
@@ -51,9 +52,10 @@ pub fn put_partition_row(row: &PartitionRow, out: &mut impl BufMut) {
         indexes_version: row.indexes_version,
         instance_counts: row.instance_counts.as_ref().map(instance_counts::to_wire),
     };
-    match level {
-        FeatureLevel::V0_2 => envelope::put(&row, out),
-        FeatureLevel::V0_3 => envelope::put_since_0_3(&row, out),
+    if level.has(Feature::DataFormat3) {
+        envelope::put_since_0_3(&row, out);
+    } else {
+        envelope::put(&row, out);
     }
 }
 
@@ -180,19 +182,18 @@ pub fn map(
         .ok_or_else(|| out_of_range("splits", parents.len() as i64))
 }
 
+/// Levels are numbered from 0, which is that of release 0.2. Each later protocol version has the next number.
 pub(super) fn level_to_wire(level: FeatureLevel) -> i32 {
-    match level {
-        FeatureLevel::V0_2 => wire::FeatureLevel::V02.into(),
-        FeatureLevel::V0_3 => wire::FeatureLevel::V03.into(),
-    }
+    let number = level.protocol().saturating_sub(Release::V0_2.protocol());
+    number.cast_signed()
 }
 
-pub(super) fn level(level: i32) -> Result<FeatureLevel, Corrupt> {
-    match wire::FeatureLevel::try_from(level) {
-        Ok(wire::FeatureLevel::V02) => Ok(FeatureLevel::V0_2),
-        Ok(wire::FeatureLevel::V03) => Ok(FeatureLevel::V0_3),
-        Err(_) => Err(out_of_range("feature level", level)),
+pub(super) fn level(number: i32) -> Result<FeatureLevel, Corrupt> {
+    let level = FeatureLevel::of_protocol(Release::V0_2.protocol().saturating_add_signed(number));
+    if level_to_wire(level) != number {
+        return Err(out_of_range("feature level", number));
     }
+    Ok(level)
 }
 
 fn requests_to_wire(requests: &RecentRequests) -> Vec<w::Requests> {
@@ -256,4 +257,25 @@ fn numbers(numbers: BTreeMap<u32, u64>) -> Result<BTreeMap<PartitionId, u64>, Co
     numbers
         .map(|(partition, number)| Ok((partition_id(partition)?, number)))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn levels_keep_their_numbers_and_unknown_ones_are_refused() {
+        for (known, number) in [
+            (FeatureLevel::V0_2, wire::FeatureLevel::V02),
+            (FeatureLevel::V0_3, wire::FeatureLevel::V03),
+        ] {
+            assert_eq!(level_to_wire(known), i32::from(number));
+            assert_eq!(level(number.into()).ok(), Some(known));
+        }
+        let newest = level_to_wire(FeatureLevel::CURRENT);
+        assert_eq!(level(newest).ok(), Some(FeatureLevel::CURRENT));
+        for unknown in [i32::MIN, -1, newest + 1, i32::MAX] {
+            assert!(level(unknown).is_err(), "{unknown}");
+        }
+    }
 }

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_types::{InstanceId, Timestamp};
+use longhaul_types::{Feature, InstanceId, Timestamp};
 
 use super::renumber::Renumbering;
 use crate::FeatureLevel;
@@ -33,7 +33,7 @@ pub(super) struct Undone {
 /// Returns the failures to remove, with their requests.
 pub(super) fn undone(events: &[Bytes], undo: Undo, level: FeatureLevel) -> Undone {
     let mut analysis = Analysis {
-        follows_timers: level >= FeatureLevel::V0_3,
+        follows_timers: level.has(Feature::RewindAfterRetries),
         ..Analysis::default()
     };
     for (place, event) in events.iter().enumerate() {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
-use longhaul_engine::{FeatureLevel, Now, ReadBudget, TableFault, Tables};
+use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
 use longhaul_limiter::Priority;
-use longhaul_types::Timestamp;
+use longhaul_types::{Feature, Timestamp};
 
 use super::load_item::{overlong, take};
 use super::{Dispatcher, Queued, Waiting, instant};
@@ -231,7 +231,7 @@ impl Dispatcher {
             let history = match &claimed {
                 Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
                     // Nodes of earlier releases do not report that they have sent a history.
-                    match tables.partition().level >= FeatureLevel::V0_3 {
+                    match tables.partition().level.has(Feature::HistoryReceipts) {
                         true => HistoryFetch::Incomplete,
                         false => HistoryFetch::Sent,
                     }
