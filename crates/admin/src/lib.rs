@@ -47,7 +47,7 @@ use longhaul_node::data_dir::DataDir;
 use longhaul_node::seal::KnownSeal;
 use longhaul_node::strangers::Strangers;
 use longhaul_partition::{Clock, Partitions, Randomness};
-use longhaul_proto::admin::v1::admin_server::AdminServer;
+use longhaul_proto::admin::v1::admin_server::{self, AdminServer};
 use longhaul_replication::NodeId;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::server::NamedService;
@@ -105,8 +105,7 @@ pub(crate) struct AdminSetup {
 
 /// The running services for operators and autoscalers.
 pub struct Admin {
-    routes: Router,
-    work: ClusterWork,
+    service: Arc<Service>,
     /// Records the recent statistics.
     recording: AbortOnDropHandle<()>,
 }
@@ -155,26 +154,30 @@ impl Admin {
             node.machine.clock.clone(),
             node.labels.clone(),
         );
-        let path = format!(
-            "/{}/{{*method}}",
-            <AdminServer<Service> as NamedService>::NAME
-        );
         Self {
-            work: service.work.clone(),
-            routes: Router::new().route_service(&path, AdminServer::new(service)),
+            service: Arc::new(service),
             recording: AbortOnDropHandle::new(tokio::spawn(recording)),
         }
     }
 
     /// Returns the routes of the Admin service.
     pub fn routes(&self) -> Router {
-        self.routes.clone()
+        let path = format!(
+            "/{}/{{*method}}",
+            <AdminServer<Service> as NamedService>::NAME
+        );
+        Router::new().route_service(&path, AdminServer::from_arc(self.service.clone()))
+    }
+
+    /// Returns the Admin service, for callers in this process.
+    pub fn service(&self) -> Arc<impl admin_server::Admin + use<>> {
+        self.service.clone()
     }
 
     /// Returns the routes of the service for KEDA.
     pub fn scaler_routes(&self, config: &Config, node: &Node, stopping: ShutdownSignals) -> Router {
         external_scaler::routes(ScalerSetup {
-            work: self.work.clone(),
+            work: self.service.work.clone(),
             partitions: node.spec().partitions.get(),
             clock: node.machine.clock.clone(),
             hubs: Arc::new(hubs_over_rpc(config, node.hubs.clone())),

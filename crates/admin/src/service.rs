@@ -9,6 +9,7 @@ use longhaul_cluster::meta::{MetaStatus, TransferError};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
 use longhaul_types::PartitionId;
+use longhaul_work_reports::attention;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
 use wire::admin_server::Admin;
@@ -104,8 +105,7 @@ impl Service {
         );
         let mut findings = work_findings::findings(&work, &names, self.nodes.clock_ms());
         findings.extend(work_findings::failing(&series.failing, &names));
-        let groups =
-            longhaul_http_api::attention_groups(&flagged, |hub| names.get(&hub.0).cloned());
+        let groups = attention::groups(&flagged, |hub| names.get(&hub.0).cloned());
         findings.extend(work_findings::attention(&groups));
         findings.extend(task_queues::findings(
             &catalog,

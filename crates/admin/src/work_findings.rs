@@ -5,8 +5,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_http_types::{AttentionGroup, AttentionReason, WorkKind, command_for, shell_word};
+use longhaul_http_types::{AttentionGroup, AttentionReason, command_for, shell_word};
 use longhaul_proto::admin::v1 as wire;
+use longhaul_types::WorkKind;
+use longhaul_work_reports::streams;
 use wire::Severity;
 
 /// How long work may wait while no worker accepts it. Workers that restart take less time.
@@ -94,15 +96,10 @@ pub(super) fn findings(
 }
 
 fn accepts(stream: &wire::WorkerStream, work: &wire::WaitingWork) -> bool {
-    let kinds = [
-        WorkKind::Orchestration,
-        WorkKind::Activity,
-        WorkKind::Entity,
-    ];
     let version = work.version.as_deref();
-    kinds
+    WorkKind::ALL
         .get(work.kind as usize)
-        .is_none_or(|kind| longhaul_http_api::stream_accepts(stream, *kind, &work.name, version))
+        .is_none_or(|kind| streams::accepts(stream, *kind, &work.name, version))
 }
 
 fn age(work: &wire::WaitingWork, now_ms: u64) -> Duration {

@@ -14,7 +14,6 @@ use longhaul_http_types::{
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::{Clock, RetentionAges};
 use longhaul_proto::admin::v1 as admin;
-use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use longhaul_routing::{ReadError, Router};
 use longhaul_types::{HubId, HubName, InstanceId};
@@ -27,6 +26,7 @@ use crate::access::AllowedHosts;
 use crate::accounts::Accounts;
 use crate::budget::Budget;
 use crate::cache::Cache;
+use crate::cluster_admin::ClusterAdmin;
 use crate::connecting::Connecting;
 use crate::refusal::Refusal;
 use crate::routes;
@@ -47,7 +47,7 @@ pub struct Setup {
     /// The gRPC service of the SDKs. All changes of instances go through it, so its checks apply.
     pub calls: Calls,
     /// The admin service.
-    pub admin: axum::Router,
+    pub admin: Arc<dyn ClusterAdmin>,
     /// The task hubs.
     pub hubs: Arc<dyn Hubs>,
     /// Sign-in and keys.
@@ -383,9 +383,9 @@ impl Dashboard {
             .max_encoding_message_size(usize::MAX)
     }
 
-    /// Returns a client of the admin service.
-    pub(crate) fn admin(&self) -> AdminClient<axum::Router> {
-        AdminClient::new(self.0.setup.admin.clone()).max_decoding_message_size(usize::MAX)
+    /// Returns the admin service.
+    pub(crate) fn admin(&self) -> &dyn ClusterAdmin {
+        &*self.0.setup.admin
     }
 
     /// Returns workers and backlog of one task hub or of all. The data is at most 500 ms old.
@@ -394,8 +394,7 @@ impl Dashboard {
             let request = admin::GetWorkRequest {
                 hub_id: hub.map_or(0, |hub| hub.0),
             };
-            let work = self.admin().get_work(request).await?;
-            Ok(Arc::new(work.into_inner()))
+            Ok(Arc::new(self.admin().work(request).await?))
         };
         self.0.work.get(hub, WORK_AGE, ask).await
     }

@@ -46,7 +46,7 @@ impl ServedApi {
             about: about(config, node, gateway),
             connecting: gateway.connecting,
             calls: Calls::new(service),
-            admin: admin.routes(),
+            admin: admin.service(),
             hubs: Arc::new(ShownHubs {
                 registry: node.hubs.clone(),
                 dynamic: config.hubs.dynamic,

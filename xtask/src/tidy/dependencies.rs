@@ -60,7 +60,7 @@ pub(super) const GROUPS: [(&str, &[Rule]); 6] = [
 const FOUNDATIONS: &[Rule] = &[
     rule(
         "longhaul-types",
-        "names, ids, timestamps, limits",
+        "names, ids, timestamps, limits, and the table of features",
         &[],
         OUTSIDE_WORLD,
     ),
@@ -108,9 +108,9 @@ const FOUNDATIONS: &[Rule] = &[
     ),
     rule(
         "longhaul-process",
-        "processes and sockets of this machine, from `/proc`",
+        "processes and sockets of this machine, from `/proc`; starts and ends child processes",
         &[],
-        &["tokio", "tonic", "rocksdb", "openraft"],
+        &["tonic", "rocksdb", "openraft"],
     ),
     rule(
         "longhaul-config",
@@ -119,7 +119,6 @@ const FOUNDATIONS: &[Rule] = &[
             "longhaul-bucket",
             "longhaul-types",
             "longhaul-auth",
-            "longhaul-peer",
             "longhaul-partition",
         ],
         &["tonic", "axum", "rocksdb", "openraft"],
@@ -295,6 +294,18 @@ const PORTS: &[Rule] = &[
         &["rocksdb", "openraft"],
     ),
     rule(
+        "longhaul-work-reports",
+        "load, instances that need attention, and which workers accept what, for the HTTP API and `admin` alike; pure",
+        &[
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-partition",
+            "longhaul-proto",
+            "longhaul-http-types",
+        ],
+        OUTSIDE_WORLD,
+    ),
+    rule(
         "longhaul-http-api",
         "the HTTP API, and the dashboard's embedded files",
         &[
@@ -308,6 +319,7 @@ const PORTS: &[Rule] = &[
             "longhaul-proto",
             "longhaul-client",
             "longhaul-http-types",
+            "longhaul-work-reports",
             "longhaul",
         ],
         &["rocksdb", "openraft", "rand", "getrandom"],
@@ -350,7 +362,7 @@ const PORTS: &[Rule] = &[
             "longhaul-replication",
             "longhaul-proto",
             "longhaul-http-types",
-            "longhaul-http-api",
+            "longhaul-work-reports",
             "longhaul-config",
             "longhaul-telemetry",
             "longhaul-node",
@@ -463,7 +475,12 @@ const TESTS: &[Rule] = &[
     rule(
         "longhaul-chaos",
         "faults of real processes, in `chaos/live`",
-        &["longhaul-proto", "longhaul-client", "longhaul"],
+        &[
+            "longhaul-proto",
+            "longhaul-client",
+            "longhaul",
+            "longhaul-process",
+        ],
         &["tonic", "rocksdb", "openraft", "axum"],
     ),
     rule(

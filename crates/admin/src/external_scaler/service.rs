@@ -47,7 +47,7 @@ impl Loads {
         let work = self.work.of_hub(hub.0).await;
         let now = self.clock.now();
         let now = Time::new(now.seconds, now.nanos);
-        longhaul_http_api::load(&work, self.partitions, selected, now)
+        longhaul_work_reports::load(&work, self.partitions, selected, now)
     }
 
     /// Returns the same. While a partition has no leader, waits for one like other calls.

@@ -1,30 +1,14 @@
-//! Reads and writes the term `attention:`.
+//! Reads the term `attention:`.
 
 use longhaul_engine::attention::Reason;
-use longhaul_http_types::{AttentionReason, Field};
+use longhaul_http_types::Field;
+use longhaul_work_reports::attention::reason;
 
 use super::BadFilter;
 use super::terms::{Parsed, Test, bad};
 use super::words::Word;
-use crate::attention::reason;
 
 const REASONS: &str = "write attention:any, or reasons such as attention:no-worker,retrying=Charge; reasons are suspended, parked, refused, retrying, hanging, ignored-event and no-worker";
-
-/// Returns the term that selects the instances with a reason and a name.
-pub(crate) fn attention_term(reason: AttentionReason, name: &str) -> String {
-    let is_plain = !name.is_empty()
-        && name
-            .chars()
-            .all(|it| it.is_alphanumeric() || "._-".contains(it));
-    match is_plain {
-        true => format!("attention:{}={name}", reason.name()),
-        false => format!(
-            "attention:{}=\"{}\"",
-            reason.name(),
-            name.replace('\\', "\\\\").replace('"', "\\\"")
-        ),
-    }
-}
 
 pub(super) fn parse(word: &Word) -> Result<Parsed, BadFilter> {
     let (mut any_of, mut labels) = (Vec::new(), Vec::new());

@@ -20,7 +20,6 @@ use longhaul_http_types::{Status, Term, Time};
 use longhaul_types::{HubId, InstanceId};
 
 use crate::render;
-pub(crate) use attention::attention_term;
 pub(crate) use times::Clock;
 
 /// A parsed filter.

@@ -356,6 +356,7 @@ fn errors_name_the_term_and_the_correct_syntax() {
 #[test]
 fn the_term_of_a_group_selects_its_reason_and_exactly_its_name() {
     use longhaul_engine::attention::Reason;
+    use longhaul_work_reports::attention;
     for reason in Reason::ALL {
         for name in [
             "Charge",
@@ -366,7 +367,7 @@ fn the_term_of_a_group_selects_its_reason_and_exactly_its_name() {
             "\"quoted\" \\",
             "<ö>:",
         ] {
-            let term = attention_term(crate::attention::reason(reason), name);
+            let term = attention::filter_term(attention::reason(reason), name);
             let search = parse(&term).wanted(HUB);
             assert_eq!(
                 search.attention.terms[0].any_of,

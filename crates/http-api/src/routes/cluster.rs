@@ -15,14 +15,10 @@ use crate::state::Dashboard;
 /// Returns nodes, partitions and problems of the cluster, as known to the responding node.
 #[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", responses((status = 200, body = Cluster)))]
 pub(super) async fn get(State(dashboard): State<Dashboard>) -> Answer<Cluster> {
-    let (mut one, mut other) = (dashboard.admin(), dashboard.admin());
-    let (cluster, health) = tokio::join!(
-        one.get_cluster(admin::GetClusterRequest {}),
-        other.health(admin::HealthRequest {}),
-    );
-    let cluster = cluster?.into_inner();
+    let (cluster, health) = tokio::join!(dashboard.admin().cluster(), dashboard.admin().health());
+    let cluster = cluster?;
     // The health report may fail when the cluster has problems. The rest is still useful then.
-    let health = health.map(tonic::Response::into_inner).unwrap_or_default();
+    let health = health.unwrap_or_default();
     let meta_group = cluster.meta_group.unwrap_or_default();
     answer(Cluster {
         cluster_id: cluster.cluster_id,
@@ -46,9 +42,8 @@ pub(super) async fn get(State(dashboard): State<Dashboard>) -> Answer<Cluster> {
 /// Returns the state of the continuous backup.
 #[utoipa::path(get, path = "/api/v1/backup", tag = "cluster", responses((status = 200, body = BackupStatus)))]
 pub(super) async fn backup(State(dashboard): State<Dashboard>) -> Answer<BackupStatus> {
-    let request = admin::GetBackupStatusRequest {};
-    let status = dashboard.admin().get_backup_status(request).await?;
-    answer(longhaul_backup::shown_status(status.into_inner()))
+    let status = dashboard.admin().backup_status().await?;
+    answer(longhaul_backup::shown_status(status))
 }
 
 #[allow(clippy::cast_precision_loss)]
@@ -133,7 +128,7 @@ pub(super) async fn transfer(
     };
     let transferred = dashboard.admin().transfer_leader(request).await?;
     answer(NodeChoice {
-        node: transferred.into_inner().node,
+        node: transferred.node,
     })
 }
 
@@ -164,7 +159,5 @@ pub(super) async fn set_state(
         node: Some(admin::set_node_state_request::Node::Id(node)),
     };
     let set = dashboard.admin().set_node_state(request).await?;
-    answer(NodeChoice {
-        node: set.into_inner().node,
-    })
+    answer(NodeChoice { node: set.node })
 }

@@ -162,8 +162,8 @@ pub(super) async fn health(State(dashboard): State<Dashboard>) -> Answer<Health>
 }
 
 pub(super) async fn read_health(dashboard: &Dashboard) -> Result<Health, Refusal> {
-    let report = dashboard.admin().health(admin::HealthRequest {}).await?;
-    Ok(findings(report.into_inner().findings))
+    let report = dashboard.admin().health().await?;
+    Ok(findings(report.findings))
 }
 
 pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
@@ -212,8 +212,7 @@ async fn history(
         steps,
         names,
     };
-    let history = dashboard.admin().get_course(request).await?;
-    Ok(history.into_inner())
+    Ok(dashboard.admin().time_series(request).await?)
 }
 
 /// Adds up the figures of several task hubs.

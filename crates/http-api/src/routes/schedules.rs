@@ -6,10 +6,11 @@ use axum::http::StatusCode;
 use futures::future::try_join_all;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::query::{EntityQuery, EntityView, Span};
-use longhaul_http_types::{ErrorCode, InstanceRef, Page, Schedule, WorkKind};
+use longhaul_http_types::{ErrorCode, InstanceRef, Page, Schedule};
 use longhaul_proto::sidecar::SignalEntityRequest;
 use longhaul_routing::{PartitionClient, ReadError};
-use longhaul_types::InstanceId;
+use longhaul_types::{InstanceId, WorkKind};
+use longhaul_work_reports::streams::accepts;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -20,7 +21,6 @@ use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::schedule::{self, Change, ENTITY};
 use crate::state::{Dashboard, Hub, to_hub};
-use crate::why;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 500;
@@ -160,7 +160,7 @@ async fn change(
     allowed_actions::check(change.permit(&schedule))?;
     let work = dashboard.work(Some(hub.id)).await?;
     let mut streams = work.streams.iter();
-    let taker = streams.find(|stream| why::takes(stream, WorkKind::Entity, ENTITY, None));
+    let taker = streams.find(|stream| accepts(stream, WorkKind::Entity, ENTITY, None));
     let taker = taker.ok_or_else(|| {
         Refusal::new(
             ErrorCode::FailedPrecondition,

@@ -7,6 +7,7 @@ use longhaul_http_types::{
 };
 use longhaul_partition::WorkSelector;
 use longhaul_proto::admin::v1 as admin;
+use longhaul_work_reports::streams::accepts;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -15,7 +16,6 @@ use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::state::Dashboard;
-use crate::why;
 
 /// Lists the workers of a task hub, on all nodes.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/workers", tag = "hubs", params(("hub" = String, Path)),
@@ -25,15 +25,8 @@ pub(super) async fn workers(
     Path(hub): Path<String>,
 ) -> Answer<Workers> {
     let hub = dashboard.hub(&hub)?;
-    let (work, cluster) = tokio::join!(dashboard.work(Some(hub.id)), async {
-        let mut asked = dashboard.admin();
-        let cluster = asked.get_cluster(admin::GetClusterRequest {});
-        cluster
-            .await
-            .map(tonic::Response::into_inner)
-            .unwrap_or_default()
-    });
-    let work = work?;
+    let (work, cluster) = tokio::join!(dashboard.work(Some(hub.id)), dashboard.admin().cluster());
+    let (work, cluster) = (work?, cluster.unwrap_or_default());
     let name = |node: u64| {
         let node = cluster.nodes.iter().find(|it| it.id == node);
         node.map(|node| node.name.clone())
@@ -99,7 +92,7 @@ pub(super) async fn load(
         name,
     };
     let partitions = dashboard.partition_count();
-    let load = crate::load(&work, partitions, &selected, dashboard.now());
+    let load = longhaul_work_reports::load(&work, partitions, &selected, dashboard.now());
     answer(load.ok_or_else(|| {
         Refusal::new(
             ErrorCode::Unavailable,
@@ -112,7 +105,8 @@ fn row(waiting: &admin::WaitingWork, streams: &[admin::WorkerStream]) -> Backlog
     let kind = render::kind(waiting.kind);
     let version = waiting.version.as_deref();
     let streams = streams.iter();
-    let takers = streams.filter(|stream| why::takes(stream, kind, &waiting.name, version));
+    let takers = streams
+        .filter(|stream| accepts(stream, render::kind_to_engine(kind), &waiting.name, version));
     BacklogRow {
         kind,
         name: waiting.name.clone(),

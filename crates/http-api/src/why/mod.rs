@@ -30,7 +30,6 @@ use crate::render;
 
 pub(crate) use gather::instance;
 use work::WorkerPool;
-pub use work::takes;
 pub(crate) use work::worker_ref;
 
 /// Maximum number of reasons in an explanation.

@@ -5,10 +5,11 @@ use longhaul_engine::cause::Cause;
 use longhaul_engine::history::progress::{NextAttempt, Step};
 use longhaul_http_types::{Concern, Reason, ReasonKind, WorkKind, command_for};
 use longhaul_partition::Awaited;
+use longhaul_work_reports::attention;
 
 use super::work::CAME_BACK_ADVICE;
 use super::{Facts, format, reason};
-use crate::{attention, render};
+use crate::render;
 
 impl Facts<'_> {
     /// Explains an instance that has failed.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use longhaul_http_types::{Concern, Reason, ReasonKind, WorkKind, WorkerRef};
 use longhaul_limiter::{Hold, PRIORITY_TAG};
-use longhaul_partition::{Awaited, Filters, ItemLocation, ItemStatus, NameFilter, StreamAddress};
-use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, WorkerStream};
+use longhaul_partition::{Awaited, Filters, ItemLocation, ItemStatus, StreamAddress};
+use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::Timestamp;
+use longhaul_work_reports::streams;
 
 use super::{Facts, format, reason};
 use crate::render;
@@ -34,7 +35,7 @@ impl<'a> WorkerPool<'a> {
         let streams = facts.streams.iter().filter(|stream| !stream.draining);
         let members = streams.map(|stream| Member {
             stream,
-            filters: stream.filters.as_ref().map(filters),
+            filters: streams::filters(stream),
         });
         Self {
             facts,
@@ -375,30 +376,5 @@ pub(crate) fn worker_ref(streams: &[WorkerStream], holder: &StreamAddress) -> Wo
         id: text(|it| &it.worker_id).unwrap_or_else(|| format!("stream-{}", holder.stream)),
         node: holder.node.0,
         address: text(|it| &it.address),
-    }
-}
-
-/// Returns whether a worker accepts work of this name and version.
-#[must_use]
-pub fn takes(stream: &WorkerStream, kind: WorkKind, name: &str, version: Option<&str>) -> bool {
-    let filters = stream.filters.as_ref().map(filters);
-    let kind = render::kind_to_engine(kind);
-    filters.is_none_or(|filters| filters.admits(kind, name, version))
-}
-
-fn filters(filters: &StreamFilters) -> Filters {
-    let named = |names: &[StreamFilter]| {
-        let names = names.iter();
-        names
-            .map(|filter| NameFilter {
-                name: filter.name.clone(),
-                versions: filter.versions.clone(),
-            })
-            .collect()
-    };
-    Filters {
-        orchestrations: named(&filters.orchestrations),
-        activities: named(&filters.activities),
-        entities: named(&filters.entities),
     }
 }

@@ -3,8 +3,7 @@
 use longhaul_http_types::{Load, Time};
 use longhaul_partition::WorkSelector;
 use longhaul_proto::admin::v1 as admin;
-
-use crate::render;
+use longhaul_types::WorkKind;
 
 /// Returns the load of the workers that take the selected work of a task hub. `work` has the work of that hub.
 ///
@@ -25,14 +24,16 @@ pub fn load(
         ..Load::default()
     };
     for waiting in &work.waiting {
-        let kind = render::kind_to_engine(render::kind(waiting.kind));
+        let kind = WorkKind::ALL.get(waiting.kind as usize).copied();
+        let kind = kind.unwrap_or(WorkKind::Orchestration);
         if !selected.selects(kind, &waiting.name) {
             continue;
         }
         load.pending += waiting.queued + waiting.delayed.saturating_sub(waiting.parked);
         load.active += waiting.out;
-        let since = render::from_milliseconds(waiting.oldest_ms);
-        let age = since.map(|since| (now.milliseconds() - since.milliseconds()) / 1_000);
+        // 0 stands for no time.
+        let since_ms = i64::try_from(waiting.oldest_ms).ok().filter(|it| *it > 0);
+        let age = since_ms.map(|since_ms| (now.milliseconds() - since_ms) / 1_000);
         let age = age.and_then(|age| u64::try_from(age).ok());
         load.oldest_seconds = load.oldest_seconds.max(age);
     }
@@ -42,8 +43,6 @@ pub fn load(
 
 #[cfg(test)]
 mod tests {
-    use longhaul_partition::WorkKind;
-
     use super::*;
 
     #[test]

@@ -1,0 +1,30 @@
+//! Decides which work a reported worker stream accepts.
+
+use longhaul_partition::{Filters, NameFilter};
+use longhaul_proto::admin::v1::{StreamFilter, WorkerStream};
+use longhaul_types::WorkKind;
+
+/// Returns whether a worker accepts work of this name and version.
+#[must_use]
+pub fn accepts(stream: &WorkerStream, kind: WorkKind, name: &str, version: Option<&str>) -> bool {
+    filters(stream).is_none_or(|filters| filters.admits(kind, name, version))
+}
+
+/// Returns the filters of a stream; `None` if it accepts all work.
+#[must_use]
+pub fn filters(stream: &WorkerStream) -> Option<Filters> {
+    let named = |names: &[StreamFilter]| {
+        let names = names.iter();
+        names
+            .map(|filter| NameFilter {
+                name: filter.name.clone(),
+                versions: filter.versions.clone(),
+            })
+            .collect()
+    };
+    stream.filters.as_ref().map(|filters| Filters {
+        orchestrations: named(&filters.orchestrations),
+        activities: named(&filters.activities),
+        entities: named(&filters.entities),
+    })
+}
