@@ -16,6 +16,7 @@ mod classic;
 mod config;
 mod contract;
 mod from_proto;
+#[cfg(feature = "testing")]
 pub mod fuzzing;
 mod history_chunks;
 mod hubs;

@@ -24,6 +24,7 @@ mod core;
 mod dispatch;
 mod entities;
 mod errors;
+#[cfg(feature = "testing")]
 pub mod fuzzing;
 mod inspection;
 mod jobs;
@@ -42,6 +43,7 @@ mod retention;
 mod split;
 mod takeover;
 mod task_queues;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod time;
 mod timers;

@@ -21,6 +21,7 @@ mod divergence;
 mod election_guard;
 mod fault;
 mod followers;
+#[cfg(feature = "testing")]
 pub mod fuzzing;
 mod group;
 mod leadership;

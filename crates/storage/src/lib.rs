@@ -12,6 +12,7 @@
 //! formats.
 
 pub mod config;
+#[cfg(any(test, feature = "testing"))]
 pub mod conformance;
 mod division;
 mod fault;
@@ -22,6 +23,7 @@ pub mod repartition;
 pub mod rocks;
 pub mod rows;
 pub mod tables;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod transfer;
 

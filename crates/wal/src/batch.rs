@@ -199,6 +199,7 @@ impl Builder {
     }
 
     /// Adds bytes that need not be a valid record.
+    #[cfg(feature = "testing")]
     pub(crate) fn push_forged(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
         self.records += 1;

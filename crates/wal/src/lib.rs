@@ -44,6 +44,7 @@ mod wal;
 mod watermark;
 mod writer;
 
+#[cfg(feature = "testing")]
 pub mod testing;
 
 pub use batch::Position;

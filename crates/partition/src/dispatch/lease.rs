@@ -56,9 +56,9 @@ pub struct TurnLease {
     pub(crate) guard: CompletionGuard,
 }
 
+#[cfg(feature = "testing")]
 impl TurnLease {
     /// Lets the answer to an early turn be applied without comparing its message. For tests that plant this bug.
-    #[doc(hidden)]
     pub fn forget_early_message(&mut self) {
         Arc::make_mut(&mut self.context).early = None;
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub(crate) mod real;
+#[cfg(feature = "testing")]
 pub(crate) mod sim;
 
 pub use real::RealFiles;
