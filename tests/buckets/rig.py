@@ -106,7 +106,7 @@ class BackupNode(Node):
 
     def command(self) -> list[str]:
         role = ["standby", "run", *self.follows.arguments] if self.follows else ["server"]
-        return [str(self.program), *role, "--config", str(self._configuration)]
+        return [str(self.program), *role, "--config", str(self.configuration)]
 
     def ask(self, *arguments: Any, code: int | None = 0) -> subprocess.CompletedProcess:
         """Runs a command that calls this node."""
@@ -114,7 +114,7 @@ class BackupNode(Node):
 
     def offline(self, *arguments: Any, code: int | None = 0) -> subprocess.CompletedProcess:
         """Runs a command with this node's configuration."""
-        return longhaul(*arguments, "--config", self._configuration, code=code, environment=self.environment)
+        return longhaul(*arguments, "--config", self.configuration, code=code, environment=self.environment)
 
     def standby(self, *arguments: Any, code: int | None = 0) -> subprocess.CompletedProcess:
         return longhaul("standby", *arguments, "--data", self.data, code=code)

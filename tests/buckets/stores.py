@@ -12,7 +12,7 @@ import uuid
 from email.utils import formatdate
 from pathlib import Path
 
-from rig import Bucket, until
+from rig import TIMEOUT_S, Bucket
 from support.server import Server, free_port
 
 BUCKET = "backups"
@@ -42,14 +42,10 @@ class Store(Server):
 
     def wait_ready(self) -> None:
         def has_bucket() -> bool:
-            assert self.is_running(), f"the store ended while starting:\n{self.log_tail()}"
-            try:
-                for request in self._first_requests():
-                    urllib.request.urlopen(request, timeout=30).close()
-            except OSError:
-                return False
+            for request in self._first_requests():
+                urllib.request.urlopen(request, timeout=30).close()
             return True
-        until(has_bucket, lambda: f"a bucket in the store with the log\n{self.log_tail()}\n")
+        self.wait_until(has_bucket, within=TIMEOUT_S, every=0.2)
 
     def _first_requests(self) -> list[urllib.request.Request]:
         """Returns the requests that create the bucket. They succeed once the store is ready."""

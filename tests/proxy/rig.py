@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import fcntl
 import os
-import shutil
 import signal
 import socket
 import struct
@@ -18,7 +17,7 @@ import urllib.request
 from pathlib import Path
 
 from secure_server import enable_loopback
-from support.server import Server, binary
+from support.server import ConfiguredServer, binary, tethered
 from support.waiting import eventually
 
 SETTINGS = Path(__file__).resolve().parents[2] / "deploy" / "proxy"
@@ -47,15 +46,14 @@ def prepare_machine(names: dict[str, str]) -> None:
         Path(directory).mkdir()
 
 
-class Node(Server):
+class Node(ConfiguredServer):
     """A node of a cluster that `longhaul cluster init` has prepared."""
 
     def __init__(self, name: str, hubs: list[str]) -> None:
-        super().__init__(Path("nodes").resolve() / name, port=8080)
+        place = Path("longhaul-cluster").resolve() / name
+        super().__init__(Path("nodes").resolve() / name, place / "longhaul.toml", port=8080)
         self.host = NODES[name]
         self.url = f"http://{self.host}:{self.port}"
-        place = Path("longhaul-cluster").resolve() / name
-        self.configuration = place / "longhaul.toml"
         self.configuration.write_text(self.configuration.read_text().replace(PLACE, str(place)))
         self.environment = {
             "LONGHAUL_NODE__DATA_DIR": str(self.data),
@@ -69,15 +67,8 @@ class Node(Server):
             "LONGHAUL_HUBS__CREATE": ",".join(hubs),
         }
 
-    def command(self) -> list[str]:
-        return [str(binary()), "server", "--config", str(self.configuration)]
-
     def wait_ready(self) -> None:
-        eventually(self._is_ready, within=60, what=lambda: f"the node is ready; its log:\n{self.log_tail()}")
-
-    def _is_ready(self) -> bool:
-        assert self.is_running(), f"the node ended while starting:\n{self.log_tail()}"
-        return responds(f"{self.url}/readyz")
+        self.wait_until(lambda: responds(f"{self.url}/readyz"), within=60)
 
 
 def responds(url: str) -> bool:
@@ -123,10 +114,8 @@ class Proxy:
             "nginx": [program, "-p", ".", "-c", "nginx.conf", "-g", "daemon off; user root; pid pid;"],
             "traefik": [program, "--configFile=traefik.yml"],
         }[kind]
-        # The kernel ends the proxy when this process ends for any reason.
-        tether = ["setpriv", "--pdeathsig", "TERM", "--"] if shutil.which("setpriv") else []
         with self._log.open("wb") as log:
-            self._process = subprocess.Popen([*tether, *command], cwd=directory, stdout=log, stderr=log)
+            self._process = subprocess.Popen(tethered(command, "TERM"), cwd=directory, stdout=log, stderr=log)
         eventually(self._is_up, what=lambda: f"{kind} reaches the nodes; its log:\n{self._log.read_text()}")
 
     def _is_up(self) -> bool:

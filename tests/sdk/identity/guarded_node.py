@@ -14,8 +14,7 @@ import jwt
 import requests
 from cryptography.hazmat.primitives.asymmetric import ec
 from jwt.algorithms import ECAlgorithm
-from support.server import Server, binary
-from support.waiting import eventually
+from support.server import ConfiguredServer, binary
 
 AUDIENCE = "longhaul-api"
 # The suite has a network of its own, in which no other test uses these ports.
@@ -34,15 +33,14 @@ class Signer:
         return jwt.encode(claims, self._key, algorithm="ES256")
 
 
-class GuardedNode(Server):
+class GuardedNode(ConfiguredServer):
     """A node with the task hubs `billing`, `orders` and `payroll`. The nodes in one directory have the same admin key."""
 
     def __init__(self, directory: Path, name: str = "node-1") -> None:
-        super().__init__(directory / name)
+        super().__init__(directory / name, directory / f"{name}.toml")
         self.name = name
         self.port, self.dashboard_port, self.peer_port, self.metrics_port = itertools.islice(PORTS, 4)
         self.url = f"http://127.0.0.1:{self.dashboard_port}"
-        self._configuration = directory / f"{name}.toml"
         self._admin_key = directory / "admin.key"
         if not self._admin_key.exists():
             self._admin_key.touch(0o600)
@@ -52,7 +50,7 @@ class GuardedNode(Server):
     def configure(self, more: str, nodes: list[GuardedNode] | None = None) -> None:
         """Writes the configuration. `more` continues the section `auth`, and may begin other sections."""
         peers = [f"{node.name}=127.0.0.1:{node.peer_port}" for node in nodes or [self]]
-        self._configuration.write_text(f"""
+        self.configuration.write_text(f"""
 node = {{ data_dir = "{self.data}" }}
 cluster = {{ name = "{self.name}", peers = {json.dumps(peers)}, partitions = 1, tls = "off" }}
 hubs = {{ create = ["billing", "orders", "payroll"] }}
@@ -66,12 +64,9 @@ admin_key_file = "{self._admin_key}"
 {more}
 """)
 
-    def command(self) -> list[str]:
-        return [str(binary()), "server", "--config", str(self._configuration)]
-
     def wait_ready(self) -> None:
         super().wait_ready()
-        eventually(lambda: requests.get(f"{self.url}/readyz", timeout=30).ok, what=f"the readiness of {self.name}")
+        self.wait_until(lambda: requests.get(f"{self.url}/readyz", timeout=30).ok)
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Runs a command of `longhaul` as administrator."""

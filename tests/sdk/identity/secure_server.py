@@ -18,7 +18,6 @@ import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 from jwt.algorithms import ECAlgorithm
 from support.server import Server, binary
-from support.waiting import eventually
 
 ISSUER = "https://issuer.example"
 AUDIENCE = "longhaul"
@@ -84,15 +83,7 @@ grants = [{{ role = "contributor", hubs = ["{HUBS}"], issuer = "test", subject =
         return self
 
     def wait_ready(self) -> None:
-        eventually(self._is_ready, what=lambda: f"the server is ready; its log:\n{self.log_tail()}")
-
-    def _is_ready(self) -> bool:
-        assert self.is_running(), f"the server ended while starting:\n{self.log_tail()}"
-        try:
-            self.get("/readyz")
-            return True
-        except OSError:
-            return False
+        self.wait_until(lambda: self.get("/readyz") is not None)
 
     def get(self, path: str) -> str:
         """Returns a page of the gRPC port."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import subprocess
 import sys
@@ -17,7 +16,7 @@ from typing import Any
 
 import pytest
 from support.pages import Block, blocks_of, sections_of
-from support.server import Server, binary
+from support.server import ConfiguredServer, binary
 from support.waiting import eventually
 
 from certificates import write_certificate
@@ -57,14 +56,14 @@ class Shell:
                                     stdin=subprocess.PIPE, stdout=file, stderr=file)
 
 
-class Node(Server):
+class Node(ConfiguredServer):
     """A node on an address of its own, with the default ports."""
 
     def __init__(self, number: int, shell: Shell) -> None:
         self.name, self.host = f"node-{number}", address(number)
-        super().__init__(Path(self.name).resolve(), port=8080)
+        super().__init__(Path(self.name).resolve(), Path(f"{self.name}.toml"), port=8080)
         self._shell = shell
-        self.configuration: dict[str, Any] = {
+        self.settings: dict[str, Any] = {
             # The clients here notice at once that a node stops.
             "node": {"data_dir": str(self.data), "shutdown_grace": "1s"},
             "cluster": {"name": self.name, "peers": [f"node-{each}={address(each)}:8081" for each in NODES]},
@@ -75,17 +74,13 @@ class Node(Server):
             "hubs": {"create": ["default", "orders"]},
         }
 
-    def command(self) -> list[str]:
-        return [str(binary()), "server", "--config", f"{self.name}.toml"]
-
     def spawn(self) -> None:
-        Path(f"{self.name}.toml").write_text(
-            "".join(f"{section} = {toml(keys)}\n" for section, keys in self.configuration.items()))
+        self.write_configuration(self.settings)
         super().spawn()
 
     def wait_ready(self) -> None:
         """Waits as docs/operate/cluster.md says."""
-        scheme = "https" if "tls" in self.configuration["listen"] else "http"
+        scheme = "https" if "tls" in self.settings["listen"] else "http"
         key = "--key-file admin.key" if Path("admin.key").exists() else ""
         wait = f"longhaul cluster wait --timeout 30s --endpoint {scheme}://{self.host}:8080 --ca ca.pem {key}"
         try:
@@ -135,12 +130,6 @@ class Program:
     def kill(self) -> None:
         self._process.kill()
         self._process.wait()
-
-
-def toml(value: Any) -> str:
-    if isinstance(value, dict):
-        return f"{{ {', '.join(f'{key} = {toml(each)}' for key, each in value.items())} }}"
-    return json.dumps(value)
 
 
 def steps() -> list[list[Block]]:
@@ -198,7 +187,7 @@ class Cluster:
                 continue
             for node in self.nodes:
                 for section, keys in tomllib.loads(block.body.replace("/etc/longhaul", str(Path.cwd()))).items():
-                    node.configuration[section] |= keys
+                    node.settings[section] |= keys
             self.restart(program)
         return printed
 
@@ -235,8 +224,8 @@ def test_a_running_cluster_is_secured_without_a_failed_call(cluster: Cluster):
     assert cluster.calls() == before
 
     for node in cluster.nodes:
-        node.configuration["auth"]["anonymous"] = "none"
-        del node.configuration["listen"]["tls"]["plaintext"]
+        node.settings["auth"]["anonymous"] = "none"
+        del node.settings["listen"]["tls"]["plaintext"]
     cluster.restart(new)
     cluster.follow(require, new)
     assert cluster.calls() == [(0, 0)] * len(NODES)

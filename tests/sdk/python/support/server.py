@@ -1,4 +1,4 @@
-"""A `longhaul dev` process on loopback, which can be started, killed, restarted with its data and port, and stopped."""
+"""Server processes on loopback, which can be started, killed, restarted with their data and ports, and stopped."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ import signal
 import socket
 import subprocess
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import grpc
 from durabletask.internal import orchestrator_service_pb2_grpc as stubs
@@ -83,8 +85,19 @@ def _claim_cluster_ports() -> socket.socket:
     return claim
 
 
+def tethered(command: list[Any], signal_name: str = "KILL") -> list[Any]:
+    """Returns the command in a form to which the kernel sends the signal when this process ends for any reason."""
+    return ["setpriv", "--pdeathsig", signal_name, "--", *command] if shutil.which("setpriv") else command
+
+
+def _toml(value: Any) -> str:
+    if isinstance(value, dict):
+        return f"{{ {', '.join(f'{key} = {_toml(each)}' for key, each in value.items())} }}"
+    return json.dumps(value)
+
+
 class Server:
-    """A server process and the directory of its data."""
+    """A `longhaul dev` process and the directory of its data."""
 
     def __init__(self, directory: Path, *, port: int | None = None, environment: dict[str, str] | None = None,
                  nodes: int = 1) -> None:
@@ -119,9 +132,7 @@ class Server:
         assert self._process is None, "the server is already running"
         if self.nodes > 1 and self._ports_claim is None:
             self._ports_claim = _claim_cluster_ports()
-        # The kernel kills the server when this process ends for any reason.
-        tether = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv") else []
-        command = [*tether, *self.command()]
+        command = tethered(self.command())
         self.log.parent.mkdir(parents=True, exist_ok=True)
         with self.log.open("ab") as log:
             self._process = subprocess.Popen(
@@ -151,6 +162,16 @@ class Server:
                     if time.monotonic() > deadline:
                         raise RuntimeError(f"the server does not answer: {error}\n{self.log_tail()}") from error
             time.sleep(0.02)
+
+    def wait_until(self, is_ready: Callable[[], object], within: float = READY_WITHIN_S, every: float = 0.02) -> None:
+        """Waits until `is_ready` returns something true, and not an OSError. Fails with the end of the log if the process
+        ends or takes too long."""
+        def has_started() -> object:
+            assert self.is_running(), f"the server ended while starting:\n{self.log_tail()}"
+            with suppress(OSError):
+                return is_ready()
+            return False
+        eventually(has_started, within=within, every=every, what=lambda: f"the server is ready; its log:\n{self.log_tail()}\n")
 
     def cli(self, line: str) -> subprocess.CompletedProcess[str]:
         """Runs a command line that begins with `longhaul` against this server."""
@@ -202,7 +223,24 @@ class Server:
             return "(no log)"
 
 
-class Node(Server):
+class ConfiguredServer(Server):
+    """A `longhaul server` process, which reads the file `configuration`."""
+
+    def __init__(self, directory: Path, configuration: Path | None = None, *, port: int | None = None) -> None:
+        super().__init__(directory, port=port)
+        self.configuration = configuration or directory / "node.toml"
+        self.program = binary()
+
+    def write_configuration(self, sections: dict[str, dict[str, Any]]) -> None:
+        self.configuration.parent.mkdir(parents=True, exist_ok=True)
+        lines = (f"{section} = {_toml(keys)}\n" for section, keys in sections.items())
+        self.configuration.write_text("".join(lines), encoding="utf-8")
+
+    def command(self) -> list[str]:
+        return [str(self.program), "server", "--config", str(self.configuration)]
+
+
+class Node(ConfiguredServer):
     """A node of a cluster, on loopback. `program` may be another version's."""
 
     def __init__(self, directory: Path, name: str, program: Path) -> None:
@@ -220,30 +258,14 @@ class Node(Server):
 
     def configure(self, nodes: list["Node"]) -> None:
         """Writes the configuration of this node, as one of `nodes`."""
-        peers = ", ".join(f'"{node.name}=127.0.0.1:{node.peer_port}"' for node in nodes)
-        self.log.parent.mkdir(parents=True, exist_ok=True)
-        self._configuration.write_text(f"""
-[node]
-data_dir = "{self.data}"
-[cluster]
-name = "{self.name}"
-peers = [{peers}]
-partitions = 4
-tls = "off"
-[listen]
-grpc = "127.0.0.1:{self.port}"
-dashboard = "127.0.0.1:{self.dashboard_port}"
-metrics = "off"
-""", encoding="utf-8")
+        peers = [f"{node.name}=127.0.0.1:{node.peer_port}" for node in nodes]
+        self.write_configuration({
+            "node": {"data_dir": str(self.data)},
+            "cluster": {"name": self.name, "peers": peers, "partitions": 4, "tls": "off"},
+            "listen": {"grpc": self.address, "dashboard": f"127.0.0.1:{self.dashboard_port}", "metrics": "off"},
+        })
 
     def advertise(self) -> None:
         """Lets this node join a cluster whose configuration does not list it."""
         address = f"127.0.0.1:{self.peer_port}"
         self.environment |= {"LONGHAUL_CLUSTER__ADVERTISE": address, "LONGHAUL_LISTEN__PEERS": address}
-
-    @property
-    def _configuration(self) -> Path:
-        return self.data.with_name("node.toml")
-
-    def command(self) -> list[str]:
-        return [str(self.program), "server", "--config", str(self._configuration)]
