@@ -9,6 +9,7 @@ export default defineConfig({
   root: new URL("..", import.meta.url).pathname,
   test: {
     include: [`test/${folder}/**/*.test.ts`],
+    setupFiles: ["test/support/screenshots.ts"],
     environment: "node",
     testTimeout: 120_000,
     hookTimeout: 120_000,

@@ -1,34 +1,16 @@
-/** Tests that every page can be read and used on a phone and on a small laptop: nothing is cut or off the screen. */
-import { mkdirSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+/** Tests that dialogs and menus can be read and used on a phone. pages.test.ts does so for the pages. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { begin } from "../fake/batches";
 import { openWorld, visit, type World } from "../support/browser";
 import { misfits } from "../support/layout";
-import { PAGES } from "../support/pages";
 
-const OUT = fileURLToPath(new URL("../out/", import.meta.url));
 let world: World;
 beforeAll(async () => {
-  mkdirSync(OUT, { recursive: true });
   world = await openWorld();
   begin(world.server.shop, "default", { action: "resume", instanceIds: ["tenant-aurora", "charge-48199"] });
 });
 afterAll(() => world?.close());
-
-for (const width of [390, 1280]) {
-  for (const { name, path, shows } of PAGES) {
-    test(`${name}, ${width} pixels`, async () => {
-      // The themes differ in colours only, see pages.test.ts.
-      const { page, close } = await visit(world.browser, world.server.url, path, { width, height: 800 });
-      await page.locator("main").getByText(shows).first().waitFor();
-      await page.screenshot({ path: `${OUT}${name}-${width}.png`, fullPage: true });
-      expect(await misfits(page)).toEqual([]);
-      await close();
-    });
-  }
-}
 
 const LIST = "/hubs/default/orchestrations";
 const button = (name: string) => (page: Page) => page.getByRole("button", { name, exact: true }).first().click();
@@ -55,7 +37,6 @@ for (const [name, path, open, shows] of OPENED) {
     await page.getByRole("heading", { level: 1 }).waitFor();
     await open(page);
     await page.locator("[role=dialog], .bulk").getByText(shows).first().waitFor();
-    await page.screenshot({ path: `${OUT}opened-${name}-390.png` });
     expect(await misfits(page)).toEqual([]);
     await close();
   });

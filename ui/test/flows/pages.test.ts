@@ -1,20 +1,17 @@
 /**
  * Tests that every page and dialog renders without errors and without findings of axe-core, in both themes.
- * Saves a screenshot of each page in test/out.
+ * Every page can also be read and used on a small laptop and on a phone: nothing is cut or off the screen.
  */
-import { mkdirSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { begin } from "../fake/batches";
 import { findings } from "../support/axe";
 import { openWorld, visit, type World } from "../support/browser";
+import { misfits, resize } from "../support/layout";
 import { PAGES } from "../support/pages";
 
-const OUT = fileURLToPath(new URL("../out/", import.meta.url));
 let world: World;
 beforeAll(async () => {
-  mkdirSync(OUT, { recursive: true });
   world = await openWorld();
   const { shop } = world.server;
   const instanceIds = ["tenant-aurora", "charge-48199"];
@@ -27,7 +24,6 @@ for (const { name, path, shows } of PAGES) {
   test(name, async () => {
     const { page, complaints, close } = await visit(world.browser, world.server.url, path);
     await page.locator("main").getByText(shows).first().waitFor();
-    await page.screenshot({ path: `${OUT}${name}-light.png` });
     expect(await findings(page)).toEqual([]);
 
     // The themes differ in colours only.
@@ -35,8 +31,13 @@ for (const { name, path, shows } of PAGES) {
     const light = await ink();
     await page.emulateMedia({ colorScheme: "dark" });
     await expect.poll(ink).not.toBe(light);
-    await page.screenshot({ path: `${OUT}${name}-dark.png` });
     expect(await findings(page, ["color-contrast", "link-in-text-block"])).toEqual([]);
+
+    for (const width of [1280, 390]) {
+      await resize(page, width);
+      await page.locator("main").getByText(shows).first().waitFor();
+      expect(await misfits(page), `${width} pixels`).toEqual([]);
+    }
     expect(complaints).toEqual([]);
     await close();
   });

@@ -1,18 +1,14 @@
 /**
- * Tests that every page of a real server renders without errors and without findings of axe-core. Saves a screenshot of
- * each page in test/out. flows/pages.test.ts has the dark theme.
+ * Tests that every page of a real server renders without errors and without findings of axe-core.
+ * flows/pages.test.ts has the dark theme.
  */
-import { mkdirSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { findings } from "../support/axe";
 import { visit } from "../support/browser";
 import { openReal, type RealWorld } from "../support/real";
 
-const OUT = fileURLToPath(new URL("../out/", import.meta.url));
 let world: RealWorld;
 beforeAll(async () => {
-  mkdirSync(OUT, { recursive: true });
   world = await openReal();
   const status = async () => (await world.ask<{ status?: string }>("orchestrations/charge-1")).status;
   await vi.waitFor(async () => expect(await status()).toBe("Failed"), { timeout: 60_000, interval: 200 });
@@ -43,7 +39,6 @@ for (const [name, path, shows] of PAGES) {
   test(name, async () => {
     const { page, complaints, close } = await visit(world.browser, world.server.url, path);
     await page.locator("main").getByText(shows).first().waitFor();
-    await page.screenshot({ path: `${OUT}real-${name}.png` });
     expect(await findings(page)).toEqual([]);
     expect(complaints).toEqual([]);
     await close();

@@ -1,12 +1,9 @@
 /** Tests the dashboard with a real server and a worker of the Python SDK. Needs LONGHAUL_BIN. */
-import { mkdirSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { launch, type Visit, visit } from "../support/browser";
 import { type Longhaul, startLonghaul, startWorker } from "../support/longhaul";
 
-const OUT = fileURLToPath(new URL("../out/", import.meta.url));
 const LIST = "/hubs/default/orchestrations";
 const BINARY = process.env.LONGHAUL_BIN;
 
@@ -17,7 +14,6 @@ let endWorker: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
   if (!BINARY) throw new Error("set LONGHAUL_BIN to the server binary under test");
-  mkdirSync(OUT, { recursive: true });
   [server, browser] = await Promise.all([startLonghaul(BINARY), launch()]);
   here = await visit(browser, server.url, "/");
 }, 300_000);
@@ -27,7 +23,6 @@ afterAll(async () => {
   await server?.close();
 });
 
-const picture = (name: string) => here.page.screenshot({ path: `${OUT}real-${name}.png` });
 const calm = () => expect(here.complaints).toEqual([]);
 
 test("an empty server shows the first steps", async () => {
@@ -36,7 +31,6 @@ test("an empty server shows the first steps", async () => {
     .or(here.page.getByText("TaskHub=default"))
     .first()
     .waitFor();
-  await picture("empty");
   calm();
 });
 
@@ -46,7 +40,6 @@ test("new orchestrations appear without a reload", { timeout: 600_000 }, async (
   endWorker = await startWorker(server.endpoint);
   await here.page.getByRole("link", { name: "order-1", exact: true }).waitFor();
   await here.page.getByRole("row", { name: /charge-1.*payments.internal refused the connection/ }).waitFor();
-  await picture("list");
   calm();
 });
 
@@ -59,7 +52,6 @@ test("an orchestration that waits for an event shows it, receives it, and comple
     .first()
     .waitFor();
   await page.getByRole("button", { name: /^fraud_check, finished/ }).waitFor();
-  await picture("waiting");
   await page.getByRole("button", { name: "Sub-orchestrations" }).click();
   await page.getByRole("link", { name: "order-1:fraud" }).waitFor();
   await page.getByRole("button", { name: "Raise event" }).click();
@@ -77,7 +69,6 @@ test("a failed orchestration shows its attempts and the chain of causes", async 
   await page.goto(`${LIST}/charge-1`);
   await page.getByRole("button", { name: /^charge_card, attempt 3, failed/ }).waitFor();
   await page.locator(".failure").getByText("could not charge 129.9").first().waitFor();
-  await picture("failed");
   calm();
 });
 
@@ -85,14 +76,12 @@ test("an orchestration whose activity has no worker shows the reason", async () 
   const { page } = here;
   await page.goto(`${LIST}/invoices-1`);
   await page.locator(".why.attention").getByText("render_invoice").first().waitFor();
-  await picture("stuck");
   await page.goto("/hubs/default/workers");
   await page
     .getByRole("row", { name: /render_invoice/ })
     .getByText("None.")
     .waitFor();
   await page.getByTitle("durabletask-python").first().waitFor();
-  await picture("workers");
   calm();
 });
 
@@ -107,12 +96,10 @@ test("the other pages show their data", async () => {
   await page.getByRole("link", { name: "default" }).first().waitFor();
   await page.goto("/cluster");
   await page.getByRole("region", { name: "Partitions by node" }).waitFor();
-  await picture("cluster");
   await page.goto("/connect");
   await page.getByRole("button", { name: "Python" }).click();
   await page.locator(".snippet").getByText("DurableTaskSchedulerWorker").first().waitFor();
   await page.goto("/");
   await page.getByText("Orchestrations per second").waitFor();
-  await picture("overview");
   calm();
 });

@@ -52,6 +52,9 @@ export interface Look {
   zone?: string;
 }
 
+/** The pages of `visit` that have not been closed. */
+export const openPages = new Set<Page>();
+
 export async function visit(
   browser: Browser,
   base: string,
@@ -66,6 +69,8 @@ export async function visit(
     reducedMotion: "reduce",
   });
   const page = await context.newPage();
+  openPages.add(page);
+  page.on("close", () => openPages.delete(page));
   page.setDefaultTimeout(PATIENCE_MS);
   const complaints: string[] = [];
   page.on("pageerror", (error) => complaints.push(`error: ${error.message}`));

@@ -1,6 +1,14 @@
 /** Finds what a user cannot read or reach because the window is too narrow. */
 import type { Page } from "playwright-core";
 
+/** Changes the width of the window, and waits until charts and axes, which observe their sizes, have been drawn again. */
+export async function resize(page: Page, width: number): Promise<void> {
+  await page.setViewportSize({ width, height: 800 });
+  await page.evaluate(async () => {
+    for (let frame = 0; frame < 3; frame++) await new Promise(requestAnimationFrame);
+  });
+}
+
 /** Returns a line for each control or text beyond the edge of the window, and for each cut text without a tooltip. */
 export function misfits(page: Page): Promise<string[]> {
   return page.evaluate(() => {
