@@ -8,6 +8,8 @@ replicaCount: 3
 # exists ignores it, and splits its partitions by itself as it grows.
 partitions: 0
 
+# The chart of a release names the image in the project's registry. The chart of a checkout names the image that
+# `cargo xtask image` writes, because no registry may have its version.
 image:
   repository: longhaul
   # Defaults to the version of the chart.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Lints Python, shell, TypeScript, JavaScript, Go and benches/, checks the types of Python outside tests, and checks the licences and
-# sources of the crates. Files in older-files.txt are left out.
+# Lints Python, shell, TypeScript, JavaScript, Go, GitHub's workflows and benches/, checks the types of Python outside tests, and checks
+# the licences and sources of the crates. Files in older-files.txt are left out.
 # The last line printed is "N passed, M failed", with ", K skipped" if a tool is unavailable.
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
@@ -57,6 +57,12 @@ if shellcheck="$(tests/conda-program.sh shellcheck 0.11.0)"; then
     check shellcheck on_files "$(new_files '*.sh' '.ci/run')" "$shellcheck" --external-sources
 else
     skip shellcheck
+fi
+
+if actionlint="$(tests/conda-program.sh actionlint 1.7.12)"; then
+    check actionlint "$actionlint" -shellcheck "$shellcheck" .github/workflows/*.yml
+else
+    skip actionlint
 fi
 
 if type node npm >/dev/null; then

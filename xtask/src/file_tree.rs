@@ -12,9 +12,16 @@ use tar::{EntryType, Header};
 /// The user and group that own a file unless another owner is given.
 const ROOT: u32 = 0;
 const DIRECTORY_MODE: u32 = 0o755;
-/// Of 12 levels of compression. Higher ones take several times as long for 1 % less.
-const LEVEL: i32 = 9;
 const LINK_MODE: u32 = 0o777;
+
+/// The effort of [`gzip`], as one of the 12 levels of libdeflate.
+#[derive(Clone, Copy)]
+pub(crate) enum Compression {
+    /// For tests, which pack large binaries.
+    Fast = 1,
+    /// Higher levels take several times as long for 1 % less.
+    Small = 9,
+}
 
 /// Files, directories and symbolic links by path. Paths are relative, without `./`.
 #[derive(Default)]
@@ -116,8 +123,8 @@ impl FileTree {
 }
 
 /// Compresses with gzip. The header has neither a name nor a time.
-pub(crate) fn gzip(content: &[u8]) -> Result<Vec<u8>> {
-    let level = CompressionLvl::new(LEVEL).expect("a level of libdeflate");
+pub(crate) fn gzip(content: &[u8], compression: Compression) -> Result<Vec<u8>> {
+    let level = CompressionLvl::new(compression as i32).expect("a level of libdeflate");
     let mut compressor = Compressor::new(level);
     let mut packed = vec![0; compressor.gzip_compress_bound(content.len())];
     let length = compressor.gzip_compress(content, &mut packed);

@@ -6,11 +6,13 @@
 //!    ├─► dev              optimised build, then `longhaul dev`
 //!    ├─► test, soak       the phases of `test_run/phases.rs`
 //!    └─► dist, image      the packages of a release
+//!           └─► release   publishes them, and installs what it has published
 //! ```
 
 mod build_env;
 mod cache;
 mod chaos;
+mod checks;
 mod components;
 mod dashboard;
 mod dev;
@@ -22,17 +24,29 @@ mod fuzz;
 mod generate;
 mod image;
 mod licenses;
+mod release;
 mod release_binary;
+mod released_builds;
 mod setup;
+mod steps;
 mod test_run;
 mod tidy;
 mod toolchain;
+#[cfg(test)]
+mod workflows_test;
 
-use std::{env, io, path::PathBuf, process::ExitCode};
+use std::{
+    env, io,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::test_run::Selection;
+use crate::{
+    steps::{Runner, Step},
+    test_run::Selection,
+};
 
 const USAGE: &str = "\
 usage: cargo xtask <command>
@@ -40,9 +54,13 @@ usage: cargo xtask <command>
   setup               install the build's requirements, or list them
   dev [-- ARGS]       build the optimised binary and run `longhaul dev ARGS`
   test                the quick tests: lints, Rust tests, the README's program, a failover of real nodes
-  test --all          also all SDKs, browsers, packages, proxies and Kubernetes; --rest runs only these
-  test PHASE...       only these phases; --list names them
+  test --rest         the SDKs, and the suites whose inputs differ from the last complete run; .ci/run runs both
+  test --all          the complete run: also browsers, packages, proxies and Kubernetes, with the optimised server
+  test PHASE...       only these phases; --list names them; --optimised before them tests the optimised server
   soak [PHASE...]     the long runs, for hours: thousands of seeds, all faults, fuzzing, benchmarks
+  check msrv          compile with the oldest supported Rust, which rustup installs
+  check dockerfile    build the image with Docker, and run the README's program with it
+  released-builds     build the earlier releases unless they are cached, and print the paths of their archives
   generate            rewrite the generated pages and files
   tidy                only the checks on structure, style and links
   chaos FAULT... | all | short [--rounds N] [--minutes N] [--nodes N] [--sdk NAME] [--bin PATH] [--debug]
@@ -50,10 +68,13 @@ usage: cargo xtask <command>
   fuzz [TARGET] [--seconds N] [--keep]
                       search for inputs that break a promise (default: all targets, 60 s each);
                       --keep adds inputs that reach new code to the corpus
-  dist [--binary PATH] [--arch amd64|arm64] [--out DIR] [--no-nuget]
+  dist [--binary PATH] [--arch amd64|arm64] [--out DIR] [--no-nuget] [--fast]
                       write the packages of a release: tarball, .deb, NuGet, list of components, checksums
-  image [--binary PATH] [--arch amd64|arm64] [--name NAME:TAG] OUT.tar
-                      write a container image with the optimised binary, or with the one at PATH
+  image [--binary PATH] [--arch amd64|arm64] [--name NAME:TAG] [--fast] OUT.tar
+                      write a container image with the optimised binary, or with the one at PATH;
+                      with --fast, both commands compress less
+  release check TAG | pack DIR | publish DIR | verify amd64|arm64|libraries
+                      the steps of a release, see docs/internals/releasing.md
 ";
 
 fn main() -> ExitCode {
@@ -69,26 +90,71 @@ fn main() -> ExitCode {
 fn run() -> Result<ExitCode> {
     let args: Vec<String> = env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let root = root()?;
-    match args.as_slice() {
-        [] | ["help"] | [.., "-h" | "--help"] if args.first() != Some(&"dev") => print!("{USAGE}"),
-        ["setup"] => setup::prepare()?,
-        ["dev", rest @ ..] => dev::run(&root, rest.strip_prefix(&["--"]).unwrap_or(rest))?,
-        ["dist", rest @ ..] => dist::run(&root, &dist::Options::parse(rest)?)?,
-        ["image", rest @ ..] => image::run(&root, &image::Options::parse(rest)?)?,
-        ["test" | "soak", "--list"] => test_run::list(),
-        ["test", rest @ ..] => return test_run::run(&root, &Selection::of_test(rest)?),
-        ["soak", rest @ ..] => return test_run::run(&root, &Selection::of_soak(rest)?),
-        ["generate"] => generate::run(&root)?,
-        ["chaos", rest @ ..] => chaos::run(&root, &chaos::Options::parse(rest)?)?,
-        ["fuzz", rest @ ..] => fuzz::run(&root, &fuzz::Options::parse(rest)?)?,
-        ["tidy"] => {
-            let rules = tidy::check(&root, &mut io::stdout())?;
-            ensure!(!rules.contains(&false), "a rule is broken");
-        }
-        _ => bail!("unknown arguments: {}\n\n{USAGE}", args.join(" ")),
+    Task::parse(&args)?.run(&root()?)
+}
+
+/// A command with its arguments.
+enum Task<'a> {
+    Help,
+    Setup,
+    Dev(&'a [&'a str]),
+    Dist(dist::Options<'a>),
+    Image(image::Options<'a>),
+    Release(release::Task<'a>),
+    ReleasedBuilds,
+    ListPhases,
+    Test(Selection),
+    Check(Vec<Step>),
+    Generate,
+    Chaos(chaos::Options),
+    Fuzz(fuzz::Options),
+    Tidy,
+}
+
+impl<'a> Task<'a> {
+    fn parse(args: &'a [&'a str]) -> Result<Self> {
+        Ok(match args {
+            ["dev", rest @ ..] => Self::Dev(rest.strip_prefix(&["--"]).unwrap_or(rest)),
+            [] | ["help"] | [.., "-h" | "--help"] => Self::Help,
+            ["setup"] => Self::Setup,
+            ["dist", rest @ ..] => Self::Dist(dist::Options::parse(rest)?),
+            ["image", rest @ ..] => Self::Image(image::Options::parse(rest)?),
+            ["release", rest @ ..] => Self::Release(release::Task::parse(rest)?),
+            ["released-builds"] => Self::ReleasedBuilds,
+            ["test" | "soak", "--list"] => Self::ListPhases,
+            ["test", rest @ ..] => Self::Test(Selection::of_test(rest)?),
+            ["soak", rest @ ..] => Self::Test(Selection::of_soak(rest)?),
+            ["check", name] => Self::Check(checks::named(name)?),
+            ["generate"] => Self::Generate,
+            ["chaos", rest @ ..] => Self::Chaos(chaos::Options::parse(rest)?),
+            ["fuzz", rest @ ..] => Self::Fuzz(fuzz::Options::parse(rest)?),
+            ["tidy"] => Self::Tidy,
+            _ => bail!("unknown arguments: {}\n\n{USAGE}", args.join(" ")),
+        })
     }
-    Ok(ExitCode::SUCCESS)
+
+    fn run(&self, root: &Path) -> Result<ExitCode> {
+        match self {
+            Self::Help => print!("{USAGE}"),
+            Self::Setup => setup::prepare()?,
+            Self::Dev(args) => dev::run(root, args)?,
+            Self::Dist(options) => dist::run(root, options)?,
+            Self::Image(options) => image::run(root, options)?,
+            Self::Release(task) => task.run(&Runner::new(root))?,
+            Self::ReleasedBuilds => released_builds::run(root)?,
+            Self::ListPhases => test_run::list(),
+            Self::Test(selection) => return test_run::run(root, selection),
+            Self::Check(steps) => Runner::new(root).run(steps)?,
+            Self::Generate => generate::run(root)?,
+            Self::Chaos(options) => chaos::run(root, options)?,
+            Self::Fuzz(options) => fuzz::run(root, options)?,
+            Self::Tidy => {
+                let rules = tidy::check(root, &mut io::stdout())?;
+                ensure!(!rules.contains(&false), "a rule is broken");
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
 }
 
 /// Returns the workspace root: the directory above this package. Scripts of the tests start this program without cargo,

@@ -47,8 +47,14 @@ pub(super) fn pack(contents: &Contents) -> Result<Vec<u8>> {
     }
     let members = [
         ("debian-binary", b"2.0\n".to_vec()),
-        ("control.tar.gz", file_tree::gzip(&control.to_tar("")?)?),
-        ("data.tar.gz", file_tree::gzip(&files.to_tar("")?)?),
+        (
+            "control.tar.gz",
+            file_tree::gzip(&control.to_tar("")?, contents.compression)?,
+        ),
+        (
+            "data.tar.gz",
+            file_tree::gzip(&files.to_tar("")?, contents.compression)?,
+        ),
     ];
     Ok(ar(&members))
 }
@@ -63,7 +69,11 @@ fn files(contents: &Contents) -> Result<FileTree> {
     let pages = &contents.pages;
     for (page, text) in &pages.manual {
         let path = format!("usr/share/man/man1/{page}.gz");
-        files.file(&path, READABLE, file_tree::gzip(text)?);
+        files.file(
+            &path,
+            READABLE,
+            file_tree::gzip(text, contents.compression)?,
+        );
     }
     for (path, text) in [
         (

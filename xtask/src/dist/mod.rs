@@ -28,12 +28,13 @@ use self::pages::Pages;
 use crate::{
     components,
     elf::Arch,
+    file_tree::Compression,
     licenses,
     release_binary::{self, ReleaseBinary},
 };
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const CHECKSUMS: &str = "SHA256SUMS";
+pub(crate) const CHECKSUMS: &str = "SHA256SUMS";
 
 /// Modes of the files in packages.
 const EXECUTABLE: u32 = 0o755;
@@ -45,16 +46,18 @@ pub(crate) struct Options<'a> {
     arch: Option<Arch>,
     output: Option<PathBuf>,
     nuget: bool,
+    compression: Compression,
 }
 
 impl<'a> Options<'a> {
-    /// Parses `[--binary PATH] [--arch ARCH] [--out DIR] [--no-nuget]`.
+    /// Parses `[--binary PATH] [--arch ARCH] [--out DIR] [--no-nuget] [--fast]`.
     pub(crate) fn parse(mut args: &[&'a str]) -> Result<Self> {
         let mut options = Self {
             binary: None,
             arch: None,
             output: None,
             nuget: true,
+            compression: Compression::Small,
         };
         while !args.is_empty() {
             args = match *args {
@@ -74,12 +77,37 @@ impl<'a> Options<'a> {
                     options.nuget = false;
                     rest
                 }
+                ["--fast", ref rest @ ..] => {
+                    options.compression = Compression::Fast;
+                    rest
+                }
                 _ => bail!(
-                    "usage: cargo xtask dist [--binary PATH] [--arch amd64|arm64] [--out DIR] [--no-nuget]"
+                    "usage: cargo xtask dist [--binary PATH] [--arch amd64|arm64] [--out DIR] [--no-nuget] [--fast]"
                 ),
             };
         }
         Ok(options)
+    }
+}
+
+/// The names of the files for one architecture.
+pub(crate) struct Names {
+    /// The directory in the tarball.
+    pub(crate) stem: String,
+    pub(crate) tarball: String,
+    pub(crate) deb: String,
+    pub(crate) sbom: String,
+}
+
+impl Names {
+    pub(crate) fn of(arch: Arch) -> Self {
+        let stem = format!("longhaul-{VERSION}-linux-{}", arch.name());
+        Self {
+            tarball: format!("{stem}.tar.gz"),
+            deb: format!("longhaul_{}_{}.deb", deb::version(), arch.name()),
+            sbom: format!("{stem}.cdx.json"),
+            stem,
+        }
     }
 }
 
@@ -90,6 +118,7 @@ struct Contents<'a> {
     pages: Pages,
     /// Licences of Longhaul and of the components in the binary.
     licenses: String,
+    compression: Compression,
 }
 
 impl Contents<'_> {
@@ -109,15 +138,13 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
         pages: Pages::print(&binary)?,
         binary,
         licenses: licenses::text(root, &components)?,
+        compression: options.compression,
     };
-    let name = format!("longhaul-{VERSION}-linux-{}", arch.name());
+    let names = Names::of(arch);
     let files = [
-        (format!("{name}.tar.gz"), tarball::pack(&contents, &name)?),
-        (
-            format!("longhaul_{}_{}.deb", deb::version(), arch.name()),
-            deb::pack(&contents)?,
-        ),
-        (format!("{name}.cdx.json"), sbom::write(&components)?),
+        (names.tarball, tarball::pack(&contents, &names.stem)?),
+        (names.deb, deb::pack(&contents)?),
+        (names.sbom, sbom::write(&components)?),
     ];
 
     let output = options.output.clone();
@@ -135,7 +162,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 /// Writes the checksums of all files in the directory, which may have packages for several architectures.
-fn write_checksums(dir: &Path) -> Result<()> {
+pub(crate) fn write_checksums(dir: &Path) -> Result<()> {
     let mut lines = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();

@@ -39,5 +39,5 @@ pub(super) fn pack(contents: &Contents, name: &str) -> Result<Vec<u8>> {
         files.file(path, READABLE, contents.source(source)?);
     }
     files.file("LICENSE", READABLE, contents.licenses.as_str());
-    file_tree::gzip(&files.to_tar(&format!("{name}/"))?)
+    file_tree::gzip(&files.to_tar(&format!("{name}/"))?, contents.compression)
 }

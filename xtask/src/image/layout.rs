@@ -3,18 +3,27 @@
 //! The archive is an OCI layout (`oci-layout`, `index.json`, `blobs/`), with the `manifest.json` that `docker load`
 //! reads beside it.
 
-use anyhow::{Result, ensure};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::root::{DATA, USER};
 use crate::{
     elf::Arch,
-    file_tree::{self, FileTree},
+    file_tree::{self, Compression, FileTree},
 };
 
 /// The time of creation. It is the same for all images, because it is part of the digest.
 const CREATED: &str = "1970-01-01T00:00:00Z";
+
+const INDEX_TYPE: &str = "application/vnd.oci.image.index.v1+json";
 
 const READABLE: u32 = 0o644;
 const NANOSECONDS: u64 = 1_000_000_000;
@@ -43,13 +52,18 @@ pub(super) fn checked_name(name: &str) -> Result<String> {
 }
 
 /// Packs the files as the only layer of an image with this name.
-pub(super) fn pack(files: &FileTree, arch: Arch, name: &str) -> Result<Image> {
+pub(super) fn pack(
+    files: &FileTree,
+    arch: Arch,
+    name: &str,
+    compression: Compression,
+) -> Result<Image> {
     let mut blobs = Blobs::default();
     let layer = files.to_tar("")?;
     let unpacked_digest = digest(&layer);
     let layer = blobs.add(
         "application/vnd.oci.image.layer.v1.tar+gzip",
-        file_tree::gzip(&layer)?,
+        file_tree::gzip(&layer, compression)?,
     );
     let config = blobs.add_json(
         "application/vnd.oci.image.config.v1+json",
@@ -71,29 +85,50 @@ pub(super) fn pack(files: &FileTree, arch: Arch, name: &str) -> Result<Image> {
         "org.opencontainers.image.ref.name": tag,
     });
 
-    let mut archive = blobs.files;
-    let mut add = |path: &str, content: Value| archive.file(path, READABLE, content.to_string());
-    add("oci-layout", json!({ "imageLayoutVersion": "1.0.0" }));
-    add(
-        "index.json",
-        json!({
-            "schemaVersion": 2,
-            "mediaType": "application/vnd.oci.image.index.v1+json",
-            "manifests": [manifest],
-        }),
-    );
-    add(
-        "manifest.json",
-        json!([{
-            "Config": blob_path(&text(&config["digest"])),
-            "RepoTags": [name],
-            "Layers": [blob_path(&text(&layer["digest"]))],
-        }]),
-    );
+    let mut archive = blobs.into_layout(manifest);
+    let for_docker = json!([{
+        "Config": blob_path(&text(&config["digest"])),
+        "RepoTags": [name],
+        "Layers": [blob_path(&text(&layer["digest"]))],
+    }]);
+    archive.file("manifest.json", READABLE, for_docker.to_string());
     Ok(Image {
         archive: archive.to_tar("")?,
         digest,
     })
+}
+
+/// Joins the archives that [`pack`] wrote for several architectures. A registry serves the result under one name, and each
+/// engine pulls the image for its machine.
+pub(crate) fn join(images: &[(Arch, PathBuf)]) -> Result<Vec<u8>> {
+    let mut blobs = Blobs::default();
+    let mut manifests = Vec::new();
+    for (arch, path) in images {
+        let manifest = blobs.add_image(*arch, path);
+        manifests.push(manifest.with_context(|| format!("cannot use {}", path.display()))?);
+    }
+    let mut list = index(&manifests);
+    list["annotations"] = labels();
+    let list = blobs.add_json(INDEX_TYPE, &list);
+    blobs.into_layout(list).to_tar("")
+}
+
+fn index(manifests: &[Value]) -> Value {
+    json!({ "schemaVersion": 2, "mediaType": INDEX_TYPE, "manifests": manifests })
+}
+
+/// Returns the files of a tar archive by path.
+fn unpack(archive: impl Read) -> Result<BTreeMap<String, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    for entry in tar::Archive::new(archive).entries()? {
+        let mut entry = entry?;
+        if entry.header().entry_type().is_file() {
+            let mut content = Vec::new();
+            entry.read_to_end(&mut content)?;
+            files.insert(entry.path()?.display().to_string(), content);
+        }
+    }
+    Ok(files)
 }
 
 /// Returns how the image is started.
@@ -130,6 +165,8 @@ fn labels() -> Value {
         "org.opencontainers.image.title": "Longhaul",
         "org.opencontainers.image.description": "Durable orchestrations for the Durable Task SDKs",
         "org.opencontainers.image.version": env!("CARGO_PKG_VERSION"),
+        // GitHub's registry shows the image with this repository, and lets its workflows write it.
+        "org.opencontainers.image.source": env!("CARGO_PKG_REPOSITORY"),
         "org.opencontainers.image.licenses": "Apache-2.0",
     })
 }
@@ -162,6 +199,38 @@ impl Blobs {
     fn add_json(&mut self, media_type: &str, content: &Value) -> Value {
         self.add(media_type, content.to_string().into_bytes())
     }
+
+    /// Adds the blobs of the image in an archive, and returns the descriptor of its manifest.
+    fn add_image(&mut self, arch: Arch, archive: &Path) -> Result<Value> {
+        let files = unpack(File::open(archive)?)?;
+        let index = files.get("index.json").context("it is not an image")?;
+        let listed = &serde_json::from_slice::<Value>(index)?["manifests"][0];
+        ensure!(
+            listed["platform"]["architecture"] == arch.name(),
+            "it is not an image for {}",
+            arch.name()
+        );
+        for (path, content) in files {
+            if path.starts_with("blobs/") {
+                self.files.file(&path, READABLE, content);
+            }
+        }
+        // Its annotations have the name of the single image.
+        let kept = ["mediaType", "digest", "size", "platform"];
+        Ok(kept
+            .map(|key| (key, listed[key].clone()))
+            .into_iter()
+            .collect())
+    }
+
+    /// Returns an OCI layout with these blobs, which lists one of them.
+    fn into_layout(self, listed: Value) -> FileTree {
+        let mut files = self.files;
+        let version = json!({ "imageLayoutVersion": "1.0.0" });
+        files.file("oci-layout", READABLE, version.to_string());
+        files.file("index.json", READABLE, index(&[listed]).to_string());
+        files
+    }
 }
 
 fn digest(content: &[u8]) -> String {
@@ -185,12 +254,44 @@ mod tests {
         let pack = |content: &str| {
             let mut files = FileTree::default();
             files.file("usr/bin/longhaul", 0o755, content);
-            pack(&files, Arch::Arm64, "longhaul:1").expect("packed")
+            pack(&files, Arch::Arm64, "longhaul:1", Compression::Small).expect("packed")
         };
         let (first, again, other) = (pack("a"), pack("a"), pack("b"));
         assert_eq!(first.archive, again.archive);
         assert_eq!(first.digest, again.digest);
         assert_ne!(first.digest, other.digest);
+    }
+
+    #[test]
+    fn joined_image_lists_a_complete_image_for_each_architecture() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let images = [Arch::Amd64, Arch::Arm64].map(|arch| {
+            let path = dir.path().join(arch.name());
+            std::fs::write(&path, crate::image::example(arch)).expect("written");
+            (arch, path)
+        });
+        let files = unpack(join(&images).expect("joined").as_slice()).expect("an archive");
+        let parse = |content: &[u8]| serde_json::from_slice::<Value>(content).expect("JSON");
+        let blob = |descriptor: &Value| {
+            let content = &files[&blob_path(&text(&descriptor["digest"]))];
+            assert_eq!(descriptor["digest"], digest(content));
+            assert_eq!(descriptor["size"], content.len());
+            content.as_slice()
+        };
+        let list = parse(blob(&parse(&files["index.json"])["manifests"][0]));
+        for (position, (arch, _)) in images.iter().enumerate() {
+            let listed = &list["manifests"][position];
+            assert_eq!(listed["platform"]["architecture"], arch.name());
+            let manifest = parse(blob(listed));
+            assert_eq!(
+                parse(blob(&manifest["config"]))["architecture"],
+                arch.name()
+            );
+            blob(&manifest["layers"][0]);
+        }
+
+        let mistaken = join(&[(Arch::Arm64, images[0].1.clone())]).expect_err("for amd64");
+        assert!(format!("{mistaken:#}").contains("not an image for arm64"));
     }
 
     #[test]

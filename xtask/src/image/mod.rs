@@ -14,7 +14,8 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use crate::{components, elf::Arch, licenses, release_binary};
+pub(crate) use self::layout::join;
+use crate::{components, elf::Arch, file_tree::Compression, licenses, release_binary};
 
 const MEGABYTE: f64 = 1e6;
 
@@ -23,13 +24,15 @@ pub(crate) struct Options<'a> {
     binary: Option<&'a Path>,
     arch: Option<Arch>,
     name: String,
+    compression: Compression,
     output: PathBuf,
 }
 
 impl<'a> Options<'a> {
-    /// Parses `[--binary PATH] [--arch ARCH] [--name NAME:TAG] OUT.tar`.
+    /// Parses `[--binary PATH] [--arch ARCH] [--name NAME:TAG] [--fast] OUT.tar`.
     pub(crate) fn parse(mut args: &[&'a str]) -> Result<Self> {
         let (mut binary, mut arch, mut name) = (None, None, None);
+        let mut compression = Compression::Small;
         loop {
             args = match *args {
                 ["--binary", path, ref rest @ ..] => {
@@ -44,17 +47,22 @@ impl<'a> Options<'a> {
                     name = Some(layout::checked_name(given)?);
                     rest
                 }
+                ["--fast", ref rest @ ..] => {
+                    compression = Compression::Fast;
+                    rest
+                }
                 [output] if !output.starts_with('-') => {
                     return Ok(Self {
                         binary,
                         arch,
                         name: name
                             .unwrap_or_else(|| format!("longhaul:{}", env!("CARGO_PKG_VERSION"))),
+                        compression,
                         output: output.into(),
                     });
                 }
                 _ => bail!(
-                    "usage: cargo xtask image [--binary PATH] [--arch amd64|arm64] [--name NAME:TAG] OUT.tar"
+                    "usage: cargo xtask image [--binary PATH] [--arch amd64|arm64] [--name NAME:TAG] [--fast] OUT.tar"
                 ),
             };
         }
@@ -66,8 +74,11 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
     let binary = release_binary::obtain(root, options.binary, options.arch)?;
     let components = components::list(root, binary.arch)?;
     let files = root::files(&binary, &licenses::text(root, &components)?)?;
-    let image = layout::pack(&files, binary.arch, &options.name)?;
+    let image = layout::pack(&files, binary.arch, &options.name, options.compression)?;
     let output = &options.output;
+    if let Some(dir) = output.parent() {
+        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    }
     fs::write(output, &image.archive)
         .with_context(|| format!("cannot write {}", output.display()))?;
     println!(
@@ -79,4 +90,12 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
         image.digest
     );
     Ok(())
+}
+
+/// Returns the archive of an image without files, for tests.
+#[cfg(test)]
+pub(crate) fn example(arch: Arch) -> Vec<u8> {
+    let files = crate::file_tree::FileTree::default();
+    let image = layout::pack(&files, arch, "longhaul:1", Compression::Fast);
+    image.expect("packed").archive
 }

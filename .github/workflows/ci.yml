@@ -1,0 +1,34 @@
+# The test run for each push and pull request. See docs/internals/releasing.md.
+name: CI
+
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+
+permissions: {}
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # for the changes since the last complete run, and for earlier releases
+      - run: .github/runner.sh prepare
+      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: |
+            ~/.cache/longhaul
+            ~/.cargo/registry
+          key: tests-${{ hashFiles('.github/runner.sh') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
+          restore-keys: tests-${{ hashFiles('.github/runner.sh') }}-
+      - run: .github/runner.sh as-root .ci/run
