@@ -191,7 +191,7 @@ def _unescape(escape: re.Match[bytes]) -> bytes:
 # --- .NET ---
 
 def dotnet(newest: bool) -> Package:
-    version = _newest_dotnet() if newest else _dotnet_version()
+    version = _restore_dotnet("*") if newest else _dotnet_version()
     return Package(version, contract.from_descriptors(dotnet_descriptors(_dotnet_assembly(version))))
 
 
@@ -201,13 +201,13 @@ def _dotnet_version() -> str:
     return re.search(r'"Microsoft\.DurableTask\.Client\.Grpc" Version="(.+?)"', project)[1]
 
 
-def _newest_dotnet() -> str:
-    """Installs the newest version into NuGet's global packages folder. Returns the version."""
+def _restore_dotnet(wanted: str) -> str:
+    """Installs a version into NuGet's global packages folder; `*` is the newest. Returns the version."""
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch, "newest.csproj").write_text(f"""
             <Project Sdk="Microsoft.NET.Sdk">
               <PropertyGroup><TargetFramework>net10.0</TargetFramework></PropertyGroup>
-              <ItemGroup><PackageReference Include="{DOTNET_PACKAGE}" Version="*" /></ItemGroup>
+              <ItemGroup><PackageReference Include="{DOTNET_PACKAGE}" Version="{wanted}" /></ItemGroup>
             </Project>""")
         command = _run(str(SDK_TESTS / "dotnet" / "dotnet.sh")).strip()
         _run(command, "restore", directory=Path(scratch))
@@ -216,18 +216,19 @@ def _newest_dotnet() -> str:
 
 
 def _dotnet_assembly(version: str) -> bytes:
-    """Returns the package's assembly, from the global packages folder or a folder in $RestoreSources."""
+    """Returns the package's assembly, from the global packages folder, a folder in $RestoreSources, or else the registry."""
     packages = Path(os.environ.get("NUGET_PACKAGES") or Path.home() / ".nuget" / "packages")
-    restored = packages / DOTNET_PACKAGE.lower() / version
-    if restored.is_dir():
-        return (restored / DOTNET_ASSEMBLY).read_bytes()
+    restored = packages / DOTNET_PACKAGE.lower() / version / DOTNET_ASSEMBLY
+    if restored.is_file():
+        return restored.read_bytes()
     name = f"{DOTNET_PACKAGE}.{version}.nupkg".lower()
     for source in filter(os.path.isdir, os.environ.get("RestoreSources", "").split(";")):
         for file in Path(source).iterdir():
             if file.name.lower() == name:
                 with zipfile.ZipFile(file) as package:
                     return package.read(DOTNET_ASSEMBLY)
-    raise Unavailable(f"{DOTNET_PACKAGE} {version} is neither in {packages} nor in a folder that $RestoreSources names")
+    _restore_dotnet(f"[{version}]")
+    return restored.read_bytes()
 
 
 # Compiled C# fills an array of strings like this: dup, the index, ldstr with the string's offset, stelem.ref.
