@@ -19,7 +19,7 @@ use longhaul_bucket::Bucket;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_config::Config;
 use longhaul_recovery::{Cut, Repaired};
-use longhaul_types::{PartitionId, PartitionMap, limits};
+use longhaul_types::{NodeId, PartitionId, PartitionMap, limits};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::survivor::Survivor;
@@ -214,6 +214,11 @@ fn newest_catalog(survivors: &[Survivor]) -> anyhow::Result<&Catalog> {
     Ok(newest)
 }
 
+/// Returns whether the replica on `node` was being created or removed. A partition has no `voters` until it is placed.
+fn may_be_incomplete(node: NodeId, voters: &[NodeId]) -> bool {
+    !voters.is_empty() && !voters.contains(&node)
+}
+
 /// Copies the most advanced replica of each partition, and applies their logs as far as they fit together.
 fn combine(
     cut: &mut Cut,
@@ -231,7 +236,7 @@ fn combine(
         };
         best.copy(id, cut)?;
         let plan = catalog.plans.get(usize::from(id.0));
-        if plan.is_some_and(|it| !it.voters.is_empty() && !it.voters.contains(&best.node)) {
+        if plan.is_some_and(|it| may_be_incomplete(best.node, &it.voters)) {
             losses.incomplete.push(id);
         }
     }
@@ -248,4 +253,80 @@ fn combine(
     let times = cut.states().map(|(state, _)| Millis::from(state.clock));
     losses.newest = times.max().unwrap_or_default();
     Ok((losses, cut.map().context("there is no partition")?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Calls [`sources`] for the directory `own`, after it has given the directories `with_data` the data of a node.
+    fn sources_of(with_data: &[&str], others: &[&str]) -> Result<(Vec<PathBuf>, bool), String> {
+        let root = tempfile::tempdir().unwrap();
+        let root = root.path();
+        for dir in with_data {
+            std::fs::create_dir_all(root.join(dir).join("wal")).unwrap();
+        }
+        let others = Vec::from_iter(others.iter().map(|dir| root.join(dir)));
+        let (dirs, is_own) = sources(&root.join("own"), &others).map_err(|it| it.to_string())?;
+        let dirs = dirs
+            .iter()
+            .map(|dir| dir.strip_prefix(root).unwrap().to_owned());
+        Ok((dirs.collect(), is_own))
+    }
+
+    #[test]
+    fn each_directory_with_data_is_read_once_and_the_own_one_first() {
+        let before = "own/before-recovery";
+        for (with_data, others, expected, is_own) in [
+            (vec!["own"], vec![], vec!["own"], true),
+            (vec!["own", "a"], vec!["a", "own"], vec!["own", "a"], true),
+            (
+                vec!["a", "b"],
+                vec!["b", "a", "a/../b"],
+                vec!["b", "a"],
+                false,
+            ),
+            // A recovery was interrupted after it had moved the data aside.
+            (vec![before, "a"], vec!["a"], vec![before, "a"], false),
+        ] {
+            let expected = Vec::from_iter(expected.into_iter().map(PathBuf::from));
+            assert_eq!(sources_of(&with_data, &others), Ok((expected, is_own)));
+        }
+    }
+
+    #[test]
+    fn a_recovery_needs_data_and_overwrites_none() {
+        for (with_data, others, expected) in [
+            (
+                vec![],
+                vec![],
+                "own has no data of a node; name the directory",
+            ),
+            (vec!["own"], vec!["empty"], "empty has no data of a node"),
+            (
+                vec!["own", "own/before-recovery"],
+                vec![],
+                "before-recovery is left from an earlier recovery",
+            ),
+        ] {
+            let error = sources_of(&with_data, &others).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_replica_that_is_no_voter_is_reported_as_incomplete() {
+        for (voters, expected) in [
+            (vec![], false),
+            (vec![1, 2, 3], false),
+            (vec![1, 3, 4], true),
+        ] {
+            let voters = Vec::from_iter(voters.into_iter().map(NodeId));
+            assert_eq!(
+                may_be_incomplete(NodeId(2), &voters),
+                expected,
+                "{voters:?}"
+            );
+        }
+    }
 }

@@ -272,26 +272,31 @@ async fn fill_catalog(meta: &Meta, contents: &Contents, keeps_splits: bool) -> a
 /// Creates the task hubs with their original ids. The catalog assigns ids in order, so hubs for the missing ids are
 /// created as well, and deleted again.
 async fn make_hubs(meta: &Meta, hubs: &manifest::Hubs) -> anyhow::Result<()> {
-    let being_deleted: BTreeSet<u32> = hubs.doomed.iter().copied().collect();
     for id in 1..=hubs.last_id {
-        let listed = hubs.listed.iter().find(|hub| hub.id == id);
-        let name = match listed {
-            Some(hub) => HubName::parse(&hub.name)?,
-            None => spare_name(id, hubs)?,
-        };
-        let given = decide(meta, Command::CreateHub(name.clone())).await?;
+        let (name, afterwards) = plan_hub(id, hubs)?;
+        let given = decide(meta, Command::CreateHub(name)).await?;
         ensure!(
             given == Reply::Hub(HubId(id)),
             "creating the task hub with id {id} returned {given:?}"
         );
-        if listed.is_none() {
-            decide(meta, Command::DeleteHub(name)).await?;
-            if !being_deleted.contains(&id) {
-                decide(meta, Command::ForgetHub(HubId(id))).await?;
-            }
+        for command in afterwards {
+            decide(meta, command).await?;
         }
     }
     Ok(())
+}
+
+/// Returns the name under which the task hub `id` is created, and the commands that follow its creation.
+fn plan_hub(id: u32, hubs: &manifest::Hubs) -> anyhow::Result<(HubName, Vec<Command>)> {
+    if let Some(hub) = hubs.listed.iter().find(|hub| hub.id == id) {
+        return Ok((HubName::parse(&hub.name)?, Vec::new()));
+    }
+    let name = spare_name(id, hubs)?;
+    let mut afterwards = vec![Command::DeleteHub(name.clone())];
+    if !hubs.doomed.contains(&id) {
+        afterwards.push(Command::ForgetHub(HubId(id)));
+    }
+    Ok((name, afterwards))
 }
 
 /// Returns a name that no task hub of the backup has.
@@ -311,5 +316,98 @@ async fn decide(meta: &Meta, command: Command) -> anyhow::Result<Reply> {
     match meta.propose(command).await? {
         Reply::Refused(refusal) => Err(refusal.into()),
         reply => Ok(reply),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_types::{PartitionCount, Release};
+
+    use super::*;
+
+    fn name(text: &str) -> HubName {
+        HubName::parse(text).unwrap()
+    }
+
+    fn hubs() -> manifest::Hubs {
+        let listed = [(1, "Orders"), (5, "GONE-4"), (6, "gone-4-")];
+        let listed = listed.map(|(id, name)| manifest::Hub {
+            id,
+            name: name.to_owned(),
+        });
+        manifest::Hubs {
+            last_id: 6,
+            listed: listed.into(),
+            doomed: vec![3],
+        }
+    }
+
+    #[test]
+    fn ids_of_deleted_task_hubs_are_used_up_under_spare_names() {
+        let (delete, forget) = (
+            |hub| Command::DeleteHub(name(hub)),
+            |id| Command::ForgetHub(HubId(id)),
+        );
+        for (id, created, afterwards) in [
+            (1, "Orders", vec![]),
+            (2, "gone-2", vec![delete("gone-2"), forget(2)]),
+            // Its rows have to be removed first.
+            (3, "gone-3", vec![delete("gone-3")]),
+            (4, "gone-4--", vec![delete("gone-4--"), forget(4)]),
+        ] {
+            let (name, commands) = plan_hub(id, &hubs()).unwrap();
+            assert_eq!((name.as_str(), commands), (created, afterwards));
+        }
+    }
+
+    #[test]
+    fn a_node_that_must_stay_compatible_restores_only_rows_that_its_release_reads() {
+        for (release, reads_current_rows) in [
+            (Release::V0_1, false),
+            (Release::V0_2, false),
+            (Release::V0_3, true),
+            (Release::Current, true),
+        ] {
+            let mut config = Config::server();
+            config.node.compatible_with = release;
+            let restores = |format| check_release(format, &config).is_ok();
+            assert!(restores(EARLIER_ROWS_FORMAT), "{release:?}");
+            assert_eq!(restores(ROWS_FORMAT), reads_current_rows, "{release:?}");
+        }
+    }
+
+    #[test]
+    fn a_pause_comes_after_the_restored_settings_and_excludes_earlier_releases() {
+        let pause = Pause {
+            since: 100,
+            reason: "restored".to_owned(),
+        };
+        let pausing = [
+            Command::RaiseProtocol(Feature::TaskQueues.protocol()),
+            Command::ChangeQueues {
+                hub: name("Orders"),
+                base: None,
+                change: Change {
+                    pause: Some(Some(pause.clone())),
+                    ..Change::default()
+                },
+            },
+        ];
+        for restored in [None, Some(vec![Command::RaiseProtocol(1)])] {
+            let mut contents = Contents {
+                map: PartitionCount::new(1).unwrap().into(),
+                hubs: hubs(),
+                keys_and_settings: restored.clone(),
+                replicas: 1,
+                rows_format: EARLIER_ROWS_FORMAT,
+                fingerprint: 0,
+            };
+            contents
+                .pause(&pause, |hub| hub.as_str() == "Orders")
+                .unwrap();
+            let expected = [restored.unwrap_or_default(), pausing.to_vec()].concat();
+            assert_eq!(contents.keys_and_settings, Some(expected));
+            assert_eq!(contents.rows_format, ROWS_FORMAT);
+        }
     }
 }

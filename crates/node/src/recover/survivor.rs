@@ -78,10 +78,8 @@ impl Survivor {
             return Ok(None);
         }
         let (applied, log) = (self.applied(id)?, self.wal.group(group_of(id)));
-        let next = applied.map_or(0, |it| it.index + 1);
-        let goes_on = log.first_index().is_some_and(|first| first <= next);
-        let last = log.last().filter(|_| goes_on);
-        Ok(applied.max(last.map(|(term, index)| Position { term, index })))
+        let last = log.last().map(|(term, index)| Position { term, index });
+        Ok(last_usable(applied, log.first_index().zip(last)))
     }
 
     /// Gives `cut` the rows of a partition, and the entries after them.
@@ -111,5 +109,36 @@ impl Survivor {
         // Nothing was written to the log.
         drop(self.wal.close());
         self.data
+    }
+}
+
+/// Returns the last entry that rows and log reach without a gap. `log` is the index of its first entry, and its last entry.
+fn last_usable(applied: Option<Position>, log: Option<(u64, Position)>) -> Option<Position> {
+    let next = applied.map_or(0, |it| it.index + 1);
+    let log = log.filter(|(first, _)| *first <= next);
+    applied.max(log.map(|(_, last)| last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_counts_only_if_it_continues_the_rows() {
+        let at = |term, index| Position { term, index };
+        for (applied, log, expected) in [
+            (None, None, None),
+            (None, Some((0, at(1, 4))), Some(at(1, 4))),
+            (None, Some((1, at(1, 4))), None),
+            (Some(at(2, 10)), None, Some(at(2, 10))),
+            (Some(at(2, 10)), Some((5, at(3, 12))), Some(at(3, 12))),
+            (Some(at(2, 10)), Some((11, at(2, 12))), Some(at(2, 12))),
+            (Some(at(2, 10)), Some((12, at(2, 14))), Some(at(2, 10))),
+            // The rows come from a snapshot that is ahead of the log, or that replaces its entries.
+            (Some(at(2, 10)), Some((0, at(2, 7))), Some(at(2, 10))),
+            (Some(at(2, 10)), Some((0, at(1, 15))), Some(at(2, 10))),
+        ] {
+            assert_eq!(last_usable(applied, log), expected, "{applied:?}, {log:?}");
+        }
     }
 }

@@ -173,3 +173,100 @@ fn with_keys_of(mut then: Catalog, newest: &Catalog) -> anyhow::Result<Catalog> 
         ..then
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use longhaul_auth::{NewKey, Principal, Revoke, RevokeKind, Role};
+    use longhaul_limiter::{Change, Pause};
+    use longhaul_types::HubName;
+
+    use super::*;
+
+    fn key(number: u8) -> Command {
+        let new = NewKey::from_random([number; 40]);
+        let hubs = vec!["orders".parse().unwrap()];
+        Command::PutKey(new.record("packer", Role::Worker, hubs, 100, None))
+    }
+
+    fn lock_out(subject: &str) -> Command {
+        Command::Revoke(Revoke {
+            principal: Principal {
+                issuer: "company".to_owned(),
+                subject: subject.to_owned(),
+            },
+            at: 100,
+            kind: RevokeKind::LockOut,
+        })
+    }
+
+    fn pause(since: u64) -> Command {
+        let reason = String::new();
+        Command::ChangeQueues {
+            hub: HubName::parse("orders").unwrap(),
+            base: None,
+            change: Change {
+                pause: Some(Some(Pause { since, reason })),
+                ..Change::default()
+            },
+        }
+    }
+
+    #[test]
+    fn keys_and_lock_outs_are_the_newest_and_settings_those_of_the_restored_time() {
+        let catalog = |commands: &[Command]| Catalog {
+            keys_and_settings: encode_commands(commands),
+            ..Catalog::default()
+        };
+        for (then, newest, expected) in [
+            (
+                vec![key(1), key(2)],
+                vec![key(2), key(3)],
+                vec![key(2), key(3)],
+            ),
+            (vec![key(1)], vec![], vec![]),
+            (
+                vec![lock_out("ada")],
+                vec![lock_out("bo")],
+                vec![lock_out("bo")],
+            ),
+            (
+                vec![pause(1)],
+                vec![key(1), pause(2)],
+                vec![pause(1), key(1)],
+            ),
+            (vec![], vec![pause(2)], vec![]),
+        ] {
+            let merged = with_keys_of(catalog(&then), &catalog(&newest)).unwrap();
+            let commands = decode_commands(&merged.keys_and_settings).unwrap();
+            assert_eq!(commands, expected, "{then:?}, later {newest:?}");
+        }
+    }
+
+    #[test]
+    fn later_task_hubs_keep_their_ids_taken_and_the_first_of_them_are_cleaned_up() {
+        let then = Catalog {
+            last_hub_id: 2,
+            hubs: [(2, "orders".to_owned())].into(),
+            deleted_hubs: vec![1],
+            ..Catalog::default()
+        };
+        for (newest_id, last_hub_id, deleted_hubs) in [
+            (1, 2, vec![1]),
+            (2, 2, vec![1]),
+            (4, 4, vec![1, 3, 4]),
+            (50, 50, vec![1, 3, 4, 5, 6, 7, 8, 9, 10]),
+        ] {
+            let newest = Catalog {
+                last_hub_id: newest_id,
+                hubs: [(newest_id, "later".to_owned())].into(),
+                ..Catalog::default()
+            };
+            let expected = Catalog {
+                last_hub_id,
+                deleted_hubs,
+                ..then.clone()
+            };
+            assert_eq!(with_keys_of(then.clone(), &newest).unwrap(), expected);
+        }
+    }
+}

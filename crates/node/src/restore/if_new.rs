@@ -6,7 +6,7 @@
 use longhaul_config::Config;
 
 use crate::data_dir;
-use crate::other_peers::{INTERVAL, OtherPeers};
+use crate::other_peers::{Answer, INTERVAL, OtherPeers};
 
 /// Returns why this node must not restore a backup, or `None` if it must. Waits until all other first nodes have answered.
 ///
@@ -17,8 +17,8 @@ pub async fn reason_against(config: &Config) -> anyhow::Result<Option<String>> {
     if data_dir::has_data(data) {
         return Ok(Some(format!("{} has data already", data.display())));
     }
-    let first = config.cluster.peers.iter().map(|peer| &peer.name).min();
-    if let Some(first) = first.filter(|first| **first != config.node_name()) {
+    let peers = config.cluster.peers.iter().map(|peer| &*peer.name);
+    if let Some(first) = other_restorer(peers, &config.node_name()) {
         return Ok(Some(format!("{first} restores the backup")));
     }
     let Some(others) = OtherPeers::of(config).await? else {
@@ -26,24 +26,94 @@ pub async fn reason_against(config: &Config) -> anyhow::Result<Option<String>> {
     };
     let mut printed = String::new();
     loop {
-        let answers = others.ask().await;
-        if let Some(member) = answers.iter().find(|it| matches!(it.cluster, Ok(Some(_)))) {
-            let name = &member.name;
-            return Ok(Some(format!(
-                "{name} belongs to a cluster, which this node joins"
-            )));
-        }
-        let Some((name, reason)) = answers
-            .iter()
-            .find_map(|it| Some((&it.name, it.cluster.as_ref().err()?)))
-        else {
-            return Ok(None);
+        let waiting = match decide(&others.ask().await) {
+            Verdict::Restore => return Ok(None),
+            Verdict::Join(name) => {
+                return Ok(Some(format!(
+                    "{name} belongs to a cluster, which this node joins"
+                )));
+            }
+            Verdict::Wait(name, reason) => {
+                format!("waiting for {name}, which may belong to a cluster: {reason}")
+            }
         };
-        let waiting = format!("waiting for {name}, which may belong to a cluster: {reason}");
         if waiting != printed {
             eprintln!("{waiting}");
             printed = waiting;
         }
         tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Returns the peer that restores instead of `me`: the one with the first name.
+fn other_restorer<'a>(peers: impl Iterator<Item = &'a str>, me: &str) -> Option<&'a str> {
+    peers.min().filter(|first| *first != me)
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict<'a> {
+    Restore,
+    /// This node belongs to a cluster.
+    Join(&'a str),
+    /// This node has not answered for this reason.
+    Wait(&'a str, &'a str),
+}
+
+fn decide(answers: &[Answer]) -> Verdict<'_> {
+    if let Some(member) = answers.iter().find(|it| matches!(it.cluster, Ok(Some(_)))) {
+        return Verdict::Join(&member.name);
+    }
+    let silent = answers
+        .iter()
+        .find_map(|it| Some(Verdict::Wait(&it.name, it.cluster.as_ref().err()?)));
+    silent.unwrap_or(Verdict::Restore)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_peer_with_the_first_name_restores() {
+        for (peers, me, expected) in [
+            (&[][..], "n2", None),
+            (&["n2", "n1", "n3"], "n1", None),
+            (&["n2", "n1", "n3"], "n2", Some("n1")),
+            // A node that joins later is not among the peers.
+            (&["n2", "n3"], "n1", Some("n2")),
+        ] {
+            assert_eq!(
+                other_restorer(peers.iter().copied(), me),
+                expected,
+                "{me} with {peers:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_restores_only_if_all_others_say_that_they_have_no_cluster() {
+        let (empty, silent, member) = (Ok(None), Err("down".to_owned()), Ok(Some([1; 16])));
+        for (n2, n3, expected) in [
+            (&empty, &empty, Verdict::Restore),
+            (&empty, &silent, Verdict::Wait("n3", "down")),
+            (&member, &empty, Verdict::Join("n2")),
+            (&silent, &member, Verdict::Join("n3")),
+        ] {
+            let answers = [("n2", n2), ("n3", n3)].map(|(name, cluster)| Answer {
+                name: name.into(),
+                cluster: cluster.clone(),
+            });
+            assert_eq!(decide(&answers), expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_single_node_restores_unless_it_has_data() {
+        let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::server());
+        config.node.data_dir = dir.path().to_owned();
+        assert_eq!(reason_against(&config).await.unwrap(), None);
+        std::fs::create_dir(dir.path().join("wal")).unwrap();
+        let reason = reason_against(&config).await.unwrap().unwrap();
+        assert!(reason.ends_with("has data already"), "{reason}");
     }
 }

@@ -66,3 +66,52 @@ impl Objects for Cached {
         self.bucket.delete(&name)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::SystemTime;
+
+    use longhaul_bucket::MemoryObjects;
+
+    use super::*;
+
+    fn cached() -> Cached {
+        let objects = MemoryObjects::new(|| SystemTime::UNIX_EPOCH);
+        Cached::new(Bucket::over(Arc::new(objects)))
+    }
+
+    #[tokio::test]
+    async fn only_segments_are_cached_because_other_objects_change() {
+        let cached = cached();
+        for (name, expected) in [("log/1", Some("first".into())), ("sealed.json", None)] {
+            assert_eq!(cached.get(name.to_owned()).await.unwrap(), None);
+            cached.bucket.put(name, "first".into()).await.unwrap();
+            assert_eq!(cached.get(name.to_owned()).await.unwrap().unwrap(), "first");
+            cached.bucket.delete(name).await.unwrap();
+            assert_eq!(
+                cached.get(name.to_owned()).await.unwrap(),
+                expected,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_newest_segments_are_kept_within_both_limits() {
+        for (count, bytes, kept) in [
+            (3, 1, 3),
+            (COUNT_MAX + 1, 1, COUNT_MAX),
+            (3, BYTES_MAX / 2, 2),
+            (1, BYTES_MAX + 1, 0),
+        ] {
+            let (cached, object) = (cached(), Bytes::from(vec![0; bytes]));
+            for number in 0..count {
+                cached.keep(number.to_string(), object.clone());
+            }
+            let names = Vec::from_iter(cached.segments.lock().iter().map(|it| it.0.clone()));
+            let newest = (0..count).rev().take(kept).map(|it| it.to_string());
+            assert_eq!(names, Vec::from_iter(newest), "{count} of {bytes} bytes");
+        }
+    }
+}

@@ -122,10 +122,9 @@ impl Control {
         self.ensure_running()?;
         let number = Millis::from(SystemTime::now()).0;
         write(self.dir.join(REQUEST), &Request { number, is_forced })?;
-        let (mut idle, path) = (Duration::ZERO, self.data.join(ANSWER));
+        let mut idle = Duration::ZERO;
         loop {
-            let answer = read::<Answer>(&path).filter(|it| it.0.is_none_or(|of| of == number));
-            if let Some((_, outcome)) = answer {
+            if let Some(outcome) = self.answer_to(number) {
                 return outcome.map_err(|refusal| anyhow!(refusal));
             }
             if let Ok(request) = fs::File::options().write(true).open(self.dir.join(REQUEST)) {
@@ -144,6 +143,12 @@ impl Control {
             );
             std::thread::sleep(LOOK_INTERVAL);
         }
+    }
+
+    /// Returns the outcome for the request with this number, if there is one yet.
+    fn answer_to(&self, number: u64) -> Option<Result<Promotion, String>> {
+        let (refused, outcome) = read::<Answer>(&self.data.join(ANSWER))?;
+        refused.is_none_or(|it| it == number).then_some(outcome)
     }
 
     /// Creates the directory, and removes the files of an earlier process.
@@ -191,5 +196,77 @@ impl Control {
             Ok(_) => data_dir::remove(&self.dir),
             Err(_) => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    const FORCED: Request = Request {
+        number: 7,
+        is_forced: true,
+    };
+
+    fn begun() -> (tempfile::TempDir, Control) {
+        let data = tempfile::tempdir().unwrap();
+        let control = Control::of(data.path());
+        control.begin().unwrap();
+        (data, control)
+    }
+
+    #[tokio::test]
+    async fn a_request_is_taken_once_and_only_while_its_command_renews_it() {
+        let (_data, control) = begun();
+        let path = control.dir.join(REQUEST);
+        let renew = |time| {
+            fs::File::options()
+                .write(true)
+                .open(&path)?
+                .set_modified(time)
+        };
+        let take = || control.next_request().now_or_never().map(|it| it.number);
+        write(path.clone(), &FORCED).unwrap();
+        renew(SystemTime::now() - REQUEST_AGE_MAX).unwrap();
+        assert_eq!(take(), None);
+        // A time in the future stays fresh, however slow the test is.
+        renew(SystemTime::now() + Duration::from_secs(3600)).unwrap();
+        assert_eq!(take(), Some(7));
+        assert_eq!(take(), None);
+    }
+
+    #[test]
+    fn a_refusal_answers_one_request_and_the_end_of_a_promotion_all() {
+        let (_data, control) = begun();
+        let answers = || [7, 8].map(|number| control.answer_to(number));
+        assert_eq!(answers(), [None, None]);
+        control.refuse(&FORCED, "not sealed".to_owned()).unwrap();
+        assert_eq!(answers(), [Some(Err("not sealed".to_owned())), None]);
+
+        let promotion = Promotion {
+            cluster_id: "c0ffee".to_owned(),
+            as_of_ms: Millis(1),
+            is_complete: true,
+            is_announced: true,
+            warnings: Vec::new(),
+        };
+        for (outcome, keeps_rows) in [(Err("disk full".to_owned()), true), (Ok(promotion), false)] {
+            control.end(outcome.clone()).unwrap();
+            assert_eq!(answers(), [Some(outcome.clone()), Some(outcome)]);
+            assert_eq!(control.dir.exists(), keeps_rows);
+        }
+    }
+
+    #[test]
+    fn a_new_process_ignores_the_files_of_an_earlier_one() {
+        let (_data, control) = begun();
+        control.write_status(&Status::default()).unwrap();
+        write(control.dir.join(REQUEST), &FORCED).unwrap();
+        control.end(Err("disk full".to_owned())).unwrap();
+        control.begin().unwrap();
+        assert_eq!(control.answer_to(FORCED.number), None);
+        assert_eq!(fs::read_dir(&control.dir).unwrap().count(), 0);
     }
 }

@@ -338,12 +338,66 @@ impl Following {
         Ok(Catalog::decode(&self.state.catalog[..])?)
     }
 
-    /// Returns the lowest seal of the partitions, if all refuse changes and none has another seal than [`Seal::Superseded`] or that one.
+    /// Returns the [`common_seal`] of the partitions.
     pub(super) fn seal(&self) -> Option<Seal> {
-        let seals = || self.replay.cut.states().map(|(state, _)| state.seal);
-        let lowest = seals().min().filter(|it| *it > Seal::Draining)?;
-        seals()
-            .all(|it| it == lowest || it == Seal::Superseded)
-            .then_some(lowest)
+        common_seal(self.replay.cut.states().map(|(state, _)| state.seal))
+    }
+}
+
+/// Returns the lowest seal, if all refuse changes and none is another than [`Seal::Superseded`] or that one.
+fn common_seal(seals: impl Iterator<Item = Seal>) -> Option<Seal> {
+    let mut seals = BTreeSet::from_iter(seals).into_iter();
+    let lowest = seals.next().filter(|it| *it > Seal::Draining)?;
+    seals.all(|it| it == Seal::Superseded).then_some(lowest)
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_backup::in_bucket::ReadError;
+
+    use super::*;
+
+    #[test]
+    fn partitions_are_sealed_only_if_all_refuse_changes_because_of_one_seal() {
+        use Seal::{Draining, Open, Sealed, Superseded};
+        for (seals, expected) in [
+            (&[][..], None),
+            (&[Open, Open], None),
+            (&[Draining, Draining], None),
+            (&[Sealed(1), Draining], None),
+            (&[Superseded, Open], None),
+            (&[Sealed(1), Sealed(2)], None),
+            (&[Sealed(1), Sealed(1)], Some(Sealed(1))),
+            (&[Superseded, Sealed(2)], Some(Sealed(2))),
+            (&[Superseded, Superseded], Some(Superseded)),
+        ] {
+            assert_eq!(common_seal(seals.iter().copied()), expected, "{seals:?}");
+        }
+    }
+
+    #[test]
+    fn a_standby_stops_for_a_broken_store_or_a_newer_release_and_retries_the_rest() {
+        use anyhow::Error;
+        let fault = || TableFault {
+            place: "a row".to_owned(),
+            reason: "damaged".to_owned(),
+        };
+        let newer = ReplayError::NewerRelease("a segment".to_owned(), "unknown".to_owned());
+        let gap = ReplayError::Unreachable {
+            reason: "a gap".to_owned(),
+            newest: None,
+        };
+        let unread = ReplayError::Read(ReadError::Unusable("no backup".to_owned()));
+        for (error, expected) in [
+            (Error::new(fault()), true),
+            (Error::new(fault()).context("while saving"), true),
+            (Error::new(ReplayError::Store(fault())), true),
+            (Error::new(newer), true),
+            (Error::new(gap), false),
+            (Error::new(unread), false),
+            (Error::msg("the cluster has not uploaded a base yet"), false),
+        ] {
+            assert_eq!(is_fatal(&error), expected, "{error:#}");
+        }
     }
 }

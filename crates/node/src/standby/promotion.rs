@@ -34,15 +34,7 @@ pub(super) async fn decide(
 ) -> anyhow::Result<(Contents, [u8; 16], Promotion)> {
     let mut warnings = Vec::new();
     let caught_up = catch_up(follower, is_forced, &mut warnings).await;
-    let is_sealed = match caught_up {
-        Ok(is_sealed) => is_sealed,
-        Err(error) if is_forced => {
-            warnings.push(format!("the bucket may have later changes: {error:#}"));
-            false
-        }
-        Err(error) => return Err(error),
-    };
-    ensure!(is_sealed || is_forced, NOT_SEALED);
+    let is_sealed = check_caught_up(caught_up, is_forced, &mut warnings)?;
 
     let following = following(follower)?;
     fit_together(following, &mut warnings)?;
@@ -80,6 +72,41 @@ pub(super) async fn decide(
     Ok((contents(following)?, id, promotion))
 }
 
+/// Returns whether the standby has everything, given the outcome of [`catch_up`]. Fails if it has not, unless forced.
+fn check_caught_up(
+    caught_up: anyhow::Result<bool>,
+    is_forced: bool,
+    warnings: &mut Vec<String>,
+) -> anyhow::Result<bool> {
+    let is_sealed = match caught_up {
+        Ok(is_sealed) => is_sealed,
+        Err(error) if is_forced => {
+            warnings.push(format!("the bucket may have later changes: {error:#}"));
+            false
+        }
+        Err(error) => return Err(error),
+    };
+    ensure!(is_sealed || is_forced, NOT_SEALED);
+    Ok(is_sealed)
+}
+
+/// Refuses to take over after the cluster `other` has done so, unless forced. Returns the warning for that case.
+fn check_second_takeover(other: &str, is_forced: bool) -> anyhow::Result<String> {
+    ensure!(
+        is_forced,
+        "cluster {other} has taken over already; empty this directory to follow it, or, if it is gone, add --force"
+    );
+    Ok(format!(
+        "cluster {other} had taken over before: its changes are lost, and it does not seal itself, so keep it stopped"
+    ))
+}
+
+/// Returns whether the old cluster has accepted no change after the seal that the standby has `replayed`. `recorded` is the seal
+/// that `sealed.json` names.
+fn is_last_seal(replayed: Option<Seal>, recorded: Option<Seal>) -> bool {
+    replayed == Some(Seal::Superseded) || (replayed.is_some() && replayed == recorded)
+}
+
 fn following(follower: &mut Follower) -> anyhow::Result<&mut Following> {
     let following = follower.following.as_mut();
     let following = following.filter(|it| it.state.replayed.is_some());
@@ -111,13 +138,7 @@ async fn catch_up(
         };
     }
     if let Some(other) = &other {
-        ensure!(
-            is_forced,
-            "cluster {other} has taken over already; empty this directory to follow it, or, if it is gone, add --force"
-        );
-        warnings.push(format!(
-            "cluster {other} had taken over before: its changes are lost, and it does not seal itself, so keep it stopped"
-        ));
+        warnings.push(check_second_takeover(other, is_forced)?);
     }
     follower.step().await?;
     let following = following(follower)?;
@@ -135,9 +156,7 @@ async fn has_everything(following: &mut Following) -> anyhow::Result<bool> {
         let unread = following.replay.unread().await?;
         following.replay.advance(Millis::MAX, unread).await?;
     }
-    let seal = following.seal();
-    let is_sealed = seal == Some(Seal::Superseded) || (seal.is_some() && seal == sealed);
-    if !is_sealed || following.replay.cut.inconsistency()?.is_some() {
+    if !is_last_seal(following.seal(), sealed) || following.replay.cut.inconsistency()?.is_some() {
         return Ok(false);
     }
     following.renew_catalog(Millis::MAX).await?;
@@ -178,4 +197,71 @@ fn fit_together(following: &mut Following, warnings: &mut Vec<String>) -> anyhow
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_forced_promotion_goes_on_without_everything() {
+        let unreachable = || Err(anyhow::anyhow!("no route"));
+        let warned = ["the bucket may have later changes: no route"];
+        for (caught_up, is_forced, expected, expected_warnings) in [
+            (Ok(true), false, Ok(true), &[][..]),
+            (Ok(true), true, Ok(true), &[]),
+            (Ok(false), false, Err(NOT_SEALED), &[]),
+            (Ok(false), true, Ok(false), &[]),
+            (unreachable(), false, Err("no route"), &[]),
+            (unreachable(), true, Ok(false), &warned),
+        ] {
+            let (case, mut warnings) = (format!("{caught_up:?}, forced: {is_forced}"), Vec::new());
+            let outcome = check_caught_up(caught_up, is_forced, &mut warnings);
+            assert_eq!(
+                outcome.map_err(|it| it.to_string()),
+                expected.map_err(str::to_owned),
+                "{case}"
+            );
+            assert_eq!(warnings, expected_warnings, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_second_takeover_has_to_be_forced() {
+        let refusal = check_second_takeover("c0ffee", false)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            refusal.contains("c0ffee") && refusal.contains("--force"),
+            "{refusal}"
+        );
+        let warning = check_second_takeover("c0ffee", true).unwrap();
+        assert!(
+            warning.contains("c0ffee") && warning.contains("keep it stopped"),
+            "{warning}"
+        );
+    }
+
+    #[test]
+    fn a_seal_counts_while_the_bucket_names_it_or_if_it_is_for_good() {
+        let [first, second, for_good] =
+            [Seal::Sealed(1), Seal::Sealed(2), Seal::Superseded].map(Some);
+        for (replayed, recorded, expected) in [
+            (None, None, false),
+            // The standby lags behind.
+            (None, first, false),
+            (first, first, true),
+            // The old cluster was unsealed, and perhaps sealed again.
+            (first, None, false),
+            (first, second, false),
+            (for_good, None, true),
+            (for_good, second, true),
+        ] {
+            assert_eq!(
+                is_last_seal(replayed, recorded),
+                expected,
+                "{replayed:?}, {recorded:?}"
+            );
+        }
+    }
 }
