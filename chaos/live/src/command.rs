@@ -1,8 +1,24 @@
-//! Runs system programs that the lab needs, such as `ip` and `mount`.
+//! Runs system programs that the lab needs, such as `ip` and `mount`, and starts the processes of a run.
 
-use std::process::{Command, Stdio};
+use std::{
+    path::Path,
+    process::{Command, Stdio},
+};
 
 use anyhow::{Context, Result, bail};
+use longhaul_process::Child;
+
+/// Starts a command, and appends its output to `log`. The kernel kills it when this thread ends, if there is `setpriv`.
+///
+/// # Errors
+/// If it cannot be started.
+pub fn start(name: &str, command: &[String], log: &Path) -> Result<Child> {
+    let tether = ["setpriv", "--pdeathsig", "KILL", "--"];
+    let tether = exists(tether[0]).then_some(tether).into_iter().flatten();
+    let mut words = tether.chain(command.iter().map(String::as_str));
+    let mut command = Command::new(words.next().context("an empty command")?);
+    Ok(Child::spawn_logged(name, command.args(words), log)?)
+}
 
 /// Runs a program to its end and returns what it printed.
 ///

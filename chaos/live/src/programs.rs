@@ -12,12 +12,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
+use longhaul_process::Child;
 use serde::Deserialize;
 use tokio::time::sleep;
 
 use crate::{
-    lab::process::Process,
+    command,
     service::{Front, Service},
 };
 
@@ -29,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct Program {
     sdk: String,
-    process: Process,
+    process: Child,
     log: PathBuf,
     _fronts: Vec<Front>,
 }
@@ -79,7 +79,7 @@ impl Program {
         }
         let mut program = Self {
             sdk: sdk.to_owned(),
-            process: Process::start(sdk, &command, &log)?,
+            process: command::start(sdk, &command, &log)?,
             log,
             _fronts: fronts,
         };
@@ -106,11 +106,7 @@ impl Program {
     /// # Errors
     /// If it does not end in time, or ends with an error.
     pub async fn finish(mut self, within: Duration) -> Result<Used> {
-        let ended = match self.process.signal(Signal::TERM) {
-            Ok(()) => self.process.wait(within).await,
-            Err(failure) => Err(failure),
-        };
-        let status = ended.with_context(|| self.tail())?;
+        let status = self.process.terminate(within).await?;
         ensure!(status.success(), "it ended with {status}: {}", self.tail());
         self.used()
     }

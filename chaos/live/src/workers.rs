@@ -8,9 +8,10 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use longhaul_process::Child;
 
 use crate::{
-    lab::process::Process,
+    command,
     service::{Front, Service},
     worker::{Way, WorkerArgs},
 };
@@ -31,7 +32,7 @@ pub struct Workers {
 #[derive(Debug)]
 struct Running {
     name: String,
-    process: Process,
+    process: Child,
     _front: Front,
 }
 
@@ -54,6 +55,11 @@ impl Workers {
         self.running.len()
     }
 
+    /// Returns whether some of them compute the events of their turns.
+    pub fn compute_turns(&self) -> bool {
+        self.ways.iter().any(|way| *way != Way::Sidecar)
+    }
+
     /// Returns the file to which they write runs of activities.
     pub fn ledger(&self) -> &Path {
         &self.ledger
@@ -73,7 +79,7 @@ impl Workers {
         let repeat = kind == Kind::Repeating;
         let command = WorkerArgs::command(&address, &self.ledger, &name, repeat, way)?;
         self.running.push(Running {
-            process: Process::start(&name, &command, &self.log)?,
+            process: command::start(&name, &command, &self.log)?,
             name,
             _front: front,
         });
@@ -87,7 +93,7 @@ impl Workers {
     pub fn pause(&mut self, nth: usize) -> Result<()> {
         let running = self.running.get_mut(nth).context("no such worker")?;
         self.lost.insert(running.name.clone());
-        running.process.pause()
+        Ok(running.process.pause()?)
     }
 
     /// Resumes a worker that was stopped.
@@ -96,7 +102,7 @@ impl Workers {
     /// If there is no such worker, or it has ended.
     pub fn resume(&mut self, nth: usize) -> Result<()> {
         let running = self.running.get_mut(nth).context("no such worker")?;
-        running.process.resume()
+        Ok(running.process.resume()?)
     }
 
     /// Returns the names of the workers that were killed or stopped.
@@ -109,21 +115,23 @@ impl Workers {
     /// # Errors
     /// If it had ended by itself.
     pub fn kill(&mut self, nth: usize) -> Result<()> {
-        let tail = self.log_tail();
         let running = self.running.remove(nth);
-        let killed = running.process.kill().context(tail);
         self.lost.insert(running.name);
-        killed
+        Ok(running.process.kill()?)
+    }
+
+    /// Checks that no worker has ended by itself.
+    ///
+    /// # Errors
+    /// If one has.
+    pub fn check_running(&mut self) -> Result<()> {
+        let mut all = self.running.iter_mut();
+        Ok(all.try_for_each(|it| it.process.check_running())?)
     }
 
     /// Returns everything that they have printed so far.
     pub fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
-    }
-
-    fn log_tail(&self) -> String {
-        let log = self.log();
-        log.lines().last().unwrap_or_default().to_owned()
     }
 }
 

@@ -5,13 +5,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use longhaul_chaos::lab::{network::Network, node::PEER_PORT, process::Process, run_id::RunId};
+use longhaul_chaos::{
+    command,
+    lab::{network::Network, node::PEER_PORT, run_id::RunId},
+};
+use longhaul_process::Child;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_longhaul-chaos");
 const SOON: Duration = Duration::from_secs(10);
 
 /// Accepts connections on the peer port of a node.
-fn listener(network: &Network, node: usize, log: &Path) -> Process {
+fn listener(network: &Network, node: usize, log: &Path) -> Child {
     let listen = format!(
         "import socket\ns = socket.create_server(('', {PEER_PORT}))\nwhile True: s.accept()"
     );
@@ -19,7 +23,7 @@ fn listener(network: &Network, node: usize, log: &Path) -> Process {
         network.enter(node),
         ["python3", "-c", &listen].map(str::to_owned).into(),
     ];
-    Process::start("listener", &command.concat(), log).expect("python3 runs")
+    command::start("listener", &command.concat(), log).expect("python3 runs")
 }
 
 fn reaches(network: &Network, from: usize, to: usize) -> bool {
@@ -76,7 +80,7 @@ fn ways_are_cut_and_joined_and_nothing_is_left() {
 }
 
 fn cut_and_join(network: &Network, log: &Path) {
-    let _listeners: Vec<Process> = (0..3).map(|node| listener(network, node, log)).collect();
+    let _listeners: Vec<Child> = (0..3).map(|node| listener(network, node, log)).collect();
     for (from, to) in [(0, 1), (1, 0), (0, 2), (1, 2)] {
         wait_until_reached(network, from, to);
     }

@@ -61,6 +61,20 @@ impl Process {
         Some(counts.sum())
     }
 
+    /// Returns whether a signal has stopped all its threads.
+    pub fn is_stopped(self) -> bool {
+        let Ok(threads) = fs::read_dir(format!("/proc/{}/task", self.pid)) else {
+            return false;
+        };
+        let stats = threads.flatten().map(|thread| thread.path().join("stat"));
+        let mut stats = stats.filter_map(|stat| fs::read_to_string(stat).ok());
+        // The state follows the name, which is in parentheses and may contain any character.
+        stats.all(|stat| {
+            stat.rsplit_once(") ")
+                .is_some_and(|(_, rest)| rest.starts_with('T'))
+        })
+    }
+
     /// Returns the resident memory.
     pub fn rss_bytes(self) -> Option<u64> {
         let statm = self.read("statm")?;

@@ -39,7 +39,7 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
         served.is_err(),
         "n{victim} serves from an old copy of its data"
     );
-    context.node(victim).end()?;
+    context.node(victim).end();
     context.empty(victim)?;
     context.restart(victim).await?;
     context.lab.settled().await?;

@@ -17,13 +17,17 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
     let id = context.node(victim).process()?.id();
     let fault = "fdatasync,fsync:error=EIO";
     let traced = super::tracing_syscalls::Traced::inject(id, fault, &log).await?;
-    let status = context.node(victim).process()?.wait(ENDS_WITHIN).await?;
+    let status = context
+        .node(victim)
+        .process()?
+        .wait_within(ENDS_WITHIN)
+        .await?;
     traced.check_happened()?;
     anyhow::ensure!(
         !status.success(),
         "after a failed sync n{victim} ended with {status}"
     );
-    context.node(victim).forget();
+    context.node(victim).end();
     context.linger(0..=2_000).await;
     context.restart(victim).await?;
     Ok(context.over(began, vec![victim], format!("ended with {status}")))

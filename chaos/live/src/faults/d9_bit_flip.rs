@@ -40,7 +40,7 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
             }
         }
     };
-    context.node(victim).end()?;
+    context.node(victim).end();
     context.empty(victim)?;
     context.restart(victim).await?;
     context.lab.settled().await?;

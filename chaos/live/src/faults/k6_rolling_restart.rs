@@ -17,14 +17,7 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
     let began = context.now();
     let all: Vec<usize> = (0..context.count()).collect();
     for node in &all {
-        let process = context.node(*node).process()?;
-        process.signal(rustix::process::Signal::TERM)?;
-        let status = process.wait(ENDS_WITHIN).await?;
-        anyhow::ensure!(
-            status.success(),
-            "n{node} ended with {status} after SIGTERM"
-        );
-        context.node(*node).forget();
+        context.node(*node).stop(ENDS_WITHIN).await?;
         context.restart(*node).await?;
     }
     Ok(context.over(began, all, "every node"))

@@ -7,10 +7,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
+use longhaul_process::Child;
 use tokio::time::sleep;
 
-use crate::lab::process::Process;
+use crate::command;
 
 const ATTACHES_WITHIN: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -18,7 +18,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(10);
 
 /// An attached `strace`.
 pub(super) struct Traced {
-    tracer: Process,
+    tracer: Child,
     log: PathBuf,
 }
 
@@ -39,13 +39,13 @@ impl Traced {
         ];
         let said = log.with_extension("said");
         let mut traced = Self {
-            tracer: Process::start("strace", &words, &said)?,
+            tracer: command::start("strace", &words, &said)?,
             log: log.to_owned(),
         };
         let deadline = Instant::now() + ATTACHES_WITHIN;
         while !is_traced(id)? {
             let said = fs::read_to_string(&said).unwrap_or_default();
-            ensure!(traced.tracer.ended().is_none(), "strace: {said}");
+            traced.tracer.check_running()?;
             ensure!(
                 Instant::now() < deadline,
                 "strace did not attach in time: {said}"
@@ -65,8 +65,7 @@ impl Traced {
 
     /// Detaches from the process, which continues to run.
     pub(super) async fn end(mut self) -> Result<()> {
-        self.tracer.signal(Signal::TERM)?;
-        self.tracer.wait(ENDS_WITHIN).await?;
+        self.tracer.terminate(ENDS_WITHIN).await?;
         Ok(())
     }
 }

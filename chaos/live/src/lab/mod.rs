@@ -6,7 +6,6 @@ mod leftovers;
 mod members;
 pub mod network;
 pub mod node;
-pub mod process;
 pub mod run_id;
 
 use std::{

@@ -6,13 +6,14 @@ use std::{
     fs,
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use longhaul_process::{Child, log_tail};
 
-use super::{disk::Disk, http, network::NodeIndex, process::Process};
-use crate::command::run;
+use super::{disk::Disk, http, network::NodeIndex};
+use crate::command::{self, run};
 
 /// Port for SDKs.
 pub const GRPC_PORT: u16 = 8080;
@@ -24,7 +25,6 @@ pub const BUSY_WORKER_TIMEOUT: Duration = Duration::from_secs(40);
 
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
-const LOG_LINES_SHOWN: usize = 15;
 
 /// Settings that all nodes of a cluster share.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ pub struct Node {
     binary: PathBuf,
     config: PathBuf,
     log: PathBuf,
-    process: Option<Process>,
+    process: Option<Child>,
     // After `process`, because fields are dropped in order and the process has files open there.
     disk: Disk,
 }
@@ -125,11 +125,11 @@ impl Node {
             .context("the path is not valid UTF-8")?;
         let server = [binary, "server", "--config", config].map(str::to_owned);
         let command = [self.enter.as_slice(), &server].concat();
-        self.process = Some(Process::start(&self.name(), &command, &self.log)?);
+        self.process = Some(command::start(&self.name(), &command, &self.log)?);
         Ok(())
     }
 
-    /// Returns whether it was started, and neither killed nor forgotten since.
+    /// Returns whether it was started, and neither ended nor found to have ended since.
     pub fn is_started(&self) -> bool {
         self.process.is_some()
     }
@@ -138,7 +138,7 @@ impl Node {
     ///
     /// # Errors
     /// If it was not started, or was killed.
-    pub fn process(&mut self) -> Result<&mut Process> {
+    pub fn process(&mut self) -> Result<&mut Child> {
         let name = name(self.index);
         self.process
             .as_mut()
@@ -150,26 +150,26 @@ impl Node {
     /// # Errors
     /// If it has ended before.
     pub fn kill(&mut self) -> Result<()> {
-        let name = self.name();
-        let process = self.process.take();
-        process
-            .with_context(|| format!("{name} does not run"))?
-            .kill()
-            .with_context(|| self.log_tail())
+        Ok(self.take_process()?.kill()?)
     }
 
-    /// Ends it, unless it has ended by itself.
+    /// Stops it with SIGTERM.
     ///
     /// # Errors
-    /// If it cannot be killed.
-    pub fn end(&mut self) -> Result<()> {
-        let Some(mut process) = self.process.take() else {
-            return Ok(());
-        };
-        match process.ended() {
-            Some(_) => Ok(()),
-            None => process.kill(),
-        }
+    /// If it has ended before, does not end in time, or ends with an error.
+    pub async fn stop(&mut self, within: Duration) -> Result<()> {
+        let status = self.take_process()?.terminate(within).await?;
+        ensure!(
+            status.success(),
+            "{} ended with {status} after SIGTERM",
+            self.name()
+        );
+        Ok(())
+    }
+
+    /// Kills it, unless it has ended by itself.
+    pub fn end(&mut self) {
+        self.process = None;
     }
 
     /// Cuts the power of its disk, and kills the process, which must be stopped.
@@ -177,16 +177,9 @@ impl Node {
     /// # Errors
     /// If that fails, or the process was not stopped.
     pub fn lose_power(&mut self) -> Result<()> {
-        let name = self.name();
-        let process = self.process.take();
-        let process = process.with_context(|| format!("{name} does not run"))?;
-        ensure!(process.is_paused()?, "{name} is not stopped");
-        self.disk.lose_power(|| process.kill())
-    }
-
-    /// Forgets a process that has ended by itself.
-    pub fn forget(&mut self) {
-        self.process = None;
+        let (name, process) = (self.name(), self.take_process()?);
+        ensure!(process.process().is_stopped(), "{name} is not stopped");
+        self.disk.lose_power(|| Ok(process.kill()?))
     }
 
     /// Waits until the node reports that it is ready.
@@ -194,25 +187,18 @@ impl Node {
     /// # Errors
     /// If it ends before that, or is not ready in time.
     pub async fn ready(&mut self, within: Duration) -> Result<()> {
-        let deadline = Instant::now() + within;
-        loop {
-            if let Some(status) = self.process()?.ended() {
-                self.process = None;
-                bail!("{} ended with {status}: {}", self.name(), self.log_tail());
-            }
-            let answer = http::get(self.address, "/readyz", ANSWERS_WITHIN).await;
-            if matches!(answer, Ok((200, _))) {
-                return Ok(());
-            }
-            if Instant::now() > deadline {
-                let name = self.name();
-                bail!(
-                    "{name} is not ready after {within:?}: {answer:?}: {}",
-                    self.log_tail()
-                );
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
+        let address = self.address;
+        let probe = || async move {
+            let (status, page) = http::get(address, "/readyz", ANSWERS_WITHIN).await?;
+            ensure!(status == 200, "{status}: {page}");
+            Ok(())
+        };
+        let process = self.process()?;
+        let ready = process.ready(within, LOOK_EVERY, probe).await;
+        if ready.is_err() && process.ended().is_some() {
+            self.end();
         }
+        Ok(ready?)
     }
 
     /// Returns the partitions that it reports to lead; none if it does not respond.
@@ -237,10 +223,12 @@ impl Node {
 
     /// Returns the end of its log.
     pub fn log_tail(&self) -> String {
-        let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().collect();
-        let tail = &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..];
-        format!("{} says:\n{}", self.name(), tail.join("\n"))
+        format!("{} says:\n{}", self.name(), log_tail(&self.log))
+    }
+
+    fn take_process(&mut self) -> Result<Child> {
+        let process = self.process.take();
+        process.with_context(|| format!("{} does not run", self.name()))
     }
 
     fn configuration(&self, membership: &Membership) -> String {

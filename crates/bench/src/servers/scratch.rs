@@ -1,35 +1,29 @@
 //! A scratch server: `longhaul dev` as a child process, with a temporary directory and free ports.
 
 use std::{
-    fs::{self, File},
+    fs,
     net::TcpListener,
     ops::Range,
+    os::unix::process::CommandExt,
     path::{Path, PathBuf},
-    process::{ExitStatus, Stdio},
+    process::Command,
     sync::atomic::{AtomicU32, Ordering},
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use clap::Args;
 use longhaul_client::{Client, Endpoint};
-use longhaul_process::Process;
-use rustix::{
-    fs::{FsWord, statfs},
-    process::{Pid, Signal, kill_process},
-};
+use longhaul_process::{Child, Process};
+use rustix::fs::{FsWord, statfs};
 use tempfile::TempDir;
-use tokio::{
-    process::{Child, Command},
-    time::{sleep, timeout},
-};
+use tokio::time::timeout;
 
 /// The interval between checks whether the server responds, and thus the precision of the startup time.
 const READY_POLL: Duration = Duration::from_millis(2);
 const HELLO_MAX: Duration = Duration::from_secs(1);
 const READY_MAX: Duration = Duration::from_secs(120);
 const STOP_MAX: Duration = Duration::from_secs(15);
-const LOG_LINES_SHOWN: usize = 20;
 /// The type of a tmpfs file system, see statfs(2).
 const TMPFS_MAGIC: FsWord = 0x0102_1994;
 
@@ -137,10 +131,7 @@ impl ScratchServer {
     }
 
     pub(crate) fn process(&self) -> Option<Process> {
-        self.child
-            .as_ref()
-            .and_then(Child::id)
-            .map(|pid| Process { pid })
+        self.child.as_ref().map(Child::process)
     }
 
     /// Returns the size of the data directory.
@@ -150,12 +141,8 @@ impl ScratchServer {
 
     /// Starts the server, with the same directory and ports each time, and waits until it responds.
     pub(crate) async fn start(&mut self) -> anyhow::Result<Ready> {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.log_path())?;
-        let started = Instant::now();
-        let child = Command::new(std::env::current_exe()?)
+        let mut command = Command::new(std::env::current_exe()?);
+        command
             .arg("dev")
             .arg("--data")
             .arg(self.data_dir())
@@ -163,40 +150,20 @@ impl ScratchServer {
             .args(["--dashboard-port", &self.dashboard_port.to_string()])
             .args(&self.server_args)
             .envs(self.settings.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
             // Ctrl-C in a terminal signals the whole process group. Only this process should stop the child.
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()
-            .context("cannot start a scratch server")?;
-        self.child = Some(child);
-        let endpoint = self.endpoint()?;
-        while started.elapsed() < READY_MAX {
-            if let Ok(client) = Client::connect(&endpoint).await
-                && timeout(HELLO_MAX, client.hello())
-                    .await
-                    .is_ok_and(|answer| answer.is_ok())
-            {
-                return Ok(Ready {
-                    client,
-                    started,
-                    after: started.elapsed(),
-                });
-            }
-            if let Some(status) = self.exit_status()? {
-                bail!(
-                    "the scratch server ended with {status}:\n{}",
-                    self.last_log_lines()
-                );
-            }
-            sleep(READY_POLL).await;
-        }
-        bail!(
-            "the scratch server does not answer after {READY_MAX:?}:\n{}",
-            self.last_log_lines()
-        )
+            .process_group(0);
+        let (endpoint, log) = (self.endpoint()?, self.dir.path().join("server.log"));
+        let started = Instant::now();
+        let child = Child::spawn_logged("the scratch server", &mut command, &log)?;
+        let child = self.child.insert(child);
+        let client = child
+            .ready(READY_MAX, READY_POLL, || hello(&endpoint))
+            .await?;
+        Ok(Ready {
+            client,
+            started,
+            after: started.elapsed(),
+        })
     }
 
     /// Stops the server and waits until its process has ended.
@@ -204,54 +171,31 @@ impl ScratchServer {
     /// # Errors
     /// Fails if the server had already ended by itself. The error contains the last lines of its log.
     pub(crate) async fn stop(&mut self, how: Stop) -> anyhow::Result<()> {
-        if let Some(status) = self.exit_status()? {
-            bail!(
-                "the scratch server ended with {status}:\n{}",
-                self.last_log_lines()
-            );
-        }
         let Some(mut child) = self.child.take() else {
             return Ok(());
         };
-        let pid = child
-            .id()
-            .and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
-        if let (Stop::Gracefully, Some(pid)) = (how, pid) {
-            kill_process(pid, Signal::TERM).context("cannot signal the scratch server")?;
-            if let Ok(status) = timeout(STOP_MAX, child.wait()).await {
-                let status = status?;
-                if !status.success() {
-                    eprintln!("the scratch server ended with {status}");
-                }
-                return Ok(());
-            }
-            eprintln!("the scratch server ignored SIGTERM for {STOP_MAX:?}; killing it");
+        child.check_running()?;
+        if how == Stop::AtOnce {
+            return Ok(child.kill()?);
         }
-        child.kill().await.context("cannot kill the scratch server")
-    }
-
-    fn exit_status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
-        Ok(self
-            .child
-            .as_mut()
-            .map(Child::try_wait)
-            .transpose()?
-            .flatten())
+        match child.terminate(STOP_MAX).await {
+            Ok(status) if status.success() => {}
+            Ok(status) => eprintln!("the scratch server ended with {status}"),
+            Err(_) => eprintln!("the scratch server ignored SIGTERM for {STOP_MAX:?}; killing it"),
+        }
+        Ok(())
     }
 
     fn data_dir(&self) -> PathBuf {
         self.dir.path().join("data")
     }
+}
 
-    fn log_path(&self) -> PathBuf {
-        self.dir.path().join("server.log")
-    }
-
-    fn last_log_lines(&self) -> String {
-        let log = fs::read_to_string(self.log_path()).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n")
-    }
+/// Returns a client of a server that responds.
+async fn hello(endpoint: &Endpoint) -> anyhow::Result<Client> {
+    let client = Client::connect(endpoint).await?;
+    timeout(HELLO_MAX, client.hello()).await??;
+    Ok(client)
 }
 
 /// Returns a port that nothing listens on, and that was not returned before. It is below the ports of outgoing connections, of

@@ -33,8 +33,7 @@ fn dev_prints_how_to_connect_and_stops_cleanly() {
         assert_eq!(dev.told("Data"), path_text(&canonical));
         assert!(dev.told("Task hubs").starts_with("a, b"));
         assert!(dev.told("Dashboard").starts_with("http://localhost:"));
-        dev.signal(signal);
-        let (status, log) = dev.wait();
+        let (status, log) = dev.stop(signal);
         assert_eq!(status.code(), Some(0), "{log}");
         assert!(log.contains("stopped"), "{log}");
     }
@@ -51,8 +50,7 @@ fn ephemeral_data_is_gone_afterwards() {
     );
     let count = || std::fs::read_dir(dir.path()).expect("listed").count();
     assert_eq!(count(), 1);
-    dev.signal(Signal::TERM);
-    let (status, log) = dev.wait();
+    let (status, log) = dev.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{log}");
     assert_eq!(count(), 0);
 }
@@ -107,8 +105,7 @@ fn logs_are_json_on_demand() {
         "--log-format",
         "json",
     ]);
-    dev.signal(Signal::TERM);
-    let (_, log) = dev.wait();
+    let (_, log) = dev.stop(Signal::TERM);
     let lines: Vec<serde_json::Value> = log
         .lines()
         .map(|line| serde_json::from_str(line).expect("JSON"))
@@ -231,9 +228,8 @@ fn a_setting_that_is_ignored_once_the_cluster_is_formed_says_so() {
         let health = longhaul(&["cluster", "health", &endpoint])
             .output()
             .expect("runs");
-        dev.signal(Signal::TERM);
         for text in [
-            dev.wait().1,
+            dev.stop(Signal::TERM).1,
             String::from_utf8(health.stdout).expect("text"),
         ] {
             assert_eq!(

@@ -3,10 +3,11 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
+use longhaul_process::Child;
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
 use tonic::Status;
 use tonic::service::Interceptor;
@@ -60,14 +61,14 @@ impl Dev {
         if command.get_envs().all(|(name, _)| name != "TMPDIR") {
             command.env("TMPDIR", temporary.path());
         }
-        let child = command.stdout(Stdio::piped()).spawn().expect("runs");
+        let child = Child::spawn("the server", command.stdout(Stdio::piped())).expect("runs");
         begun(&child);
         let mut dev = Self {
             child,
             banner: Vec::new(),
             _temporary: temporary,
         };
-        let stdout = dev.child.stdout.take().expect("piped");
+        let stdout = dev.child.take_stdout().expect("piped");
         for line in BufReader::new(stdout).lines() {
             dev.banner.push(line.expect("text"));
             if dev.told_of("Stop").is_some() {
@@ -85,7 +86,7 @@ impl Dev {
     /// Returns its logs, after waiting for their end.
     fn log(&mut self) -> String {
         let mut log = String::new();
-        if let Some(mut stderr) = self.child.stderr.take() {
+        if let Some(mut stderr) = self.child.take_stderr() {
             stderr.read_to_string(&mut log).expect("text");
         }
         log
@@ -135,26 +136,11 @@ impl Dev {
             .sum()
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
-        let pid = i32::try_from(self.child.id())
-            .ok()
-            .and_then(Pid::from_raw)
-            .expect("a process id");
-        kill_process(pid, signal).expect("ours");
-    }
-
-    /// Waits until the process has ended, and returns its exit status and its logs.
-    pub(crate) fn wait(mut self) -> (ExitStatus, String) {
+    /// Sends a signal and waits until the process has ended. Returns its exit status and its logs.
+    pub(crate) fn stop(mut self, signal: Signal) -> (ExitStatus, String) {
+        self.child.signal(signal).expect("it runs");
         let log = self.log();
         (self.child.wait().expect("it ends"), log)
-    }
-}
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        // Fails if the process has ended already, as in most cases.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

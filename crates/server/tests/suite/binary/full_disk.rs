@@ -138,8 +138,8 @@ async fn check(kind: &str) {
     assert!(refused.message().contains(path_text(&data)), "{refused}");
     assert!(exists(&mut stub, "before").await);
 
-    dev.signal(Signal::KILL);
-    drop((dev, stub));
+    dev.stop(Signal::KILL);
+    drop(stub);
     disk.fill();
     let dev = node(&data);
     let mut stub = dev.stub("default").await;
@@ -150,8 +150,7 @@ async fn check(kind: &str) {
     while create(&mut stub, "after").await.is_err() {
         assert!(began.elapsed() < TIMEOUT, "the node does not recover");
     }
-    dev.signal(Signal::TERM);
-    assert!(dev.wait().0.success());
+    assert!(dev.stop(Signal::TERM).0.success());
 }
 
 #[tokio::test]

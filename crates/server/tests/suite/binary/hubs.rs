@@ -49,7 +49,6 @@ async fn instances_of_a_deleted_hub_are_removed_and_no_others() {
     };
     let answer = kept.get_instance(request).await.expect("an answer");
     assert!(answer.into_inner().exists);
-    dev.signal(Signal::TERM);
-    let (status, log) = dev.wait();
+    let (status, log) = dev.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{log}");
 }

@@ -32,8 +32,7 @@ fn nodes_that_have_all_moved_find_each_other_again() {
             let dev = Dev::ready_after(&mut command, |child| {
                 sender.send(child.id()).expect("waited for");
             });
-            dev.signal(Signal::TERM);
-            dev.wait().0
+            dev.stop(Signal::TERM).0
         });
         let child = served.recv().expect("it runs");
         let began = std::time::Instant::now();

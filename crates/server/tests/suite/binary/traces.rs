@@ -132,8 +132,7 @@ async fn calls_and_work_items_are_linked_to_the_traces_of_sdks() {
     let mut stub = dev.stub("default").await;
     run_orchestration(&mut stub).await;
     // The server sends all remaining spans when it stops.
-    dev.signal(Signal::TERM);
-    let (status, log) = dev.wait();
+    let (status, log) = dev.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{log}");
 
     let spans = collector.spans();
@@ -189,8 +188,7 @@ async fn collector_that_never_answers_does_not_keep_the_node_from_ending() {
     let dev = traced(&collector.url);
     dev.stub("default").await.hello(()).await.expect("answered");
     let asked = Instant::now();
-    dev.signal(Signal::TERM);
-    let (status, log) = dev.wait();
+    let (status, log) = dev.stop(Signal::TERM);
     assert!(asked.elapsed() < Duration::from_secs(10));
     assert_eq!(status.code(), Some(0), "{log}");
     assert!(log.contains("stopped before all traces were sent"), "{log}");
@@ -214,8 +212,7 @@ async fn spans_that_no_collector_accepts_are_counted_and_logged_once() {
         }
     }
     assert!(dev.metric("longhaul_trace_spans_exported_total") < 0.5);
-    dev.signal(Signal::TERM);
-    let (status, log) = dev.wait();
+    let (status, log) = dev.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{log}");
     assert_eq!(log.matches("does not accept traces").count(), 1, "{log}");
 }
@@ -238,8 +235,7 @@ async fn traces_are_sent_over_http_and_with_tls() {
             ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
         ]);
         dev.stub("default").await.hello(()).await.expect("answered");
-        dev.signal(Signal::TERM);
-        let (status, log) = dev.wait();
+        let (status, log) = dev.stop(Signal::TERM);
         assert_eq!(status.code(), Some(0), "{log}");
         let spans = collector.spans();
         let is_hello = |span: &Span| span.name == "TaskHubSidecarService/Hello";
@@ -267,8 +263,7 @@ async fn invalid_shared_variables_do_not_prevent_a_start() {
     ] {
         let dev = with_variables(variables);
         dev.stub("default").await.hello(()).await.expect("answered");
-        dev.signal(Signal::TERM);
-        let (status, log) = dev.wait();
+        let (status, log) = dev.stop(Signal::TERM);
         assert_eq!(status.code(), Some(0), "{log}");
         assert!(log.contains(told), "{variables:?}: {log}");
     }
