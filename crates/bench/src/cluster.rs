@@ -19,7 +19,6 @@ mod hello5;
 mod idle;
 mod moves;
 mod report;
-mod rounds;
 mod traffic;
 
 use std::{
@@ -33,10 +32,10 @@ use clap::{Args, ValueEnum};
 use super::{
     load::{positive_rate, threads_default},
     output::Output,
+    rounds::Rounds,
     servers::{ScratchArgs, nodes::Nodes},
 };
 pub use report::Report;
-use rounds::Rounds;
 
 /// Arguments of `longhaul bench cluster`.
 #[derive(Debug, Args)]
@@ -130,32 +129,28 @@ pub(super) async fn run(args: ClusterArgs) -> anyhow::Result<ExitCode> {
     // Measure this first, before any load whose background work would still use CPU.
     if args.asks_for(Part::Idle) {
         let round = async |_| idle::round(&args, &cluster).await;
-        report.idle = Some(Rounds::measure("idle", &args, round).await?);
+        report.idle = Some(Rounds::measure("idle", args.rounds, round).await?);
     }
     if args.asks_for(Part::Hello5) {
         let mut single = Nodes::single(&args.scratch).await?;
         let round = async |order| hello5::round(&args, [&single, &cluster], order).await;
-        report.hello5 = Some(Rounds::measure("hello5", &args, round).await?);
+        report.hello5 = Some(Rounds::measure("hello5", args.rounds, round).await?);
         single.stop().await?;
     }
     if args.asks_for(Part::Moves) {
         let round = async |_| moves::round(&args, &cluster).await;
-        report.moves = Some(Rounds::measure("moves", &args, round).await?);
+        report.moves = Some(Rounds::measure("moves", args.rounds, round).await?);
     }
     if args.asks_for(Part::Capacity) {
         let round = async |order| capacity::round(&args, &cluster, order).await;
-        report.capacity = Some(Rounds::measure("capacity", &args, round).await?);
+        report.capacity = Some(Rounds::measure("capacity", args.rounds, round).await?);
     }
     if args.asks_for(Part::CatchUp) {
         let round = async |_| catch_up::round(&args, &mut cluster).await;
-        report.catch_up = Some(Rounds::measure("catch-up", &args, round).await?);
+        report.catch_up = Some(Rounds::measure("catch-up", args.rounds, round).await?);
     }
     cluster.stop().await?;
-    crate::output::print(args.output, &report, Report::rows)?;
-    Ok(match report.is_clean() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
-    })
+    crate::output::print(args.output, &report)
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use self::sharing::{Backlog, Fairness, Workers};
 use self::waits::{RoundTrips, Syncs};
 use crate::load::{Errors, Figures, Load, Pace, Run, Scenario, Usage, drive};
 use crate::orchestrators::Plan;
-use crate::output::{Output, Rows};
+use crate::output::{Measured, Output, Rows};
 use crate::servers::{ScratchArgs, ScratchServer};
 
 /// Maximum time for one orchestration.
@@ -82,7 +82,7 @@ pub struct Report {
     backlog: Option<Backlog>,
 }
 
-impl Report {
+impl Measured for Report {
     fn rows(&self) -> Rows {
         let parts = [
             self.syncs.as_ref().map(Syncs::row),
@@ -113,8 +113,7 @@ pub(super) async fn run(args: CountsArgs) -> anyhow::Result<ExitCode> {
             Part::Backlog => report.backlog = Some(Backlog::measure(&args).await?),
         }
     }
-    crate::output::print(args.output, &report, Report::rows)?;
-    Ok(ExitCode::SUCCESS)
+    crate::output::print(args.output, &report)
 }
 
 fn positive_duration(text: &str) -> Result<Duration, String> {

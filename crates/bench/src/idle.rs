@@ -8,7 +8,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{
-    output::{Output, Rows, mebibytes, rounded},
+    output::{Measured, Output, Rows, mebibytes, rounded},
     servers::{ScratchArgs, ScratchServer, Stop},
 };
 
@@ -65,11 +65,10 @@ pub(super) async fn run(args: IdleArgs) -> anyhow::Result<ExitCode> {
         data_bytes: server.data_bytes(),
     };
     server.stop(Stop::Gracefully).await?;
-    crate::output::print(args.output, &report, Report::rows)?;
-    Ok(ExitCode::SUCCESS)
+    crate::output::print(args.output, &report)
 }
 
-impl Report {
+impl Measured for Report {
     fn rows(&self) -> Rows {
         vec![
             (

@@ -52,6 +52,7 @@ pub mod load;
 mod orchestrators;
 mod output;
 pub mod restart;
+mod rounds;
 pub mod scale;
 pub mod sequence;
 mod servers;

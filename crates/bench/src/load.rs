@@ -74,12 +74,7 @@ pub(super) async fn run(args: RunArgs) -> anyhow::Result<ExitCode> {
     let report = unless_interrupted(measure(&args, &target)).await;
     target.release().await?;
     let report = report?;
-    crate::output::print(args.output, &report, Report::rows)?;
-    Ok(if report.is_clean() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    crate::output::print(args.output, &report)
 }
 
 /// Runs a worker for all scenarios until it is interrupted.

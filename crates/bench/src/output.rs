@@ -1,6 +1,7 @@
 //! Prints reports as tables or in a format for programs.
 
 use std::io::Write;
+use std::process::ExitCode;
 
 pub(super) use longhaul_cli::Output;
 use longhaul_cli::document::Document;
@@ -10,17 +11,28 @@ use serde::Serialize;
 /// The lines of a report in table format: labels and texts.
 pub(super) type Rows = Vec<(&'static str, String)>;
 
-/// Prints a report in this format.
-pub(super) fn print<R: Serialize>(
-    output: Output,
-    report: &R,
-    rows: impl FnOnce(&R) -> Rows,
-) -> anyhow::Result<()> {
+/// A report, or a part of one.
+pub(super) trait Measured: Serialize {
+    /// Returns the measurements as lines of a table.
+    fn rows(&self) -> Rows;
+
+    /// Returns whether work was completed and no call failed. Benchmarks that end at their first failure keep the default.
+    fn is_clean(&self) -> bool {
+        true
+    }
+}
+
+/// Prints a report in this format, and returns the exit code of its benchmark.
+pub(super) fn print(output: Output, report: &impl Measured) -> anyhow::Result<ExitCode> {
     let json = serde_json::to_value(report)?;
-    let table = || Document::facts(rows(report));
+    let table = || Document::facts(report.rows());
     let text = output.text(Terminal::of_process(), table, || json);
     std::io::stdout().write_all(text.as_bytes())?;
-    Ok(())
+    Ok(if report.is_clean() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }
 
 /// Returns `part / whole` with three decimals, or `None` if `whole` is not positive.
@@ -31,13 +43,6 @@ pub(super) fn ratio(part: f64, whole: f64) -> Option<f64> {
 /// Rounds to three decimals, because no measurement here is more precise.
 pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
-}
-
-/// Returns the median round by this figure. `rounds` must not be empty.
-pub(super) fn middle<R>(mut rounds: Vec<R>, figure: impl Fn(&R) -> Option<f64>) -> R {
-    let figure = |round: &R| figure(round).unwrap_or_default();
-    rounds.sort_by(|a, b| figure(a).total_cmp(&figure(b)));
-    rounds.swap_remove(rounds.len() / 2)
 }
 
 /// Formats a ratio, or a dash if it could not be measured.

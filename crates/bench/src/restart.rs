@@ -22,7 +22,7 @@ use tokio::time::sleep;
 use super::{
     load::run_prefix,
     orchestrators::{self, Plan},
-    output::{Output, Rows, mebibytes, or_dash, ratio, rounded},
+    output::{Measured, Output, Rows, mebibytes, or_dash, ratio, rounded},
     servers::{ScratchArgs, ScratchServer, Stop},
 };
 
@@ -148,8 +148,7 @@ pub(super) async fn run(args: RestartArgs) -> anyhow::Result<ExitCode> {
         checked,
     };
     server.stop(Stop::Gracefully).await?;
-    crate::output::print(args.output, &report, Report::rows)?;
-    Ok(ExitCode::SUCCESS)
+    crate::output::print(args.output, &report)
 }
 
 /// Instances that wait for an event that never arrives.
@@ -231,7 +230,7 @@ impl Waiting {
     }
 }
 
-impl Report {
+impl Measured for Report {
     fn rows(&self) -> Rows {
         vec![
             (

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use crate::counts::{SLOTS, run_hello5, start_worker};
 use crate::orchestrators;
-use crate::output::{Output, Rows, rounded};
+use crate::output::{Measured, Output, Rows, rounded};
 use crate::servers::nodes::Nodes;
 use crate::servers::progress::metrics;
 use crate::servers::{ScratchArgs, ScratchServer};
@@ -87,8 +87,7 @@ pub(super) async fn run(args: ScaleArgs) -> anyhow::Result<ExitCode> {
         version: env!("CARGO_PKG_VERSION"),
         clusters,
     };
-    crate::output::print(args.output, &report, Report::rows)?;
-    Ok(ExitCode::SUCCESS)
+    crate::output::print(args.output, &report)
 }
 
 async fn measure(args: &ScaleArgs, nodes: u16) -> anyhow::Result<Costs> {
@@ -192,7 +191,7 @@ impl Counts {
     }
 }
 
-impl Report {
+impl Measured for Report {
     fn rows(&self) -> Rows {
         let row = |cell: &dyn Fn(&Costs) -> String| {
             self.clusters

@@ -32,7 +32,8 @@ use super::{
     empty_call,
     load::{Units, run_prefix},
     orchestrators::{self, Plan},
-    output::{Output, Rows, or_dash, ratio, rounded},
+    output::{Measured, Output, Rows, or_dash, ratio, rounded},
+    rounds::repeat,
     servers::{ScratchArgs, ScratchServer, Stop},
 };
 
@@ -147,19 +148,20 @@ pub(super) async fn run(args: SequenceArgs) -> anyhow::Result<ExitCode> {
     let units = Units::start(args.unit_duration, NonZeroUsize::MIN, NonZeroUsize::MIN).await?;
     let first = units.measure().await?;
     let mut spent = [Spent::default(); 3];
-    for round in 1..=args.rounds.get() {
+    let round = async |_| {
         for (series, sum) in series.iter().zip(&mut spent) {
             eprintln!(
-                "round {round}: {}, {} orchestrations of {} steps",
+                "{}, {} orchestrations of {} steps",
                 series.name, series.orchestrations, series.steps
             );
             *sum = sum.plus(bench.measure(series).await?);
         }
-    }
+        Ok(())
+    };
+    repeat("sequence", args.rounds, round).await?;
     let unit = first.plus(units.measure().await?).report();
     server.stop(Stop::Gracefully).await?;
-    crate::output::print(args.output, &Report::of(&args, spent, unit), Report::rows)?;
-    Ok(ExitCode::SUCCESS)
+    crate::output::print(args.output, &Report::of(&args, spent, unit))
 }
 
 impl SequenceArgs {
@@ -334,7 +336,9 @@ impl Report {
             empty_call: unit,
         }
     }
+}
 
+impl Measured for Report {
     fn rows(&self) -> Rows {
         let against = |ratio: Option<f64>| {
             ratio.map_or_else(

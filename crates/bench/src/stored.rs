@@ -48,6 +48,7 @@ use super::{
     },
     orchestrators::{self, Plan},
     output::Output,
+    rounds,
     servers::{ScratchArgs, ScratchServer, Stop},
 };
 pub use report::Report;
@@ -169,10 +170,8 @@ pub(super) async fn run(args: StoredArgs) -> anyhow::Result<ExitCode> {
     eprintln!("listing all of them");
     let counted = all.count(&full.client).await?;
 
-    let mut rounds = Vec::new();
-    for round in 1..=args.rounds.get() {
-        eprintln!("round {round} of {}", args.rounds);
-        rounds.push(Phases {
+    let round = async |_| {
+        Ok(Phases {
             empty: empty.measure("an empty node", Beside::Nothing).await?,
             stored: full.measure("the full node", Beside::Nothing).await?,
             empty_queried: empty
@@ -184,8 +183,9 @@ pub(super) async fn run(args: StoredArgs) -> anyhow::Result<ExitCode> {
             stored_watched: full
                 .measure("the full node with dashboards", Beside::Dashboards)
                 .await?,
-        });
-    }
+        })
+    };
+    let rounds = rounds::repeat("hello5", args.rounds, round).await?;
     for (bench, server) in [(empty, &mut empty_server), (full, &mut full_server)] {
         bench.worker.stop().await;
         server.stop(Stop::Gracefully).await?;
@@ -199,11 +199,7 @@ pub(super) async fn run(args: StoredArgs) -> anyhow::Result<ExitCode> {
         data_bytes,
     };
     let report = Report::of(&args, sizes, rounds);
-    crate::output::print(args.output, &report, Report::rows)?;
-    Ok(match report.is_clean() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
-    })
+    crate::output::print(args.output, &report)
 }
 
 /// The additional load during a measurement of hello5.

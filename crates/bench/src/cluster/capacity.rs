@@ -5,12 +5,9 @@
 
 use serde::Serialize;
 
-use super::{
-    ClusterArgs, hello5,
-    rounds::{Order, Ratio, Round},
-    traffic::Throughput,
-};
-use crate::output::{Rows, ratio};
+use super::{ClusterArgs, hello5, traffic::Throughput};
+use crate::output::{Measured, Rows, ratio};
+use crate::rounds::{Order, Ratio, Round};
 use crate::servers::{
     leaders::{self, Lead},
     nodes::Nodes,
@@ -80,7 +77,9 @@ impl Round for Shared {
             },
         ]
     }
+}
 
+impl Measured for Shared {
     fn rows(&self) -> Rows {
         vec![
             ("  one leads", self.one.text()),

@@ -15,7 +15,6 @@ use tokio::time::sleep;
 
 use super::{
     ClusterArgs,
-    rounds::{Ratio, Round},
     traffic::{Fared, Traffic},
 };
 use crate::servers::{
@@ -24,7 +23,8 @@ use crate::servers::{
     progress::Progress,
 };
 use crate::{
-    output::{Rows, ratio, rounded},
+    output::{Measured, Rows, ratio, rounded},
+    rounds::{Ratio, Round},
     servers::Stop,
 };
 
@@ -133,7 +133,9 @@ impl Round for CaughtUp {
             },
         ]
     }
+}
 
+impl Measured for CaughtUp {
     fn rows(&self) -> Rows {
         vec![
             ("  missed", format!("{} entries", self.entries)),

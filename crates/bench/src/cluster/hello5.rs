@@ -4,12 +4,12 @@ use serde::Serialize;
 
 use super::{
     ClusterArgs,
-    rounds::{Order, Ratio, Round},
     traffic::{Throughput, Traffic},
 };
 use crate::servers::nodes::Nodes;
 use crate::{
-    output::{Rows, ratio},
+    output::{Measured, Rows, ratio},
+    rounds::{Order, Ratio, Round},
     servers::ScratchServer,
 };
 
@@ -82,7 +82,9 @@ impl Round for Both {
             },
         ]
     }
+}
 
+impl Measured for Both {
     fn rows(&self) -> Rows {
         vec![
             ("  single node", self.single.text()),

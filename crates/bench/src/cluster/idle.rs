@@ -7,11 +7,9 @@ use longhaul_process::Process;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::{
-    ClusterArgs,
-    rounds::{Ratio, Round},
-};
-use crate::output::{Rows, rounded};
+use super::ClusterArgs;
+use crate::output::{Measured, Rows, rounded};
+use crate::rounds::{Ratio, Round};
 use crate::servers::nodes::Nodes;
 
 /// CPU usage without clients.
@@ -57,7 +55,9 @@ impl Round for Idleness {
             of: "% of one core",
         }]
     }
+}
 
+impl Measured for Idleness {
     fn rows(&self) -> Rows {
         Rows::new()
     }

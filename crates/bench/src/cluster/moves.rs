@@ -11,10 +11,10 @@ use tokio::time::{sleep, sleep_until};
 
 use super::{
     ClusterArgs,
-    rounds::{Ratio, Round},
     traffic::{Fared, Traffic},
 };
-use crate::output::{Rows, rounded};
+use crate::output::{Measured, Rows, rounded};
+use crate::rounds::{Ratio, Round};
 use crate::servers::{leaders, nodes::Nodes};
 
 /// The measurements of the same load without and with transfers of leadership.
@@ -100,7 +100,9 @@ impl Round for Moved {
             },
         ]
     }
+}
 
+impl Measured for Moved {
     fn rows(&self) -> Rows {
         let (moves, refused) = (self.moves, self.refused);
         vec![

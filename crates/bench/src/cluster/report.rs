@@ -4,9 +4,11 @@ use serde::Serialize;
 
 use super::{
     ClusterArgs, capacity::Shared, catch_up::CaughtUp, hello5::Both, idle::Idleness, moves::Moved,
+};
+use crate::{
+    output::{Measured, Rows},
     rounds::Rounds,
 };
-use crate::output::Rows;
 
 /// The comparison of three nodes with one. Parts that were not measured are missing.
 #[derive(Debug, Serialize)]
@@ -45,9 +47,11 @@ impl Report {
             catch_up: None,
         }
     }
+}
 
+impl Measured for Report {
     /// Returns whether all parts completed work without failures.
-    pub(super) fn is_clean(&self) -> bool {
+    fn is_clean(&self) -> bool {
         self.hello5.as_ref().is_none_or(Rounds::is_clean)
             && self.idle.as_ref().is_none_or(Rounds::is_clean)
             && self.moves.as_ref().is_none_or(Rounds::is_clean)
@@ -55,7 +59,7 @@ impl Report {
             && self.catch_up.as_ref().is_none_or(Rounds::is_clean)
     }
 
-    pub(super) fn rows(&self) -> Rows {
+    fn rows(&self) -> Rows {
         let parts = [
             self.hello5.as_ref().map(Rounds::rows),
             self.idle.as_ref().map(Rounds::rows),

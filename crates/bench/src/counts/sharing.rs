@@ -18,12 +18,13 @@ use tokio::time::timeout;
 use super::{CountsArgs, SLOTS, TIMEOUT, check, run_alone, start_worker};
 use crate::load::{Errors, Load, Pace, called, drive};
 use crate::orchestrators::{self, ECHO, Plan, SEQUENCE};
-use crate::output::{middle, or_missing, ratio, rounded};
+use crate::output::{or_missing, ratio, rounded};
+use crate::rounds::{middle, repeat};
 use crate::servers::ScratchServer;
 use crate::servers::nodes::Nodes;
 
 /// Number of rounds in which few and many workers take turns, and of orchestrations in each.
-const ROUNDS: usize = 5;
+const ROUNDS: NonZeroUsize = NonZeroUsize::new(5).expect("not zero");
 const PER_ROUND: u64 = 200;
 
 /// The busy worker: its slots, the duration of an activity, and the instances that compete for it.
@@ -73,13 +74,13 @@ impl Workers {
             run_alone(&node.servers()[0], PER_ROUND).await?;
             nodes.push(node);
         }
-        let mut rounds = Vec::new();
-        for _ in 0..ROUNDS {
+        let round = async |_| {
             let with_few = run_alone(&nodes[0].servers()[0], PER_ROUND).await?;
             let with_many = run_alone(&nodes[1].servers()[0], PER_ROUND).await?;
             let both = with_many.server_cpu_s.zip(with_few.server_cpu_s);
-            rounds.push(both.and_then(|(many, few)| ratio(many, few)));
-        }
+            Ok(both.and_then(|(many, few)| ratio(many, few)))
+        };
+        let rounds = repeat("workers", ROUNDS, round).await?;
         join_all(workers.into_iter().map(|it| it.stop())).await;
         for node in &mut nodes {
             node.stop().await?;

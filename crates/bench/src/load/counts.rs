@@ -8,10 +8,8 @@ use std::{
 
 use hdrhistogram::Histogram;
 
-use super::window::Window;
+use super::{Latency, window::Window};
 
-/// The highest latency in the histogram, one hour. Latencies from 1 µs are recorded with three significant digits.
-const LATENCY_US_MAX: u64 = 3_600_000_000;
 /// The maximum number of kinds of failure that are counted separately. Further kinds are counted as [`OTHER_KINDS`].
 const KINDS_MAX: usize = 32;
 const OTHER_KINDS: &str = "other";
@@ -45,11 +43,9 @@ pub(super) struct Recorder {
 
 impl Recorder {
     pub(super) fn new(window: Window) -> Self {
-        let latency_us =
-            Histogram::new_with_bounds(1, LATENCY_US_MAX, 3).expect("the bounds are in order");
         let counts = Counts {
             completed: 0,
-            latency_us,
+            latency_us: Latency::histogram(),
             failures: BTreeMap::new(),
             unfinished: 0,
         };

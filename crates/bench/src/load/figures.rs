@@ -140,6 +140,11 @@ impl Done {
 }
 
 impl Latency {
+    /// Returns an empty histogram for latencies from 1 µs to one hour, with three significant digits.
+    pub(crate) fn histogram() -> Histogram<u64> {
+        Histogram::new_with_bounds(1, 3_600_000_000, 3).expect("the bounds are in order")
+    }
+
     pub(crate) fn of(us: &Histogram<u64>) -> Self {
         let at = |quantile| rounded(us.value_at_quantile(quantile) as f64 / 1e3);
         Self {

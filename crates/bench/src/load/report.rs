@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     empty_call,
-    output::{Rows, mebibytes, or_dash, ratio, rounded},
+    output::{Measured, Rows, mebibytes, or_dash, ratio, rounded},
     servers::Target,
 };
 
@@ -138,13 +138,15 @@ impl Report {
             is_clean: figures.is_clean(),
         }
     }
+}
 
+impl Measured for Report {
     /// Returns whether orchestrations completed, none failed, and the entities have the right states.
-    pub(super) fn is_clean(&self) -> bool {
+    fn is_clean(&self) -> bool {
         self.is_clean && self.entities.as_ref().is_none_or(Settled::is_right)
     }
 
-    pub(super) fn rows(&self) -> Rows {
+    fn rows(&self) -> Rows {
         let (latency, (one, several)) = (&self.latency_ms, self.counted);
         let mut rows = vec![
             (
@@ -205,7 +207,9 @@ impl Report {
         }
         rows
     }
+}
 
+impl Report {
     fn error_rows(&self) -> Rows {
         let Errors {
             count, unfinished, ..

@@ -11,9 +11,6 @@ use tokio::time::sleep_until;
 
 use crate::load::{Failure, Latency, Window};
 
-/// The highest latency in the histograms, one hour. Latencies from 1 µs are recorded with three significant digits.
-const LATENCY_US_MAX: u64 = 3_600_000_000;
-
 /// The latencies of the calls within the window, and all failures.
 #[derive(Debug, Default)]
 pub(super) struct Samples {
@@ -61,10 +58,9 @@ pub(super) async fn repeat(
 
 impl Samples {
     fn took(&mut self, kind: &'static str, time: Duration) {
-        let empty = || Histogram::new_with_bounds(1, LATENCY_US_MAX, 3).expect("they are in order");
         self.us
             .entry(kind)
-            .or_insert_with(empty)
+            .or_insert_with(Latency::histogram)
             .saturating_record(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
     }
 

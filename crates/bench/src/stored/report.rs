@@ -8,7 +8,8 @@ use super::{StoredArgs, observer::Calls, store::Counted};
 use crate::{
     empty_call,
     load::{Errors, Figures, Latency},
-    output::{Rows, mebibytes, middle, or_dash, or_missing, ratio},
+    output::{Measured, Rows, mebibytes, or_dash, or_missing, ratio},
+    rounds::middle,
 };
 
 /// The measurements of an empty node and of a node with many instances.
@@ -289,13 +290,15 @@ impl Report {
             is_clean,
         }
     }
+}
 
+impl Measured for Report {
     /// Returns whether all phases completed work without failures.
-    pub(super) fn is_clean(&self) -> bool {
+    fn is_clean(&self) -> bool {
         self.is_clean
     }
 
-    pub(super) fn rows(&self) -> Rows {
+    fn rows(&self) -> Rows {
         let Phases {
             empty,
             empty_queried,

@@ -1,20 +1,36 @@
-//! The rounds in which a part of the report is measured.
+//! Repeats a measurement in rounds, and selects the median round.
+
+use std::num::NonZeroUsize;
 
 use serde::Serialize;
 
-use super::ClusterArgs;
-use crate::output::{Rows, middle, rounded};
+use crate::output::{Measured, Rows, rounded};
+
+/// Measures `count` rounds one after another, and returns them in this order.
+pub(super) async fn repeat<R>(
+    what: &str,
+    count: NonZeroUsize,
+    mut round: impl AsyncFnMut(Order) -> anyhow::Result<R>,
+) -> anyhow::Result<Vec<R>> {
+    let mut rounds = Vec::with_capacity(count.get());
+    for nth in 1..=count.get() {
+        eprintln!("{what}, round {nth} of {count}");
+        rounds.push(round(Order::of_round(nth)).await?);
+    }
+    Ok(rounds)
+}
+
+/// Returns the median round by this figure. `rounds` must not be empty.
+pub(super) fn middle<R>(mut rounds: Vec<R>, figure: impl Fn(&R) -> Option<f64>) -> R {
+    let figure = |round: &R| figure(round).unwrap_or_default();
+    rounds.sort_by(|a, b| figure(a).total_cmp(&figure(b)));
+    rounds.swap_remove(rounds.len() / 2)
+}
 
 /// The measurements of one part in one round.
-pub(super) trait Round: Clone + Serialize {
+pub(super) trait Round: Clone + Measured {
     /// Returns the ratios of the part. The first one is the most important, and selects the median round.
     fn ratios(&self) -> Vec<Ratio>;
-
-    /// Returns the measurements behind the ratios, as lines of a table.
-    fn rows(&self) -> Rows;
-
-    /// Returns whether no call to the servers failed.
-    fn is_clean(&self) -> bool;
 }
 
 /// A ratio or another result of a round.
@@ -64,15 +80,10 @@ pub(super) struct Rounds<R> {
 impl<R: Round> Rounds<R> {
     pub(super) async fn measure(
         what: &str,
-        args: &ClusterArgs,
-        mut round: impl AsyncFnMut(Order) -> anyhow::Result<R>,
+        count: NonZeroUsize,
+        round: impl AsyncFnMut(Order) -> anyhow::Result<R>,
     ) -> anyhow::Result<Self> {
-        let mut rounds = Vec::with_capacity(args.rounds.get());
-        for nth in 1..=args.rounds.get() {
-            eprintln!("{what}, round {nth} of {}", args.rounds);
-            rounds.push(round(Order::of_round(nth)).await?);
-        }
-        Ok(Self::of(rounds))
+        Ok(Self::of(repeat(what, count, round).await?))
     }
 
     /// Selects the median round. `rounds` must not be empty.
@@ -83,13 +94,15 @@ impl<R: Round> Rounds<R> {
             rounds,
         }
     }
+}
 
-    pub(super) fn is_clean(&self) -> bool {
-        self.rounds.iter().all(Round::is_clean)
+impl<R: Round> Measured for Rounds<R> {
+    fn is_clean(&self) -> bool {
+        self.rounds.iter().all(R::is_clean)
     }
 
     /// Returns one line per ratio, with its values in all rounds, followed by the measurements of the median round.
-    pub(super) fn rows(&self) -> Rows {
+    fn rows(&self) -> Rows {
         let ratios = self.middle.ratios().into_iter().enumerate();
         let lines = ratios.map(|(nth, Ratio { label, value, of })| {
             let all = self
@@ -126,7 +139,9 @@ mod tests {
             };
             vec![ratio("first", self.0), ratio("second", Some(self.1))]
         }
+    }
 
+    impl Measured for Two {
         fn rows(&self) -> Rows {
             vec![("more", String::new())]
         }
