@@ -37,6 +37,8 @@ pub struct FaultContext {
     pub rng: Rng,
     /// Whether pauses are short.
     pub brief: bool,
+    /// Number of the current round, from 1.
+    pub round: usize,
 }
 
 /// One round of a fault. Times are counted from the beginning of the workload.

@@ -33,6 +33,19 @@ pub struct Record {
     pub refusals: Vec<String>,
     /// Work that did not end in time.
     pub unfinished: Vec<String>,
+    /// Final histories as read again after a restart, by instance. Empty if there was no such restart.
+    pub after_restart: BTreeMap<String, Vec<HistoryEvent>>,
+    /// Whether there is only one node. Then no call is forwarded, so none arrives after a later one.
+    pub has_one_node: bool,
+    /// Whether some workers compute the events of their turns, as Durable Functions do, instead of the server.
+    pub has_computed_turns: bool,
+}
+
+impl Record {
+    /// Returns the instances and their children.
+    pub fn everything(&self) -> impl Iterator<Item = &Instance> {
+        self.instances.iter().chain(&self.children)
+    }
 }
 
 /// An orchestration: its task, and its outcome.

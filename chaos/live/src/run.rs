@@ -27,7 +27,11 @@ use crate::{
     service::Service,
     workers::{Kind, Workers},
     workload::{
-        Shared, Size, Workload, event_probes::EventProbe, gather::gather, overdue::Overdue,
+        Shared, Size, Workload,
+        event_probes::EventProbe,
+        gather::{gather, histories},
+        overdue::Overdue,
+        writes::Writes,
     },
 };
 
@@ -39,6 +43,8 @@ const RECOVERS_WITHIN: Duration = Duration::from_secs(60);
 const ENDS_WITHIN: Duration = Duration::from_secs(90);
 /// Time limit of a round. A longer round hangs.
 const ROUND_WITHIN: Duration = Duration::from_secs(300);
+/// Time in which a node must end after SIGTERM, before the restart at the end.
+const STOPS_WITHIN: Duration = Duration::from_secs(30);
 /// Time limit instead of `ENDS_WITHIN` if all data was lost on purpose.
 const LOST_WITHIN: Duration = Duration::from_secs(5);
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 300..=1_500;
@@ -188,6 +194,7 @@ impl Phase<'_> {
             lab,
             rng: Rng::new(self.seed, self.fault.id),
             brief: self.brief,
+            round: 0,
         };
         match self.all_rounds(&mut context, &mut outcome).await {
             Ok(()) => self.judge(&mut context, &mut outcome).await,
@@ -241,6 +248,7 @@ impl Phase<'_> {
             seen: parking_lot::Mutex::default(),
             completions: EventProbe::default(),
             overdue: Overdue::default(),
+            writes: Writes::default(),
             stop: CancellationToken::new(),
         });
         Ok((workers, workload.await?, programs))
@@ -262,6 +270,7 @@ impl Phase<'_> {
             }
             sleep(context.rng.millis(PAUSE_MS)).await;
             let number = outcome.rounds + 1;
+            context.round = number;
             let round = timeout(ROUND_WITHIN, (self.fault.round)(context)).await;
             let round = round
                 .unwrap_or_else(|_| bail!("the round did not end within {ROUND_WITHIN:?}"))
@@ -324,12 +333,14 @@ impl Phase<'_> {
             }
         }
         let nodes = context.lab.nodes.len();
-        let gathered = gather(&context.workload.shared, nodes, &context.workers).await;
-        let record = match gathered {
+        let record = match self.record(context).await {
             Ok(record) => record,
             Err(failure) => return outcome.violations.push(format!("{failure:#}")),
         };
         outcome.looked_at = looked_at(&record);
+        outcome
+            .violations
+            .extend(checker::too_little_load(&record, outcome.rounds));
         let run_again = checker::run_again(&record);
         outcome.run_again = run_again.len();
         if self.fault.keeps_leases && !run_again.is_empty() {
@@ -345,6 +356,22 @@ impl Phase<'_> {
                 .violations
                 .push(format!("callers saw errors: {visible:?}"));
         }
+    }
+
+    /// Returns what clients and workers saw, with the final states.
+    async fn record(&self, context: &mut FaultContext) -> Result<Record> {
+        context.workers.check_running()?;
+        let (shared, nodes) = (Arc::clone(&context.workload.shared), context.count());
+        let mut record = gather(&shared, nodes, &context.workers).await?;
+        if self.fault.restarts_at_end {
+            let client = shared.caller(0).await?;
+            for node in 0..nodes {
+                context.node(node).stop(STOPS_WITHIN).await?;
+                context.restart(node).await?;
+            }
+            record.after_restart = histories(&shared, &client, &record).await?;
+        }
+        Ok(record)
     }
 }
 

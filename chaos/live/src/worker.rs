@@ -4,18 +4,24 @@ use std::{
     num::NonZeroU32,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use longhaul::{OnFault, Program, Worker, testing};
 use longhaul_client::{Client, Dispatcher, Endpoint, dispatcher::Sessions, worker::Slots};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    time::sleep,
+};
 
-use crate::workload::{
-    ledger::Ledger,
-    orchestrators::{Recorder, program},
+use crate::{
+    lab::READY_WITHIN,
+    workload::{
+        ledger::Ledger,
+        orchestrators::{Recorder, program},
+    },
 };
 
 /// Arguments of a worker process.
@@ -57,6 +63,8 @@ pub enum Way {
 /// other workers get the instance.
 const KEPT_FOR: Duration = Duration::from_millis(500);
 
+const CONNECT_PAUSE: Duration = Duration::from_millis(50);
+
 /// How many work items of each kind a worker processes at a time.
 const SLOTS: NonZeroU32 = NonZeroU32::new(16).expect("not 0");
 
@@ -95,7 +103,7 @@ impl WorkerArgs {
 /// If it cannot start.
 pub async fn run(args: WorkerArgs) -> Result<()> {
     let endpoint = Endpoint::new(&args.address)?.with_worker_id(&args.name);
-    let client = Client::connect(&endpoint).await?;
+    let client = connect(&endpoint).await?;
     let ledger = Arc::new(Ledger::open(&args.ledger, &args.name)?);
     let mut told_to_end = signal(SignalKind::terminate())?;
     if args.repeat {
@@ -108,6 +116,17 @@ pub async fn run(args: WorkerArgs) -> Result<()> {
     let program = program(&args.name, ledger);
     work(client, program, args.way, told_to_end.recv()).await;
     Ok(())
+}
+
+/// Connects to the service, which may have no node when the worker starts.
+async fn connect(endpoint: &Endpoint) -> Result<Client> {
+    let deadline = Instant::now() + READY_WITHIN;
+    loop {
+        match Client::connect(endpoint).await {
+            Err(_) if Instant::now() < deadline => sleep(CONNECT_PAUSE).await,
+            connected => return Ok(connected?),
+        }
+    }
 }
 
 async fn work(

@@ -22,12 +22,13 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
 
+import grpc
 from durabletask import task
 from durabletask.azuremanaged.client import DurableTaskSchedulerClient
 from durabletask.azuremanaged.worker import DurableTaskSchedulerWorker
 from durabletask.client import OrchestrationStatus
 from durabletask.entities import EntityContext, EntityInstanceId
-from durabletask.grpc_options import GrpcChannelOptions, GrpcRetryPolicyOptions
+from durabletask.grpc_options import GrpcChannelOptions, GrpcRetryPolicyOptions, GrpcWorkerResiliencyOptions
 
 USERS_EACH = 3
 WAITS_S = 60
@@ -56,7 +57,9 @@ def call(name: str, make: Callable[[], Any]) -> tuple[Any] | None:
     try:
         answer = make()
     except Exception as error:  # Any exception is an error that the caller sees.
-        tell(call=name, error=f"{type(error).__name__}: {error}".replace("\n", " "))
+        # Errors are counted by their text, and that of an RpcError is long and names ports.
+        text = error.code().name if isinstance(error, grpc.RpcError) else f"{type(error).__name__}: {error}"
+        tell(call=name, error=text.replace("\n", " "))
         return None
     tell(call=name)
     return (answer,)
@@ -125,7 +128,10 @@ def settles(client: DurableTaskSchedulerClient, entity: EntityInstanceId, least:
 
 
 def start_worker(address: str) -> DurableTaskSchedulerWorker:
-    worker = DurableTaskSchedulerWorker(host_address=address, logger=logging.getLogger("worker"), **OPTIONS)
+    # With the default backoff, the worker would miss most of the short lives of a node that is killed again and again.
+    resiliency = GrpcWorkerResiliencyOptions(reconnect_backoff_base_seconds=0.05, reconnect_backoff_cap_seconds=0.2)
+    worker = DurableTaskSchedulerWorker(host_address=address, logger=logging.getLogger("worker"),
+                                        resiliency_options=resiliency, **OPTIONS)
     worker.add_orchestrator(python_errand)
     worker.add_activity(python_double)
     worker.add_entity(python_total)

@@ -24,25 +24,40 @@ fn completed(instance: &Instance) -> Vec<(i32, Option<Done>)> {
         .collect()
 }
 
+/// Returns the results of earlier executions, which only the output still has.
+fn carried_over(instance: &Instance) -> Vec<Done> {
+    let Shape::Generations { .. } = instance.shape else {
+        return Vec::new();
+    };
+    let mut results: Vec<Done> = instance.output().unwrap_or_default();
+    results.pop();
+    results
+}
+
 pub(super) fn invented(record: &Record) -> Vec<String> {
     let runs: BTreeMap<&str, &Effect> = record
         .effects
         .iter()
         .map(|effect| (effect.nonce.as_str(), effect))
         .collect();
-    let is_real = |instance: &Instance, task_id: i32, done: &Done| {
-        runs.get(done.nonce.as_str()).is_some_and(|run| {
-            run.instance_id == instance.id && run.task_id == task_id && run.number == done.number
-        })
+    let run_of = |instance: &Instance, done: &Done| {
+        let run = runs.get(done.nonce.as_str());
+        run.filter(|run| run.instance_id == instance.id && run.number == done.number)
     };
     let mut violations = Vec::new();
     for instance in record.everything() {
         for (task_id, done) in completed(instance) {
-            if !done
-                .as_ref()
-                .is_some_and(|done| is_real(instance, task_id, done))
-            {
+            let run = done.as_ref().and_then(|done| run_of(instance, done));
+            if run.is_none_or(|run| run.task_id != task_id) {
                 violations.push(format!("{}: {task_id} returned {done:?}", instance.id));
+            }
+        }
+        for done in carried_over(instance) {
+            if run_of(instance, &done).is_none() {
+                violations.push(format!(
+                    "{}: an earlier execution got {done:?}",
+                    instance.id
+                ));
             }
         }
     }
@@ -53,12 +68,10 @@ pub(super) fn counted_twice(record: &Record) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut violations = Vec::new();
     for instance in record.everything() {
-        for (task_id, done) in completed(instance) {
-            if let Some(done) = done
-                && !seen.insert(done.nonce.clone())
-            {
-                let nonce = done.nonce;
-                violations.push(format!("{}: {task_id} returned {nonce} again", instance.id));
+        let results = completed(instance).into_iter().filter_map(|(_, done)| done);
+        for Done { nonce, .. } in carried_over(instance).into_iter().chain(results) {
+            if !seen.insert(nonce.clone()) {
+                violations.push(format!("{} got {nonce} again", instance.id));
             }
         }
     }
@@ -68,7 +81,7 @@ pub(super) fn counted_twice(record: &Record) -> Vec<String> {
 pub(super) fn baseless_outputs(record: &Record) -> Vec<String> {
     let mut violations = Vec::new();
     for instance in record.everything() {
-        if !matches!(instance.shape, Shape::Fan(_) | Shape::Naps(_)) {
+        if instance.shape.numbers().is_empty() {
             continue;
         }
         let Some(output) = instance.output::<Vec<Done>>() else {
@@ -76,7 +89,8 @@ pub(super) fn baseless_outputs(record: &Record) -> Vec<String> {
         };
         let mut results = completed(instance);
         results.sort_by_key(|(task_id, _)| *task_id);
-        let results: Vec<Done> = results.into_iter().filter_map(|(_, done)| done).collect();
+        let results = results.into_iter().filter_map(|(_, done)| done);
+        let results: Vec<Done> = carried_over(instance).into_iter().chain(results).collect();
         if results != output {
             violations.push(format!(
                 "{} returned {output:?}, its history has {results:?}",
@@ -88,10 +102,11 @@ pub(super) fn baseless_outputs(record: &Record) -> Vec<String> {
 }
 
 pub(super) fn run_again(record: &Record) -> Vec<String> {
-    let mut last_runs: BTreeMap<(&str, i32), &Effect> = BTreeMap::new();
+    let mut last_runs: BTreeMap<(&str, i32, u64), &Effect> = BTreeMap::new();
     let mut violations = Vec::new();
     for run in &record.effects {
-        let activity = (run.instance_id.as_str(), run.task_id);
+        // The executions of an instance use the same ids, but other inputs.
+        let activity = (run.instance_id.as_str(), run.task_id, run.number);
         let Some(before) = last_runs.insert(activity, run) else {
             continue;
         };

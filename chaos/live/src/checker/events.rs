@@ -1,10 +1,10 @@
-//! Compares the events that clients raised with those that the counters returned.
+//! Compares the events that clients and relays sent with those that the counters returned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     record::{Raised, Record},
-    workload::shapes::{LAST_EVENT, Shape},
+    workload::shapes::{LAST_EVENT, Shape, relayed},
 };
 
 /// Returns the events that each counter returned, in order.
@@ -12,7 +12,7 @@ fn received(record: &Record) -> BTreeMap<&str, Vec<String>> {
     let counters = record
         .instances
         .iter()
-        .filter(|instance| instance.shape == Shape::Counter);
+        .filter(|instance| instance.shape.is_counter());
     counters
         .filter_map(|counter| Some((counter.id.as_str(), counter.output()?)))
         .collect()
@@ -24,6 +24,27 @@ fn raised<'a>(record: &'a Record, counter: &str) -> Vec<&'a Raised> {
     raised
         .filter(|raised| raised.instance_id == counter && raised.event != LAST_EVENT)
         .collect()
+}
+
+/// Returns the events that relays send, in order, by counter.
+fn from_relays(record: &Record) -> BTreeMap<&str, Vec<String>> {
+    let relays = record.instances.iter().filter_map(|it| match &it.shape {
+        Shape::Relay(counter) => Some((counter.as_str(), relayed(&it.id).concat())),
+        _ => None,
+    });
+    relays.collect()
+}
+
+pub(super) fn badly_relayed(record: &Record) -> Vec<String> {
+    let mut received = received(record);
+    let wrong = from_relays(record)
+        .into_iter()
+        .filter_map(|(counter, sent)| {
+            let mut events = received.remove(counter)?;
+            events.retain(|event| sent.contains(event));
+            (events != sent).then(|| format!("{counter} received {events:?} from its relay"))
+        });
+    wrong.collect()
 }
 
 pub(super) fn lost(record: &Record) -> Vec<String> {
@@ -39,11 +60,13 @@ pub(super) fn lost(record: &Record) -> Vec<String> {
 }
 
 pub(super) fn invented(record: &Record) -> Vec<String> {
+    let from_relays = from_relays(record);
     let mut violations = Vec::new();
     for (counter, events) in received(record) {
         let raised: BTreeSet<&String> = raised(record, counter)
             .into_iter()
             .map(|raised| &raised.event)
+            .chain(from_relays.get(counter).into_iter().flatten())
             .collect();
         let mut seen = BTreeSet::new();
         for event in &events {
@@ -60,14 +83,14 @@ pub(super) fn invented(record: &Record) -> Vec<String> {
     violations
 }
 
-/// Only acknowledged events have an order, because an attempt without an outcome may arrive late.
+/// In a cluster, only acknowledged events have an order, because an attempt without an outcome may arrive late.
 pub(super) fn disordered(record: &Record) -> Vec<String> {
     let mut violations = Vec::new();
     for (counter, events) in received(record) {
         let order: BTreeMap<&String, usize> = raised(record, counter)
             .into_iter()
             .enumerate()
-            .filter(|(_, raised)| raised.acknowledged)
+            .filter(|(_, raised)| raised.acknowledged || record.has_one_node)
             .map(|(nth, raised)| (&raised.event, nth))
             .collect();
         let places: Vec<(usize, &String)> = events

@@ -148,6 +148,16 @@ pub(super) fn rewritten(record: &Record) -> Vec<String> {
     violations
 }
 
+pub(super) fn changed_by_restart(record: &Record) -> Vec<String> {
+    let changed = record.everything().filter_map(|instance| {
+        let (before, after) = (&instance.history, record.after_restart.get(&instance.id)?);
+        let has_grown = || (after.len() > before.len()).then(|| "it has more events".to_owned());
+        let why = difference(before, after).or_else(has_grown)?;
+        Some(format!("{}: {why}", instance.id))
+    });
+    changed.collect()
+}
+
 fn difference(earlier: &[HistoryEvent], later: &[HistoryEvent]) -> Option<String> {
     if earlier.len() > later.len() {
         return Some(format!("{} events, then {}", earlier.len(), later.len()));

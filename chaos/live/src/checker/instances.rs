@@ -1,7 +1,10 @@
 //! Checks that orchestrations exist, were started once, and end with the right output.
 
-use longhaul_proto::sidecar::OrchestrationStatus;
+use std::collections::BTreeMap;
+
+use longhaul_proto::sidecar::{OrchestrationStatus, history_event::EventType};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::{
     record::{Instance, Record},
@@ -37,7 +40,7 @@ pub(super) fn started_twice(record: &Record) -> Vec<String> {
         let Some(state) = &instance.state else {
             continue;
         };
-        if state.execution_id != instance.execution_id {
+        if state.execution_id != instance.execution_id && !instance.shape.renews() {
             violations.push(format!(
                 "{} runs as execution {:?} instead of {:?}",
                 instance.id, state.execution_id, instance.execution_id
@@ -71,12 +74,44 @@ pub(super) fn incomplete(record: &Record) -> Vec<String> {
         .collect()
 }
 
+pub(super) fn strayed(record: &Record) -> Vec<String> {
+    let children = children(record);
+    let mut violations = Vec::new();
+    for parent in &record.instances {
+        for (id, _) in parent.shape.children(&parent.id) {
+            let history = children
+                .get(id.as_str())
+                .into_iter()
+                .flat_map(|it| &it.history);
+            for event in history {
+                let Some(EventType::ExecutionStarted(started)) = &event.event_type else {
+                    continue;
+                };
+                let link = started.parent_instance.as_ref();
+                let link = link.and_then(|it| it.orchestration_instance.as_ref());
+                let named = link.map(|it| (&it.instance_id, &it.execution_id));
+                if named != Some((&parent.id, &parent.execution_id)) {
+                    violations.push(format!("{id} belongs to {named:?}"));
+                }
+            }
+        }
+    }
+    violations
+}
+
+/// Returns the children by their ids.
+fn children(record: &Record) -> BTreeMap<&str, &Instance> {
+    let children = record.children.iter();
+    children.map(|child| (child.id.as_str(), child)).collect()
+}
+
 pub(super) fn wrong_outputs(record: &Record) -> Vec<String> {
+    let children = children(record);
     let completed = record
         .everything()
         .filter(|instance| instance.is_completed());
     completed
-        .filter(|instance| !is_right(instance))
+        .filter(|instance| !is_right(instance, &children))
         .map(|instance| {
             let output = instance
                 .state
@@ -87,17 +122,26 @@ pub(super) fn wrong_outputs(record: &Record) -> Vec<String> {
         .collect()
 }
 
-fn is_right(instance: &Instance) -> bool {
+fn is_right(instance: &Instance, children: &BTreeMap<&str, &Instance>) -> bool {
     match &instance.shape {
-        Shape::Fan(_) | Shape::Naps(_) => {
+        Shape::Fan(_)
+        | Shape::Steps(_)
+        | Shape::Naps(_)
+        | Shape::Relay(_)
+        | Shape::Generations { .. } => {
             let done: Option<Vec<Done>> = instance.output();
             let numbers = done.map(|done| done.iter().map(|done| done.number).collect());
             numbers == Some(instance.shape.numbers())
         }
-        Shape::Family(widths) => instance.output() == Some(widths.len()),
+        Shape::Family(_) => {
+            let own = instance.shape.children(&instance.id).into_iter();
+            let outputs = own.map(|(id, _)| children.get(id.as_str())?.output());
+            let outputs: Option<Vec<Value>> = outputs.collect();
+            outputs.is_some() && instance.output() == outputs
+        }
         Shape::Bookings { count, .. } => instance.output() == Some(*count),
         // The events in it are checked by other promises.
-        Shape::Counter => instance.output::<Vec<String>>().is_some(),
+        Shape::Counter | Shape::RenewingCounter(_) => instance.output::<Vec<String>>().is_some(),
         Shape::Transfer { .. } => instance
             .output::<crate::workload::shapes::Transferred>()
             .is_some(),

@@ -10,8 +10,14 @@ mod histories;
 mod instances;
 #[cfg(test)]
 mod tests;
+mod turns;
 
-use crate::record::{Instance, Record};
+use crate::{record::Record, workload::shapes::Shape};
+
+/// Minimum number of orchestrations for each round.
+const STARTS_EACH: usize = 2;
+/// Number of rounds from which a run must have had every orchestration of the workload.
+const ROUNDS_FOR_ALL_SHAPES: usize = 10;
 
 /// A guarantee that must hold in spite of all faults of nodes, workers and the network.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +36,7 @@ const fn promise(says: &'static str, broken: fn(&Record) -> Vec<String>) -> Prom
 pub const NO_START_LOST: &str = "an acknowledged start is never lost";
 
 /// Every promise.
-pub const PROMISES: [Promise; 19] = [
+pub const PROMISES: [Promise; 24] = [
     promise("all work that clients began ends in time", |record| {
         record.unfinished.clone()
     }),
@@ -43,12 +49,17 @@ pub const PROMISES: [Promise; 19] = [
     promise("a start is applied once", instances::started_twice),
     promise("every orchestration completes", instances::incomplete),
     promise("every output is correct", instances::wrong_outputs),
+    promise("every child belongs to its parent", instances::strayed),
     promise("an acknowledged event arrives", events::lost),
     promise(
         "no event arrives twice or without being raised",
         events::invented,
     ),
     promise("events keep their order", events::disordered),
+    promise(
+        "events between orchestrations arrive once and in order",
+        events::badly_relayed,
+    ),
     promise(
         "outputs match their histories",
         activities::baseless_outputs,
@@ -68,6 +79,18 @@ pub const PROMISES: [Promise; 19] = [
     ),
     promise("no timer fires early", histories::early_timers),
     promise("histories only grow", histories::rewritten),
+    promise(
+        "a restart changes no history",
+        histories::changed_by_restart,
+    ),
+    promise(
+        "every turn is applied once and as a whole",
+        turns::malformed,
+    ),
+    promise(
+        "an orchestration's clock neither goes back nor lags behind its timers",
+        turns::wrong_times,
+    ),
     promise(
         "entities contain every addition exactly once",
         entities::totals,
@@ -93,13 +116,19 @@ pub fn run_again(record: &Record) -> Vec<String> {
     activities::run_again(record)
 }
 
+/// Returns why the load of a run with this many rounds was too small to prove anything, if it was.
+pub fn too_little_load(record: &Record, rounds: usize) -> Option<String> {
+    let started = record.instances.len();
+    if started < STARTS_EACH * rounds {
+        return Some(format!("only {started} orchestrations in {rounds} rounds"));
+    }
+    let ran = |name: &&str| record.instances.iter().any(|it| it.shape.name() == *name);
+    let missing = Shape::NAMES.into_iter().find(|name| !ran(name))?;
+    (rounds >= ROUNDS_FOR_ALL_SHAPES)
+        .then(|| format!("no orchestration {missing} in {rounds} rounds"))
+}
+
 /// Returns whether entities have their final state. Acknowledged signals may take a moment to be applied.
 pub fn entities_are_done(record: &Record) -> bool {
     entities::totals(record).is_empty()
-}
-
-impl Record {
-    fn everything(&self) -> impl Iterator<Item = &Instance> {
-        self.instances.iter().chain(&self.children)
-    }
 }

@@ -49,6 +49,8 @@ pub struct Fault {
     pub hidden: bool,
     /// Whether leases must survive it, so that no activity runs again while its worker lives.
     pub keeps_leases: bool,
+    /// Whether the nodes are restarted at the end, to check that this changes no history.
+    pub restarts_at_end: bool,
     /// Whether it hits nodes or workers.
     pub hits: Hits,
     /// The expected result of the checker.
@@ -158,6 +160,7 @@ impl Fault {
             tolerates: &[],
             hidden: false,
             keeps_leases: false,
+            restarts_at_end: false,
             hits: Hits::Nodes,
             expects: Expects::Kept,
             round,
@@ -182,6 +185,12 @@ impl Fault {
     /// Requires that no activity runs again while its worker lives.
     const fn keeping_leases(mut self) -> Self {
         self.keeps_leases = true;
+        self
+    }
+
+    /// Requires that another restart after the last round changes no history.
+    const fn restarting_at_end(mut self) -> Self {
+        self.restarts_at_end = true;
         self
     }
 

@@ -7,12 +7,13 @@ use std::{sync::Arc, time::Duration};
 
 use longhaul_client::{Client, Code, Detail, request_id};
 use longhaul_proto::sidecar::CreateInstanceRequest;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     Shared, Started,
-    calls::{Attempt, Caller},
+    calls::{Attempt, Caller, Insisted},
+    event_probes::raise,
     shapes::Shape,
 };
 use crate::{record::Sighting, rng::Rng};
@@ -28,21 +29,25 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 pub async fn drive(shared: Arc<Shared>, nth: usize, [client, reader]: [Caller; 2]) {
     let reader = Arc::new(reader);
     let mut rng = Rng::new(shared.seed, &format!("driver {nth}"));
-    let mut turn = 0_u64;
+    let mut turn = 0;
     while !shared.stop.is_cancelled() {
         turn += 1;
         let id = format!("{}-d{nth}-{turn}", shared.prefix);
-        let shape = choose(&mut rng, &shared);
-        if !start(&shared, &client, &id, shape).await {
+        let shape = choose(nth + turn, &mut rng, &shared);
+        if !start(&shared, &client, &id, shape.clone()).await {
             continue;
         }
         if rng.index(4) == 0 {
             check_it_is_there(&shared, &reader, &id).await;
         }
-        if rng.index(3) == 0 {
+        if rng.index(3) == 0 && !shape.renews() {
             look_at_history(&shared, &reader, &id).await;
         }
-        let end = see_end(Arc::clone(&shared), Arc::clone(&reader), id.clone());
+        let mut started = vec![id.clone()];
+        if shape.is_counter() {
+            started.extend(feed(&shared, &client, &id, &mut rng).await);
+        }
+        let end = see_end(Arc::clone(&shared), Arc::clone(&reader), started);
         let mut end = AbortOnDropHandle::new(tokio::spawn(end));
         if timeout(TIMEOUT, &mut end).await.is_err() {
             shared.overdue.add((id, end)).await;
@@ -50,8 +55,22 @@ pub async fn drive(shared: Arc<Shared>, nth: usize, [client, reader]: [Caller; 2
     }
 }
 
-async fn see_end(shared: Arc<Shared>, reader: Arc<Caller>, id: String) {
-    wait(&shared, &reader, &id).await;
+/// Raises events for a counter, and starts a relay that sends it the rest. Returns the relay, if it has started.
+async fn feed(shared: &Shared, client: &Caller, counter: &str, rng: &mut Rng) -> Option<String> {
+    for number in 0..5 + rng.index(10) {
+        raise(shared, client, counter, Some(number)).await;
+        // Most events come in bursts, which a counter has to carry over into its next execution.
+        sleep(Duration::from_millis(rng.pick(&[0, 0, 0, 30]))).await;
+    }
+    let relay = format!("{counter}.relay");
+    let is_started = start(shared, client, &relay, Shape::Relay(counter.to_owned())).await;
+    is_started.then_some(relay)
+}
+
+async fn see_end(shared: Arc<Shared>, reader: Arc<Caller>, ids: Vec<String>) {
+    for id in &ids {
+        wait(&shared, &reader, id).await;
+    }
     shared
         .completions
         .beat(shared.began.elapsed(), reader.node());
@@ -71,7 +90,9 @@ pub(super) async fn start(shared: &Shared, client: &Caller, id: &str, shape: Sha
     let started = client
         .insist(shared.ends_within, |client| {
             let request = request.clone();
-            async move { client.start(request).await }
+            shared
+                .writes
+                .during(async move { client.start(request).await })
         })
         .await;
     match started {
@@ -98,7 +119,8 @@ pub(super) async fn wait(shared: &Shared, client: &Caller, id: &str) {
             .await;
         match waited {
             Ok(Completion::Ended) => return,
-            Ok(Completion::NotYet) => {}
+            // Faults may break one call after another. The end of the workload limits the time.
+            Ok(Completion::NotYet) | Err(Insisted::Unanswered(_)) => {}
             Ok(Completion::Absent) => {
                 let mut seen = shared.seen.lock();
                 seen.stale_reads
@@ -158,9 +180,10 @@ async fn look_at_history(shared: &Shared, reader: &Caller, id: &str) {
     }
 }
 
-fn choose(rng: &mut Rng, shared: &Shared) -> Shape {
+/// Returns the shapes in turn, so that a short run has all of them, with random sizes.
+fn choose(turn: usize, rng: &mut Rng, shared: &Shared) -> Shape {
     let account = |rng: &mut Rng| rng.index(shared.size.accounts);
-    match rng.index(6) {
+    match turn % 10 {
         0 | 1 => Shape::Fan(rng.between(1..=8)),
         2 => {
             let count = rng.between(1..=3);
@@ -174,6 +197,13 @@ fn choose(rng: &mut Rng, shared: &Shared) -> Shape {
             entity: shared.account(account(rng)),
             count: rng.between(1..=4),
         },
+        5 => Shape::Counter,
+        6 => Shape::Steps(rng.between(1..=7)),
+        7 => Shape::Generations {
+            left: rng.between(1..=7),
+            results: Vec::new(),
+        },
+        8 => Shape::RenewingCounter(Vec::new()),
         _ => {
             let from = account(rng);
             let to = (from + 1 + rng.index(shared.size.accounts - 1)) % shared.size.accounts;

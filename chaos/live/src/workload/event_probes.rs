@@ -56,6 +56,7 @@ impl EventProbe {
 
 /// Sends events to one counter after another until the workload stops.
 pub async fn beat(shared: Arc<Shared>, nth: usize, client: Caller, pulse: Arc<EventProbe>) {
+    let acknowledged = || pulse.beat(shared.began.elapsed(), client.node());
     let mut turn = 0_u64;
     while !shared.stop.is_cancelled() {
         turn += 1;
@@ -63,27 +64,30 @@ pub async fn beat(shared: Arc<Shared>, nth: usize, client: Caller, pulse: Arc<Ev
         if !drivers::start(&shared, &client, &id, Shape::Counter).await {
             continue;
         }
-        pulse.beat(shared.began.elapsed(), client.node());
+        acknowledged();
         for number in 0..EVENTS_EACH {
             if shared.stop.is_cancelled() {
                 break;
             }
-            raise(&shared, &client, &id, Some(number), &pulse).await;
+            if raise(&shared, &client, &id, Some(number)).await {
+                acknowledged();
+            }
             shared.stop.run_until_cancelled(sleep(PAUSE)).await;
         }
-        raise(&shared, &client, &id, None, &pulse).await;
+        if raise(&shared, &client, &id, None).await {
+            acknowledged();
+        }
         drivers::wait(&shared, &client, &id).await;
     }
 }
 
-/// Raises an event until an attempt is acknowledged. Without a number, it is the last event.
-async fn raise(
+/// Raises an event until an attempt is acknowledged, and returns whether one was. Without a number, it is the last event.
+pub(super) async fn raise(
     shared: &Shared,
     client: &Caller,
     id: &str,
     number: Option<usize>,
-    pulse: &EventProbe,
-) {
+) -> bool {
     let deadline = Instant::now() + shared.ends_within;
     let mut attempt = 0_u32;
     loop {
@@ -95,7 +99,9 @@ async fn raise(
         let outcome = client
             .once(|client| {
                 let (id, carried) = (id.to_owned(), serde_json::json!(event).to_string());
-                async move { client.raise_event(&id, EVENT, Some(carried)).await }
+                shared
+                    .writes
+                    .during(async move { client.raise_event(&id, EVENT, Some(carried)).await })
             })
             .await;
         let acknowledged = matches!(outcome, Attempt::Answered(()));
@@ -108,14 +114,16 @@ async fn raise(
             });
         }
         match client.counted(attempt, outcome) {
-            Attempt::Answered(()) => return pulse.beat(shared.began.elapsed(), client.node()),
+            Attempt::Answered(()) => return true,
             Attempt::Refused(code, why) if !shared.tolerates.contains(&code) => {
-                return shared.note(&format!("event to {id}"), &Insisted::Refused(code, why));
+                shared.note(&format!("event to {id}"), &Insisted::Refused(code, why));
+                return false;
             }
             Attempt::Refused(_, why) | Attempt::Unavailable(why) | Attempt::InDoubt(why) => {
                 if Instant::now() > deadline {
                     let what = format!("event to {id}");
-                    return shared.note(&what, &Insisted::Unanswered(why));
+                    shared.note(&what, &Insisted::Unanswered(why));
+                    return false;
                 }
             }
         }

@@ -48,6 +48,8 @@ pub async fn gather(shared: &Shared, nodes: usize, workers: &Workers) -> Result<
         stale_reads: seen.stale_reads,
         refusals: seen.refusals,
         unfinished: seen.unfinished,
+        has_one_node: nodes == 1,
+        has_computed_turns: workers.compute_turns(),
         ..Record::default()
     };
     for (nth, started) in seen.started.into_iter().enumerate() {
@@ -63,6 +65,22 @@ pub async fn gather(shared: &Shared, nodes: usize, workers: &Workers) -> Result<
         record.entities = reader.entities().await?;
     }
     Ok(record)
+}
+
+/// Reads all histories of a record again.
+///
+/// # Errors
+/// If the nodes do not respond.
+pub async fn histories(
+    shared: &Shared,
+    client: &Caller,
+    record: &Record,
+) -> Result<BTreeMap<String, Vec<HistoryEvent>>> {
+    let mut histories = BTreeMap::new();
+    for Instance { id, .. } in record.everything() {
+        histories.insert(id.clone(), Reader { shared, client }.history(id).await?);
+    }
+    Ok(histories)
 }
 
 struct Reader<'a> {

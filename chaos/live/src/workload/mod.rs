@@ -15,6 +15,7 @@ pub mod orchestrators;
 pub mod overdue;
 pub mod shapes;
 pub mod signals;
+pub mod writes;
 
 use std::{
     sync::Arc,
@@ -35,6 +36,7 @@ use calls::{Caller, Insisted, SharedErrors};
 use event_probes::EventProbe;
 use overdue::Overdue;
 use shapes::Shape;
+use writes::Writes;
 
 /// A background task and its name. It ends when it is dropped.
 type Job = (String, AbortOnDropHandle<()>);
@@ -75,6 +77,8 @@ pub struct Shared {
     pub completions: EventProbe,
     /// Orchestrations that take longer than a second.
     pub overdue: Overdue,
+    /// Starts and events in flight.
+    pub writes: Writes,
     /// Cancelled when nothing new may be started.
     pub stop: CancellationToken,
 }

@@ -17,17 +17,33 @@ pub const EFFECT: &str = "effect";
 /// The entities' name.
 pub const ACCOUNT: &str = "account";
 
+/// Number of events after which a renewing counter continues as new.
+pub const RENEWS_AFTER: usize = 5;
+
 /// An orchestration's input. The variant's name is the name of the orchestration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Shape {
     /// Runs this many activities in parallel.
     Fan(u64),
+    /// Runs this many activities one after another.
+    Steps(u64),
     /// Waits for timers of these durations in milliseconds, one after another, and runs an activity after each.
     Naps(Vec<u64>),
     /// Returns the payloads of its events, in order, up to the last one.
     Counter,
-    /// Starts a child for each number, which is a fan of this width.
+    /// Does the same after these payloads, and continues as new every few events.
+    RenewingCounter(Vec<String>),
+    /// Sends events to this counter before and after an activity, and then the last one.
+    Relay(String),
+    /// Runs an activity and continues as new. Returns the results of all executions.
+    Generations {
+        /// Number of executions, including this one; at least 1.
+        left: u64,
+        /// Results of the earlier executions.
+        results: Vec<Done>,
+    },
+    /// Starts a child for each number, which is a fan of this width, and returns their outputs.
     Family(Vec<u64>),
     /// Calls an entity several times, one after another, and adds 1 each time.
     Bookings {
@@ -70,8 +86,12 @@ impl Shape {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Fan(_) => "fan",
+            Self::Steps(_) => "steps",
             Self::Naps(_) => "naps",
             Self::Counter => "counter",
+            Self::RenewingCounter(_) => "renewing_counter",
+            Self::Relay(_) => "relay",
+            Self::Generations { .. } => "generations",
             Self::Family(_) => "family",
             Self::Bookings { .. } => "bookings",
             Self::Transfer { .. } => "transfer",
@@ -79,8 +99,28 @@ impl Shape {
     }
 
     /// Names of all orchestrations.
-    pub const NAMES: [&'static str; 6] =
-        ["fan", "naps", "counter", "family", "bookings", "transfer"];
+    pub const NAMES: [&'static str; 10] = [
+        "fan",
+        "steps",
+        "naps",
+        "counter",
+        "renewing_counter",
+        "relay",
+        "generations",
+        "family",
+        "bookings",
+        "transfer",
+    ];
+
+    /// Returns whether it continues as new, which replaces its execution id and its history.
+    pub fn renews(&self) -> bool {
+        matches!(self, Self::RenewingCounter(_) | Self::Generations { .. })
+    }
+
+    /// Returns whether its output is the payloads of its events.
+    pub fn is_counter(&self) -> bool {
+        matches!(self, Self::Counter | Self::RenewingCounter(_))
+    }
 
     /// Returns the orchestration's input.
     pub fn input(&self) -> String {
@@ -90,9 +130,15 @@ impl Shape {
     /// Returns the inputs of its own activities, in the order of its output.
     pub fn numbers(&self) -> Vec<u64> {
         match self {
-            Self::Fan(width) => (0..*width).collect(),
+            Self::Fan(count) | Self::Steps(count) => (0..*count).collect(),
+            Self::Relay(_) => vec![0],
+            Self::Generations { left, .. } => (1..=*left).rev().collect(),
             Self::Naps(naps) => (0..naps.len() as u64).collect(),
-            Self::Counter | Self::Family(_) | Self::Bookings { .. } | Self::Transfer { .. } => {
+            Self::Counter
+            | Self::RenewingCounter(_)
+            | Self::Family(_)
+            | Self::Bookings { .. }
+            | Self::Transfer { .. } => {
                 vec![]
             }
         }
@@ -119,7 +165,14 @@ impl Shape {
                 (from.clone(), withdrawal(instance_id, *amount)),
                 (to.clone(), deposit(instance_id, *amount)),
             ],
-            Self::Fan(_) | Self::Naps(_) | Self::Counter | Self::Family(_) => vec![],
+            Self::Fan(_)
+            | Self::Steps(_)
+            | Self::Naps(_)
+            | Self::Counter
+            | Self::RenewingCounter(_)
+            | Self::Relay(_)
+            | Self::Generations { .. }
+            | Self::Family(_) => vec![],
         }
     }
 }
@@ -127,6 +180,11 @@ impl Shape {
 /// Returns the id of the nth child.
 pub fn child_id(instance_id: &str, nth: usize) -> String {
     format!("{instance_id}.{nth}")
+}
+
+/// Returns the payloads that a relay sends before its activity, and those that it sends after it.
+pub fn relayed(relay_id: &str) -> [Vec<String>; 2] {
+    [0..3, 3..6].map(|part| part.map(|nth| format!("{relay_id}/{nth}")).collect())
 }
 
 /// Returns the nth addition of `Bookings`.

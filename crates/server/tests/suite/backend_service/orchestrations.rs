@@ -218,7 +218,11 @@ fn check_output(shape: &Shape, output: &str) {
             let numbers: Vec<u64> = done.iter().map(|done| done.number).collect();
             assert_eq!(numbers, shape.numbers(), "{said}");
         }
-        Shape::Family(widths) => assert_eq!(output, widths.len().to_string(), "{said}"),
+        Shape::Family(widths) => {
+            let done: Vec<Vec<Done>> = serde_json::from_str(output).expect(&said);
+            let counts: Vec<u64> = done.iter().map(|done| done.len() as u64).collect();
+            assert_eq!(&counts, widths, "{said}");
+        }
         Shape::Bookings { count, .. } => assert_eq!(output, count.to_string(), "{said}"),
         Shape::Transfer { amount, .. } => {
             let Transferred { before, after } = serde_json::from_str(output).expect(&said);
@@ -228,7 +232,7 @@ fn check_output(shape: &Shape, output: &str) {
                 "no other transfer intervened: {said}"
             );
         }
-        Shape::Counter => panic!("not among them"),
+        _ => panic!("not among them"),
     }
 }
 
