@@ -89,8 +89,12 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
                        filters="auto", **quick_reconnect())
         waiting = [hubs[number % 3].start("collect", input="{}") for number in range(12)]
         _check_every_node(hubs)
-        # Earlier releases would ignore these terms, and select too much.
+        # Releases before 0.3 would ignore these terms, and select too much.
         for term in ("attention:any", "input:absent"):
+            if release_of(released) not in ("0.1", "0.2"):
+                listed = nodes[new_node].cli(f"longhaul instance list -q {term}")
+                assert listed.returncode == 0, listed.stderr
+                continue
             refused = nodes[new_node].cli(f"longhaul batch create --op terminate -q {term} --yes")
             assert refused.returncode != 0 and "upgrade" in refused.stderr, refused.stderr
         for node in nodes:

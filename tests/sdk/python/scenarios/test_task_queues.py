@@ -231,7 +231,7 @@ def test_a_wrong_value_changes_nothing_and_a_backup_has_the_task_queues(own_serv
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("build", released_builds()[:1])
+@pytest.mark.parametrize("build", released_builds("bc21d27f"))  # 0.2.0, the last release without task queues
 def test_a_cluster_takes_task_queues_after_its_upgrade_and_keeps_them_through_transfers_and_splits(build: Path, tmp_path: Path):
     released = released_program(build, tmp_path)
     nodes = [Node(tmp_path, f"node-{number + 1}", released if number == 2 else binary()) for number in range(3)]
