@@ -284,8 +284,8 @@ export PYTHONDONTWRITEBYTECODE=1 DEBIAN_FRONTEND=noninteractive
 python="$("$root/tests/sdk/python/venv.sh")"
 LONGHAUL_BIN="$(binary)"
 cd "$root"
-check "packages are written" ${XTASK:-cargo xtask} dist --binary "$LONGHAUL_BIN" --no-nuget --out "$packages"
-check "image is written" ${XTASK:-cargo xtask} image --binary "$LONGHAUL_BIN" "$packages/longhaul.tar"
+check "packages are written" ${XTASK:-cargo xtask} dist --fast --binary "$LONGHAUL_BIN" --no-nuget --out "$packages"
+check "image is written" ${XTASK:-cargo xtask} image --fast --binary "$LONGHAUL_BIN" "$packages/longhaul.tar"
 check "image equals that of the Dockerfile" python3 "$here/image.py" compare "$packages/longhaul.tar" "$root"
 check "checksums match" env --chdir="$packages" sha256sum --check --strict SHA256SUMS
 skipped=0

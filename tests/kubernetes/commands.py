@@ -9,7 +9,8 @@ from typing import Any
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 CHART = REPOSITORY / "deploy" / "chart"
-RELEASED_CHART = Path(__file__).with_name("released") / "longhaul-0.2.0.tgz"
+# The charts of earlier releases, by version.
+RELEASED_CHARTS = {path.stem.removeprefix("longhaul-"): path for path in Path(__file__).with_name("released").glob("*.tgz")}
 
 # Generous, because they only determine how long it takes to report a failure.
 COMMAND_WITHIN_S = 180

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from support.waiting import eventually
 
-from commands import CHART, COMMAND_WITHIN_S, RELEASED_CHART, apply, kubectl, read, run
+from commands import CHART, COMMAND_WITHIN_S, RELEASED_CHARTS, apply, kubectl, read, run
 
 # The label and the taint that keep the pods of each test on its machines, and all others away.
 POOL = "longhaul.test/pool"
@@ -95,7 +95,7 @@ def test_hard_needs_no_zones_and_never_shares_a_machine(pool: Pool) -> None:
 @pytest.mark.parametrize("machines", [2, 3])
 def test_an_upgrade_requires_a_machine_for_each_node_only_if_each_has_one(pool: Pool, machines: int) -> None:
     pool.add_machines(*["a"] * machines)
-    pool.install(RELEASED_CHART, spread="hard")
+    pool.install(RELEASED_CHARTS["0.2.0"], spread="hard")
     before = pool.placed(3)
     notes = run("helm", "upgrade", pool.name, str(CHART), "--reuse-values", "--no-hooks")
     assert ("Some nodes share a machine" in notes) == (machines == 2)

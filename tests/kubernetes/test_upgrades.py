@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import json
-import os
+import re
 from typing import Any
 
 import pytest
 
-from commands import CHANGE_WITHIN_S, CHART, RELEASED_CHART, apply, parse, read, run
+from commands import CHANGE_WITHIN_S, CHART, RELEASED_CHARTS, apply, parse, read, run
 from load import Load
 from release import Release
 
-pytestmark = pytest.mark.skipif(not os.environ.get("LONGHAUL_RELEASED_BUILD"),
-                                reason="LONGHAUL_RELEASED_BUILD names no build of the released version")
+VERSION = re.search(r"^appVersion: (.+)$", (CHART / "Chart.yaml").read_text(), re.MULTILINE)[1]
+# The chart of this version is there, too, from shortly before its release.
+PREVIOUS_VERSION = max(RELEASED_CHARTS.keys() - {VERSION}, key=lambda version: tuple(map(int, version.split("."))))
+PREVIOUS = PREVIOUS_VERSION.rpartition(".")[0]
 
-# The image that run.sh makes of this build.
-RELEASED_IMAGE = "longhaul:released"
-PREVIOUS = "0.2"
+
+def released_image(version: str) -> str:
+    """Returns the image that run.sh makes of a release's build. Skips the test if there is none."""
+    image = f"longhaul:{version}"
+    if f"docker.io/library/{image}" not in run("ctr", "--namespace=k8s.io", "images", "list", "--quiet").split():
+        pytest.skip(f"LONGHAUL_RELEASED_BUILD names no build of release {version}")
+    return image
 
 
 def as_released(stateful_set: dict[str, Any]) -> dict[str, Any]:
@@ -25,7 +31,7 @@ def as_released(stateful_set: dict[str, Any]) -> dict[str, Any]:
     changed = json.loads(json.dumps(stateful_set))
     template = changed["spec"]["template"]
     for container in template["spec"]["initContainers"] + template["spec"]["containers"]:
-        container["image"] = RELEASED_IMAGE
+        container["image"] = released_image(PREVIOUS_VERSION)
     annotations = template["metadata"]["annotations"]
     assert f'compatible_with = "{PREVIOUS}"' in annotations["longhaul/config"]
     annotations["longhaul/config"] = annotations["longhaul/config"].replace(f'compatible_with = "{PREVIOUS}"', "")
@@ -49,18 +55,41 @@ def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str):
         release.roll_out()
 
 
-def test_a_release_of_the_previous_chart_is_upgraded_with_its_values(namespace: str):
+def test_a_release_of_the_previous_chart_is_upgraded_with_its_values_and_rolled_back(namespace: str):
+    image = released_image(PREVIOUS_VERSION)
+    release = Release("longhaul-previous", namespace)
+    run("helm", "install", release.name, str(RELEASED_CHARTS[PREVIOUS_VERSION]), "--wait",
+        "--set=replicaCount=1,queues.default.payments.concurrency=5", within=CHANGE_WITHIN_S)
+    release.longhaul("key", "create", "shop", "--role=contributor")
+
+    def state() -> tuple[str, bool, dict[str, Any]]:
+        release.roll_out()
+        queues = json.loads(release.longhaul("queue", "list", "--output=json"))["items"]
+        return (release.pods()[f"{release.name}-0"]["spec"]["containers"][0]["image"],
+                "shop" in release.longhaul("key", "list"), {it["name"]: it["settings"] for it in queues})
+
+    kept = (True, {"payments": {"concurrency": 5}})
+    assert state() == (image, *kept)
+    run("helm", "upgrade", release.name, str(CHART), "--reuse-values", "--wait",
+        f"--set-string=config.node.compatible_with={PREVIOUS}", within=CHANGE_WITHIN_S)
+    assert state() == (f"longhaul:{VERSION}", *kept)
+    run("helm", "rollback", release.name, "--wait", within=CHANGE_WITHIN_S)
+    assert state() == (image, *kept)
+
+
+def test_a_release_of_the_first_chart_is_upgraded_with_its_values(namespace: str):
+    released_image("0.2.0")
     release = Release("longhaul-kept", namespace)
-    # It cannot wait, because the previous chart leaves the claim of the backups pending.
-    run("helm", "install", release.name, str(RELEASED_CHART), "--set=replicaCount=1,backup.enabled=true,image.tag=released")
+    # It cannot wait, because that chart leaves the claim of the backups pending.
+    run("helm", "install", release.name, str(RELEASED_CHARTS["0.2.0"]), "--set=replicaCount=1,backup.enabled=true")
     release.roll_out()
     release.longhaul("key", "create", "shop", "--role=contributor")
     before = release.pods()[f"{release.name}-0"]["spec"]["securityContext"]
     assert read("persistentvolumeclaim", f"{release.name}-backup")["status"]["phase"] == "Pending"
-    # With this option, the values that the previous chart did not have get no defaults.
-    run("helm", "upgrade", release.name, str(CHART), "--reuse-values", "--set=image.tag=", "--wait", within=CHANGE_WITHIN_S)
+    # With this option, the values that the first chart did not have get no defaults.
+    run("helm", "upgrade", release.name, str(CHART), "--reuse-values", "--wait", within=CHANGE_WITHIN_S)
     release.roll_out()
     pod = release.pods()[f"{release.name}-0"]["spec"]
-    assert pod["containers"][0]["image"] != RELEASED_IMAGE
+    assert pod["containers"][0]["image"] == f"longhaul:{VERSION}"
     assert pod["securityContext"] == before
     assert "shop" in release.longhaul("key", "list")
