@@ -15,6 +15,7 @@ pub(crate) const SERVER_PACKAGE: &str = "longhaul-server";
 pub(crate) struct BuildEnv {
     root: PathBuf,
     target: PathBuf,
+    variables: Vec<(&'static str, String)>,
 }
 
 impl BuildEnv {
@@ -29,16 +30,21 @@ impl BuildEnv {
         Self {
             root: root.to_owned(),
             target,
+            variables: Vec::new(),
         }
+    }
+
+    /// Sets a variable for all its programs, unless the caller has set it or there is no value.
+    pub(crate) fn with_default(mut self, name: &'static str, value: Option<&str>) -> Self {
+        let value = value.filter(|_| env::var_os(name).is_none());
+        self.variables.extend(value.map(|it| (name, it.to_owned())));
+        self
     }
 
     /// Returns the environment for another workspace of this checkout. It has its own directory below this target
     /// directory, because its compiler flags differ: in a shared directory, each switch would recompile everything.
     pub(crate) fn of_workspace(&self, dir: &str, target: &str) -> Self {
-        Self {
-            root: self.root.join(dir),
-            target: self.target.join(target),
-        }
+        Self::with_target(&self.root.join(dir), self.target.join(target))
     }
 
     /// Returns a command that runs a program in the workspace root with this environment.
@@ -46,7 +52,8 @@ impl BuildEnv {
         let mut command = Command::new(program.into());
         command
             .current_dir(&self.root)
-            .env("CARGO_TARGET_DIR", &self.target);
+            .env("CARGO_TARGET_DIR", &self.target)
+            .envs(self.variables.iter().cloned());
         // `cargo run` describes this package in variables. Build scripts that watch them would run again whenever
         // cargo is started by hand.
         let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
@@ -90,6 +97,11 @@ impl BuildEnv {
         cargo
     }
 
+    /// Returns the root of the workspace.
+    pub(crate) fn root(&self) -> &Path {
+        &self.root
+    }
+
     /// Returns the target directory.
     pub(crate) fn target(&self) -> &Path {
         &self.target
@@ -112,7 +124,7 @@ pub(crate) fn cargo() -> OsString {
 }
 
 /// Returns the target directory that the caller asks for, if any.
-pub(crate) fn chosen_target() -> Option<PathBuf> {
+fn chosen_target() -> Option<PathBuf> {
     let dir = env::var_os("CARGO_TARGET_DIR").filter(|dir| !dir.is_empty())?;
     // Relative to the caller's directory, because the started programs run in another one.
     std::path::absolute(dir).ok()

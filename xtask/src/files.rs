@@ -12,7 +12,7 @@ use crate::dashboard;
 /// Directories that are never part of the sources.
 const SKIPPED: [&str; 4] = ["node_modules", "longhaul-data", "__pycache__", "venv"];
 
-/// Returns every source file below `root`, relative to it and sorted. Hidden directories are left out, except the two
+/// Returns every source file below `root`, relative to it and sorted. Hidden directories are left out, except those
 /// that hold sources.
 pub(crate) fn sources(root: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
@@ -58,7 +58,7 @@ fn is_output(root: &Path, dir: &Path) -> bool {
 }
 
 fn is_source_dir(name: &str) -> bool {
-    let hidden = name.starts_with('.') && ![".ci", ".cargo"].contains(&name);
+    let hidden = name.starts_with('.') && ![".ci", ".cargo", ".github"].contains(&name);
     !hidden && !SKIPPED.contains(&name)
 }
 

@@ -2,48 +2,54 @@
 //!
 //! ```text
 //! phases     the table: what each phase runs, in which tier, and after which others
-//! schedule   which phases a command line selects, and which one starts next
+//! changes    which files differ from those of the last complete run
+//! selection  which phases a command line selects, and with which server
+//! schedule   which phase starts next
 //! log        the output of one phase, and the counts in it
 //! verdict    whether a phase passed: no failure, enough checks, and in CI no unexpected skip
 //! report     the summary
 //! ```
 
+mod changes;
+mod child;
 mod counts;
 mod log;
+mod phase;
 mod phases;
 mod report;
 mod rust_tests;
 mod schedule;
+mod selection;
 mod shared_target;
 mod source_copy;
-mod time_limit;
 mod verdict;
+mod work;
 
 use std::{
     env, fs,
     num::NonZero,
     path::{Path, PathBuf},
-    process::ExitCode,
+    process::{Command, ExitCode},
     sync::mpsc,
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
 
-pub(crate) use self::schedule::Selection;
+pub(crate) use self::selection::Selection;
 use self::{
+    changes::Changes,
     log::Log,
-    phases::{PHASES, Phase},
-    report::Report,
+    phase::{Phase, Server},
+    phases::PHASES,
+    report::{Report, Times},
     schedule::Schedule,
+    selection::Plan,
     shared_target::SharedTarget,
     verdict::{ExpectedSkips, Verdict},
 };
-use crate::{
-    build_env::{self, BuildEnv},
-    cache, setup,
-};
+use crate::{build_env::BuildEnv, cache, released_builds, setup};
 
 /// Lists the skips that CI accepts.
 const EXPECTED_SKIPS: &str = ".ci/expected-skips";
@@ -51,9 +57,11 @@ const EXPECTED_SKIPS: &str = ".ci/expected-skips";
 /// Everything that the phases of one run share.
 struct Run {
     root: PathBuf,
-    build: BuildEnv,
-    /// The target directory of all checkouts, unless the caller has chosen another one.
-    shared: Option<SharedTarget>,
+    /// Runs tests and scripts, in the checkout.
+    checkout: BuildEnv,
+    /// Compiles, in the [copy of the sources](source_copy).
+    copy: BuildEnv,
+    server: Server,
     cores: usize,
     /// In CI, only these skips pass. Elsewhere all do, because a contributor need not have every language.
     expected_skips: Option<ExpectedSkips>,
@@ -61,58 +69,100 @@ struct Run {
 
 /// Runs the selected phases. A failed phase stops only those that need it, so that one run shows all failures.
 pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
-    let selected = selection.phases(PHASES)?;
+    let changes = Changes::of(root);
+    let plan = selection.plan(PHASES, &changes)?;
+    if let (Selection::Rest, Changes::All { reason }) = (selection, &changes) {
+        println!("all optional phases run, because {reason}");
+    }
+    let expected_skips = fs::read_to_string(root.join(EXPECTED_SKIPS)).context(EXPECTED_SKIPS)?;
+    let expected_skips = ExpectedSkips::parse(&expected_skips);
     setup::prepare()?;
-    let shared = match build_env::chosen_target() {
-        Some(_) => None,
-        None => Some(SharedTarget::claim(
-            cache::dir()?.join("test-target"),
-            root,
-        )?),
-    };
-    let build = match &shared {
-        Some(shared) => {
-            shared.make_room()?;
-            BuildEnv::with_target(root, shared.dir().to_owned())
-        }
-        None => BuildEnv::of_checkout(root),
-    };
+    let target = SharedTarget::claim(cache::dir()?.join("test-target"))?;
+    target.make_room()?;
+    let tested_commit = changes::clean_head(root);
     let in_ci = env::var_os("CI").is_some_and(|value| !value.is_empty());
-    let expected_skips = in_ci.then(|| fs::read_to_string(root.join(EXPECTED_SKIPS)));
-    let expected_skips = expected_skips.transpose().context(EXPECTED_SKIPS)?;
     let run = Run {
         root: root.to_owned(),
-        build,
-        shared,
+        checkout: BuildEnv::with_target(root, target.dir().to_owned()),
+        copy: BuildEnv::with_target(&target.sources(), target.dir().to_owned())
+            // For `longhaul version`, because the copy is not a repository.
+            .with_default("LONGHAUL_COMMIT", changes::head(root).as_deref())
+            // Line tables take time to compile and link, and a panic names its line without them.
+            .with_default("CARGO_PROFILE_DEV_DEBUG", Some("0")),
+        server: plan.server,
         cores: thread::available_parallelism().map_or(1, NonZero::get),
-        expected_skips: expected_skips.as_deref().map(ExpectedSkips::parse),
+        expected_skips: in_ci.then(|| expected_skips.clone()),
     };
     fs::create_dir_all(run.logs())?;
     println!("the output of each phase is in {}", run.logs().display());
-    Ok(run.all(selected).finish())
+    let report = run.all(plan);
+    if *selection == Selection::Complete && report.has_passed() {
+        record_complete_run(root, tested_commit, &report, &expected_skips)?;
+    }
+    Ok(report.finish())
+}
+
+/// Records a complete run that has passed, if it has tested everything, and exactly one commit.
+fn record_complete_run(
+    root: &Path,
+    tested_commit: Option<String>,
+    report: &Report,
+    expected_skips: &ExpectedSkips,
+) -> Result<()> {
+    let record = changes::RECORD;
+    let commit = tested_commit.filter(|commit| changes::clean_head(root).as_ref() == Some(commit));
+    match (commit, report.unexpectedly_skipped(expected_skips)) {
+        (None, _) => {
+            println!("{record} stays as it is, because the checkout had uncommitted changes")
+        }
+        (_, Some(phase)) => println!("{record} stays as it is, because {phase} has skipped tests"),
+        (Some(commit), None) => {
+            changes::record(root, &commit)?;
+            println!(
+                "{record} now names this commit; commit it, to make the next runs of CI shorter"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Prints the table of phases.
 pub(crate) fn list() {
     for phase in PHASES {
-        println!(
-            "{:<18} {:<6} {}",
-            phase.name,
-            phase.tier.name(),
-            phase.about
-        );
+        let (name, tier) = (phase.name, phase.tier.name());
+        println!("{name:<18} {tier:<9} {}", phase.about);
     }
 }
 
 impl Run {
     fn logs(&self) -> PathBuf {
-        self.build.target().join("test-logs")
+        self.checkout.target().join("test-logs")
     }
 
-    fn all(&self, phases: Vec<&'static Phase>) -> Report {
-        let mut report = Report::new();
-        let (finished, results) = mpsc::sync_channel(phases.len());
-        let mut schedule = Schedule::new(phases, self.cores);
+    /// Returns the path of the server that the suites test.
+    fn server(&self) -> PathBuf {
+        match self.server {
+            Server::OfTests => self.checkout.debug_binary(),
+            Server::Optimised => self.checkout.binary(),
+        }
+    }
+
+    /// Returns the command that runs a script of this repository with that server.
+    fn script(&self, command: &[&str]) -> Result<Command> {
+        let released = env::join_paths(released_builds::archives(&self.root)?)?;
+        let mut bash = self.checkout.command("bash");
+        bash.args(command)
+            .env("LONGHAUL_BIN", self.server())
+            .env("LONGHAUL_RELEASED_BUILD", released)
+            // `cargo xtask` in a script would compile it again, in the shared target directory.
+            .env("XTASK", env::current_exe()?);
+        Ok(bash)
+    }
+
+    fn all(&self, plan: Plan) -> Report {
+        let mut report = Report::new(plan.left_out);
+        let (finished, results) = mpsc::sync_channel(plan.phases.len());
+        let mut schedule = Schedule::new(plan.phases, plan.server, self.cores);
         thread::scope(|scope| {
             loop {
                 while let Some(phase) = schedule.start_next() {
@@ -120,16 +170,19 @@ impl Run {
                     let finished = finished.clone();
                     scope.spawn(move || {
                         let started = Instant::now();
-                        let verdict = self.one(phase).unwrap_or_else(Verdict::of_error);
-                        finished.send((phase, verdict, started.elapsed()))
+                        let failed = |error| (Verdict::of_error(error), Duration::ZERO);
+                        let (verdict, cpu) = self.one(phase).unwrap_or_else(failed);
+                        let elapsed = started.elapsed();
+                        let sent = finished.send((phase, verdict, Times { elapsed, cpu }));
+                        sent.expect("the results are read until no phase runs");
                     });
                 }
                 if !schedule.is_running() {
                     break;
                 }
-                let (phase, verdict, took) = results.recv().expect("this function has a sender");
+                let (phase, verdict, times) = results.recv().expect("this function has a sender");
                 schedule.finish(phase, verdict.has_passed());
-                report.add(phase.name, verdict, took);
+                report.add(phase.name, verdict, times);
             }
         });
         for phase in schedule.never_started() {
@@ -138,11 +191,13 @@ impl Run {
         report
     }
 
-    fn one(&self, phase: &Phase) -> Result<Verdict> {
+    /// Runs a phase, and returns its verdict and its CPU time.
+    fn one(&self, phase: &Phase) -> Result<(Verdict, Duration)> {
         let path = self.logs().join(format!("{}.log", phase.name));
         let mut log = Log::create(path, phase.time_limit())?;
         let counts = phase.run(self, &mut log);
         let expected = self.expected_skips.as_ref();
-        Ok(Verdict::of(phase, counts, &log.read()?, expected))
+        let verdict = Verdict::of(phase, counts, &log.read()?, expected);
+        Ok((verdict, log.cpu_time()))
     }
 }

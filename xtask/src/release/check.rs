@@ -128,8 +128,11 @@ mod tests {
     #[test]
     fn relative_links_lead_to_the_tag() {
         assert_eq!(
-            with_absolute_links("[a](docs/a.md#b), [c](#c), [d](https://d.example)", "BASE"),
-            "[a](BASE/docs/a.md#b), [c](BASE/CHANGELOG.md#c), [d](https://d.example)"
+            with_absolute_links(
+                "[a](docs/SUMMARY.md#b), [c](#c), [d](https://d.example)",
+                "BASE"
+            ),
+            "[a](BASE/docs/SUMMARY.md#b), [c](BASE/CHANGELOG.md#c), [d](https://d.example)"
         );
     }
 }

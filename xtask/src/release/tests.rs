@@ -26,7 +26,7 @@ fn ready() -> StandIns {
     for (name, value) in CREDENTIALS {
         tools.set(name, value);
     }
-    let changelog = format!("## {VERSION}\n\n- [New](docs/new.md).\n\n## 0.1.0\n\n- Old.\n");
+    let changelog = format!("## {VERSION}\n\n- [New](docs/SUMMARY.md).\n\n## 0.1.0\n\n- Old.\n");
     tools.write("checkout/CHANGELOG.md", changelog);
     for asset in names::assets() {
         tools.write(&format!("files/{asset}"), names::image_repository());
@@ -83,7 +83,10 @@ fn release_reaches_every_registry_with_checksums_and_notes() {
     assert!(listing(&tools.path("assets")).is_superset(&assets));
     assert_eq!(
         tools.read("published/release"),
-        format!("- [New]({}/blob/{TAG}/docs/new.md).\n", names::REPOSITORY)
+        format!(
+            "- [New]({}/blob/{TAG}/docs/SUMMARY.md).\n",
+            names::REPOSITORY
+        )
     );
     for password in ["skopeo-password", "helm-password"] {
         assert_eq!(tools.read(password), "secret-of-github");

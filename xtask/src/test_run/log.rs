@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 
-use super::{counts::Counts, time_limit};
+use super::{child, counts::Counts};
 
 /// A file to which a phase and its programs write.
 pub(super) struct Log {
@@ -18,6 +18,8 @@ pub(super) struct Log {
     file: File,
     /// How long each program may run.
     time_limit: Duration,
+    /// The CPU time of the programs that have ended.
+    cpu: Duration,
 }
 
 impl Log {
@@ -29,7 +31,15 @@ impl Log {
             path,
             file,
             time_limit,
+            cpu: Duration::ZERO,
         })
+    }
+
+    /// Creates a log beside this one, for a program that runs beside others of the phase.
+    pub(super) fn part(&self, name: &str) -> Result<Self> {
+        let dir = self.path.with_extension("");
+        fs::create_dir_all(&dir)?;
+        Self::create(dir.join(format!("{name}.log")), self.time_limit)
     }
 
     /// Returns everything that was written.
@@ -37,26 +47,37 @@ impl Log {
         Ok(String::from_utf8_lossy(&fs::read(&self.path)?).into_owned())
     }
 
+    /// Returns the CPU time of its programs.
+    pub(super) fn cpu_time(&self) -> Duration {
+        self.cpu
+    }
+
+    /// Appends the output of other programs, and adds their CPU time.
+    pub(super) fn append(&mut self, other: &Self) -> Result<()> {
+        self.cpu += other.cpu;
+        Ok(self.write_all(other.read()?.as_bytes())?)
+    }
+
     /// Runs a command that is one check, whose exit status decides.
-    pub(super) fn check(&self, mut command: Command) -> Result<Counts> {
+    pub(super) fn check(&mut self, mut command: Command) -> Result<Counts> {
         command.stdout(self.file.try_clone()?);
         self.check_errors_of(command)
     }
 
     /// Like [`Self::check`], for a command whose standard output goes elsewhere.
-    pub(super) fn check_errors_of(&self, command: Command) -> Result<Counts> {
+    pub(super) fn check_errors_of(&mut self, command: Command) -> Result<Counts> {
         Ok(Counts::of_check(self.run(command)?.success()))
     }
 
     /// Runs a suite that prints a line like `3 passed, 0 failed` at its end.
-    pub(super) fn suite(&self, command: Command) -> Result<Counts> {
+    pub(super) fn suite(&mut self, command: Command) -> Result<Counts> {
         self.counted(command, |output| {
             output.lines().rev().find_map(Counts::from_suite_line)
         })
     }
 
     /// Runs test programs of Rust, and adds up their results.
-    pub(super) fn rust_tests(&self, command: Command) -> Result<Counts> {
+    pub(super) fn rust_tests(&mut self, command: Command) -> Result<Counts> {
         self.counted(command, |output| {
             output
                 .lines()
@@ -71,7 +92,11 @@ impl Log {
         Ok(Counts::ONE_SKIPPED)
     }
 
-    fn counted(&self, mut command: Command, parse: fn(&str) -> Option<Counts>) -> Result<Counts> {
+    fn counted(
+        &mut self,
+        mut command: Command,
+        parse: fn(&str) -> Option<Counts>,
+    ) -> Result<Counts> {
         let before = self.read()?.len();
         command.stdout(self.file.try_clone()?);
         let status = self.run(command)?;
@@ -84,13 +109,16 @@ impl Log {
         Ok(counts)
     }
 
-    fn run(&self, mut command: Command) -> Result<ExitStatus> {
+    fn run(&mut self, mut command: Command) -> Result<ExitStatus> {
         command.stdin(Stdio::null()).stderr(self.file.try_clone()?);
-        let child = command.spawn();
-        let mut child =
-            child.with_context(|| format!("cannot run {}", command.get_program().display()))?;
+        let process = command.spawn();
+        let mut process =
+            process.with_context(|| format!("cannot run {}", command.get_program().display()))?;
         let minutes = self.time_limit.as_secs() / 60;
-        time_limit::wait(&mut child, self.time_limit)?
+        let ended = child::wait(&mut process, self.time_limit)?;
+        self.cpu += ended.cpu;
+        ended
+            .status
             .with_context(|| format!("was killed after {minutes} minutes"))
     }
 }
@@ -110,12 +138,12 @@ mod tests {
     use super::*;
 
     /// Returns the numbers of passed and failed checks; `None` for an error.
-    fn counted(run: fn(&Log, Command) -> Result<Counts>, script: &str) -> Option<(u64, u64)> {
+    fn counted(run: fn(&mut Log, Command) -> Result<Counts>, script: &str) -> Option<(u64, u64)> {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let log = Log::create(dir.path().join("log"), Duration::MAX).expect("created");
+        let mut log = Log::create(dir.path().join("log"), Duration::MAX).expect("created");
         let mut shell = Command::new("sh");
         shell.args(["-c", script]);
-        let counts = run(&log, shell).ok()?;
+        let counts = run(&mut log, shell).ok()?;
         Some((counts.passed, counts.failed))
     }
 

@@ -7,49 +7,74 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{counts::Counts, verdict::Verdict};
+use super::{
+    counts::Counts,
+    verdict::{ExpectedSkips, Verdict},
+};
+
+/// The times that a phase took.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Times {
+    pub(super) elapsed: Duration,
+    pub(super) cpu: Duration,
+}
 
 /// Results of the phases so far.
 pub(super) struct Report {
     started: Instant,
-    phases: Vec<(&'static str, Verdict, Duration)>,
+    phases: Vec<(&'static str, Verdict, Times)>,
+    /// Optional phases that do not run, each with the reason.
+    left_out: Vec<(&'static str, String)>,
     /// Phases that needed a failed one.
     not_run: Vec<&'static str>,
 }
 
 impl Report {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(left_out: Vec<(&'static str, String)>) -> Self {
         Self {
             started: Instant::now(),
             phases: Vec::new(),
+            left_out,
             not_run: Vec::new(),
         }
     }
 
     /// Prints and records the result of a phase.
-    pub(super) fn add(&mut self, name: &'static str, verdict: Verdict, took: Duration) {
+    pub(super) fn add(&mut self, name: &'static str, verdict: Verdict, times: Times) {
         if !verdict.tail.is_empty() {
             println!(
                 "\n{name} has failed. Its output ends with:\n{}\n",
                 verdict.tail
             );
         }
-        println!("--- {name}: {} in {}", verdict.counts, clock(took));
-        self.phases.push((name, verdict, took));
+        let (elapsed, cpu) = (clock(times.elapsed), clock(times.cpu));
+        println!(
+            "--- {name}: {} in {elapsed}, with {cpu} of CPU time",
+            verdict.counts
+        );
+        self.phases.push((name, verdict, times));
     }
 
     pub(super) fn add_not_run(&mut self, name: &'static str) {
         self.not_run.push(name);
     }
 
+    pub(super) fn has_passed(&self) -> bool {
+        let mut verdicts = self.phases.iter().map(|(_, verdict, _)| verdict);
+        verdicts.all(Verdict::has_passed)
+    }
+
+    /// Returns a phase that has skipped a check which CI would not let it skip.
+    pub(super) fn unexpectedly_skipped(&self, expected: &ExpectedSkips) -> Option<&'static str> {
+        let mut phases = self.phases.iter();
+        let found = phases.find(|(name, verdict, _)| verdict.has_unexpected_skip(name, expected));
+        found.map(|(name, _, _)| *name)
+    }
+
     /// Prints the summary; its last line holds the counts of all phases.
     pub(super) fn finish(mut self) -> ExitCode {
         print!("{}", self.summary(self.started.elapsed()));
-        if self
-            .phases
-            .iter()
-            .all(|(_, verdict, _)| verdict.has_passed())
-        {
+        if self.has_passed() {
             ExitCode::SUCCESS
         } else {
             ExitCode::FAILURE
@@ -57,18 +82,24 @@ impl Report {
     }
 
     fn summary(&mut self, took: Duration) -> String {
-        self.phases.sort_by_key(|(_, _, took)| Reverse(*took));
+        self.phases
+            .sort_by_key(|(_, _, times)| Reverse(times.elapsed));
+        let cpu = self.phases.iter().map(|(_, _, times)| times.cpu).sum();
         let mut text = format!(
-            "\ndone in {}; phases by time, some side by side:\n",
-            clock(took)
+            "\ndone in {}, with {} of CPU time; phases by time, some side by side:\n elapsed     CPU\n",
+            clock(took),
+            clock(cpu)
         );
         let mut line = |line: String| writeln!(text, "{line}").expect("a string takes everything");
-        for (name, verdict, took) in &self.phases {
+        for (name, verdict, times) in &self.phases {
+            let (elapsed, cpu) = (clock(times.elapsed), clock(times.cpu));
             line(format!(
-                "{:>8}  {name:<18} {}",
-                clock(*took),
+                "{elapsed:>8}{cpu:>8}  {name:<18} {}",
                 verdict.counts
             ));
+        }
+        for (name, reason) in &self.left_out {
+            line(format!("left out {name}: {reason}"));
         }
         for (name, verdict, _) in &self.phases {
             for reason in &verdict.skips {
@@ -109,24 +140,57 @@ fn clock(time: Duration) -> String {
 mod tests {
     use super::*;
 
+    fn times(elapsed: u64, cpu: u64) -> Times {
+        Times {
+            elapsed: Duration::from_secs(elapsed),
+            cpu: Duration::from_secs(cpu),
+        }
+    }
+
+    #[test]
+    fn skips_that_ci_does_not_expect_are_found_in_a_run_that_has_passed() {
+        let expected = ExpectedSkips::parse("rust: btrfs");
+        for (phase, skips, is_found) in [
+            ("rust", &["no btrfs"][..], false),
+            ("java", &["no btrfs"], true),
+            ("rust", &["no root"], true),
+            ("rust", &[], true),
+        ] {
+            let mut report = Report::new(Vec::new());
+            let verdict = Verdict {
+                counts: Counts::ONE_SKIPPED,
+                skips: skips.iter().map(|skip| (*skip).to_owned()).collect(),
+                ..Verdict::default()
+            };
+            report.add(phase, verdict, times(1, 1));
+            assert!(report.has_passed());
+            assert_eq!(
+                report.unexpectedly_skipped(&expected),
+                is_found.then_some(phase)
+            );
+        }
+    }
+
     #[test]
     fn summary_has_the_phases_by_time_and_ends_with_all_counts() {
-        let mut report = Report::new();
+        let mut report = Report::new(vec![("proxies", "nothing has changed".to_owned())]);
         let passed = Verdict {
             counts: Counts::of_check(true),
             ..Verdict::default()
         };
-        report.add("format", passed, Duration::from_secs(4));
+        report.add("format", passed, times(4, 3));
         report.add(
             "build",
             Verdict::of_error(anyhow::anyhow!("on purpose")),
-            Duration::from_secs(67),
+            times(67, 125),
         );
         report.add_not_run("rust");
         let expected = "
-done in 1:10; phases by time, some side by side:
-    1:07  build              0 passed, 1 failed
-    0:04  format             1 passed, 0 failed
+done in 1:10, with 2:08 of CPU time; phases by time, some side by side:
+ elapsed     CPU
+    1:07    2:05  build              0 passed, 1 failed
+    0:04    0:03  format             1 passed, 0 failed
+left out proxies: nothing has changed
 FAILED: build
   on purpose
 not run, because they need a failed phase: rust

@@ -6,17 +6,15 @@ use std::{
     fs::{self, File},
     io::Write,
     path::{Path, PathBuf},
-    process::Command,
     sync::Mutex,
     thread,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::{Run, counts::Counts, log::Log};
-use crate::build_env::BuildEnv;
 
 /// Cargo's messages about the built files, in the directory of the logs.
 const MESSAGES: &str = "build.json";
@@ -26,11 +24,23 @@ const THREADS_PER_CORE: usize = 2;
 
 /// One executable with tests.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Program {
-    /// The directory of its package and the name of its target, such as `server/binary`.
-    pub(super) name: String,
+struct Program {
+    /// The directory of its package and the name of its target, such as `server/suite`.
+    name: String,
     path: PathBuf,
+    /// The directory of its package, relative to the workspace.
     package_dir: PathBuf,
+}
+
+/// A choice among the built tests.
+pub(super) struct Tests<'a> {
+    /// Selects the programs by their names, such as `server/suite`.
+    pub(super) programs: fn(&str) -> bool,
+    /// Arguments of each program, such as filters.
+    pub(super) args: &'a [&'a str],
+    pub(super) variables: &'a [(&'a str, &'a str)],
+    /// Whether they get only the CPU time that other programs leave.
+    pub(super) in_background: bool,
 }
 
 /// Builds all test programs, and with them the server and the chaos tool.
@@ -41,77 +51,88 @@ pub(super) fn build(run: &Run, log: &mut Log) -> Result<Counts> {
         "--no-run",
         "--message-format=json-render-diagnostics",
     ];
-    let mut cargo = run.build.cargo_in_background(&args);
+    let mut cargo = run.copy.cargo_in_background(&args);
     cargo.stdout(File::create(run.logs().join(MESSAGES))?);
     log.check_errors_of(cargo)
 }
 
-/// Runs the built programs for which `wanted` is true, with these arguments and variables. `launch` decides their priority.
-pub(super) fn run(
-    run: &Run,
-    log: &mut Log,
-    launch: fn(&BuildEnv, PathBuf) -> Command,
-    wanted: fn(&Program) -> bool,
-    args: &[&str],
-    variables: &[(&str, &str)],
-) -> Result<Counts> {
-    let mut programs = programs(&fs::read_to_string(run.logs().join(MESSAGES))?);
-    programs.retain(wanted);
-    // The largest programs tend to run longest. They begin first, so that none runs alone at the end.
-    programs.sort_by_cached_key(|program| {
-        Reverse(program.path.metadata().map_or(0, |file| file.len()))
-    });
-    let queue = Mutex::new(programs.iter());
-    let next = || queue.lock().expect("no thread panics").next();
-    let run_one = |program: &Program| -> Result<(Counts, String)> {
-        let output = Log::create(program.path.with_extension("log"), Duration::MAX)?;
-        let mut command = launch(&run.build, program.path.clone());
-        command
-            .current_dir(&program.package_dir)
-            .env("CARGO_MANIFEST_DIR", &program.package_dir)
-            .env(
-                "RUST_TEST_THREADS",
-                (run.cores * THREADS_PER_CORE).to_string(),
-            )
-            .envs(variables.iter().copied())
-            .args(args);
-        let started = Instant::now();
-        let counts = output.rust_tests(command);
-        let seconds = started.elapsed().as_secs();
-        let heading = format!("{} ran for {seconds} s", program.name);
-        Ok(match counts {
-            Ok(counts) => (counts, format!("{heading}{}", output.read()?)),
-            Err(error) => (
-                Counts::of_check(false),
-                format!(
-                    "{heading}{}FAILED {}: {error}\n",
-                    output.read()?,
-                    program.name
-                ),
-            ),
-        })
+impl Tests<'_> {
+    /// All tests of all programs.
+    pub(super) const ALL: Self = Self {
+        programs: |_| true,
+        args: &[],
+        variables: &[],
+        in_background: false,
     };
-    let mut results = Vec::new();
-    thread::scope(|scope| -> Result<()> {
-        let work = || Result::<Vec<_>>::from_iter(std::iter::from_fn(next).map(run_one));
-        let threads = Vec::from_iter((0..=run.cores).map(|_| scope.spawn(work)));
-        for thread in threads {
-            results.extend(thread.join().ok().context("a thread has panicked")??);
+
+    /// Runs the tests, and appends the output of each program to the log.
+    pub(super) fn run(&self, run: &Run, log: &mut Log) -> Result<Counts> {
+        let messages = fs::read_to_string(run.logs().join(MESSAGES))?;
+        let mut programs = programs(&messages, &run.copy.root().canonicalize()?);
+        programs.retain(|program| (self.programs)(&program.name));
+        // The largest programs tend to run longest. They begin first, so that none runs alone at the end.
+        programs.sort_by_cached_key(|program| {
+            Reverse(program.path.metadata().map_or(0, |file| file.len()))
+        });
+        let queue = Mutex::new(programs.iter());
+        let next = || queue.lock().expect("no thread panics").next();
+        let run_one = |program| self.run_one(run, program, log);
+        let mut results = Vec::new();
+        thread::scope(|scope| -> Result<()> {
+            let work = || Result::<Vec<_>>::from_iter(std::iter::from_fn(next).map(run_one));
+            let threads = Vec::from_iter((0..=run.cores).map(|_| scope.spawn(work)));
+            for thread in threads {
+                results.extend(thread.join().ok().context("a thread has panicked")??);
+            }
+            Ok(())
+        })?;
+        // Failed programs come last, because the end of the log is printed.
+        results.sort_by_key(|(counts, _)| counts.failed);
+        let mut sum = Counts::default();
+        for (counts, output) in results {
+            log.append(&output)?;
+            sum = sum + counts;
         }
-        Ok(())
-    })?;
-    // Failed programs come last, because the end of the log is printed.
-    results.sort_by_key(|(counts, _)| counts.failed);
-    let mut sum = Counts::default();
-    for (counts, output) in results {
-        log.write_all(output.as_bytes())?;
-        sum = sum + counts;
+        Ok(sum)
     }
-    Ok(sum)
+
+    fn run_one(&self, run: &Run, program: &Program, phase: &Log) -> Result<(Counts, Log)> {
+        let name = &program.name;
+        let mut output = phase.part(&name.replace('/', "-"))?;
+        let mut command = if self.in_background {
+            run.checkout.command_in_background(&program.path)
+        } else {
+            run.checkout.command(&program.path)
+        };
+        // As under cargo. The tests read and write the files of the checkout, and not those of the copy.
+        let package_dir = run.root.join(&program.package_dir);
+        let threads = run.cores * THREADS_PER_CORE;
+        command
+            .current_dir(&package_dir)
+            .env("CARGO_MANIFEST_DIR", &package_dir)
+            .env("RUST_TEST_THREADS", threads.to_string())
+            .envs(self.variables.iter().copied())
+            .args(self.args);
+        writeln!(output, "{name}:")?;
+        let started = Instant::now();
+        let counts = match output.rust_tests(command) {
+            Ok(counts) => counts,
+            Err(error) => {
+                writeln!(output, "FAILED {name}: {error}")?;
+                Counts::of_check(false)
+            }
+        };
+        let (elapsed, cpu) = (started.elapsed().as_secs(), output.cpu_time().as_secs());
+        writeln!(
+            output,
+            "{name} ran for {elapsed} s, with {cpu} s of CPU time\n"
+        )?;
+        Ok((counts, output))
+    }
 }
 
-/// Returns the test programs in cargo's messages.
-fn programs(messages: &str) -> Vec<Program> {
+/// Returns the test programs in the messages of cargo about this workspace.
+fn programs(messages: &str, workspace: &Path) -> Vec<Program> {
     let messages = messages
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok());
@@ -124,7 +145,7 @@ fn programs(messages: &str) -> Vec<Program> {
         Some(Program {
             name: format!("{package}/{target}"),
             path: message["executable"].as_str()?.into(),
-            package_dir: package_dir.to_owned(),
+            package_dir: package_dir.strip_prefix(workspace).ok()?.to_owned(),
         })
     };
     messages
@@ -158,10 +179,13 @@ mod tests {
         let expected = Program {
             name: "server/binary".to_owned(),
             path: "/target/binary-1".into(),
-            package_dir: "/checkout/crates/server".into(),
+            package_dir: "crates/server".into(),
         };
         assert_eq!(
-            programs(&messages.map(|it| it.to_string()).join("\n")),
+            programs(
+                &messages.map(|it| it.to_string()).join("\n"),
+                Path::new("/checkout")
+            ),
             [expected]
         );
     }

@@ -2,7 +2,7 @@
 
 use anyhow::{Error, Result};
 
-use super::{counts::Counts, phases::Phase};
+use super::{counts::Counts, phase::Phase};
 
 /// Begins the reason of a skip in the output of a suite. Each skipped check has one such line.
 const SKIPPED: &str = "SKIPPED: ";
@@ -26,6 +26,7 @@ pub(super) struct Verdict {
 }
 
 /// The skips that are no failure in CI: pairs of a phase and a part of the reason.
+#[derive(Clone)]
 pub(super) struct ExpectedSkips(Vec<(String, String)>);
 
 impl ExpectedSkips {
@@ -121,6 +122,12 @@ impl Verdict {
         self.counts.failed == 0
     }
 
+    /// Returns whether the phase has skipped a check that CI would not let it skip.
+    pub(super) fn has_unexpected_skip(&self, phase: &str, expected: &ExpectedSkips) -> bool {
+        let listed = self.skips.iter().filter(|skip| expected.has(phase, skip));
+        (listed.count() as u64) < self.counts.skipped
+    }
+
     fn fail(&mut self, reason: String) {
         self.counts.failed += 1;
         self.failures.push(reason);
@@ -146,7 +153,7 @@ fn names_failed_test(line: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::phases::example, *};
+    use super::{super::phase::example, *};
 
     /// Judges a suite of at least 10 checks by its output, and returns the reasons why it has failed.
     fn failures(output: &str, expected: Option<&str>) -> Vec<String> {

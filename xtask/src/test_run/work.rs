@@ -1,0 +1,181 @@
+//! The work of the phases that are more than one script or one call of cargo.
+
+use std::env;
+
+use anyhow::Result;
+
+use super::{Run, counts::Counts, log::Log, rust_tests::Tests, source_copy};
+use crate::{chaos, dashboard, tidy};
+
+/// Seeds of each simulation in the quick tier.
+const QUICK_SEEDS: &str = "2";
+
+/// Seeds of each simulation in CI, after those of the quick tier.
+const FURTHER_SEEDS: &str = "40";
+
+/// Seeds of the soak: of a node, and of each of the three simulations of a cluster.
+const SOAK_SEEDS_OF_NODE: &str = "10000";
+const SOAK_SEEDS_OF_CLUSTER: &str = "2000";
+
+/// The test program of the simulation, and the parts of the names of its tests that search seeds and that plant bugs.
+const SIMULATION: &str = "sim/suite";
+const SEARCH: &str = "every_promise";
+const PLANTED_BUGS: &str = "sabotage::";
+
+const SIMULATION_TESTS: Tests = Tests {
+    programs: |name| name == SIMULATION,
+    ..Tests::ALL
+};
+
+/// The crates that have documentation on docs.rs, and examples in it.
+const PUBLISHED: [&str; 3] = [
+    "--package=longhaul",
+    "--package=longhaul-client",
+    "--package=longhaul-contract",
+];
+
+pub(super) fn pages(run: &Run, log: &mut Log) -> Result<Counts> {
+    log.check(dashboard::command(&run.root))
+}
+
+pub(super) fn sources(run: &Run, _: &mut Log) -> Result<Counts> {
+    source_copy::update(&run.root, run.copy.root())?;
+    Ok(Counts::of_check(true))
+}
+
+pub(super) fn tidy(run: &Run, log: &mut Log) -> Result<Counts> {
+    let rules = tidy::check(&run.root, log)?.into_iter();
+    Ok(rules.fold(Counts::default(), |sum, holds| {
+        sum + Counts::of_check(holds)
+    }))
+}
+
+pub(super) fn format(run: &Run, log: &mut Log) -> Result<Counts> {
+    log.check(run.checkout.cargo(&["fmt", "--all", "--check"]))
+}
+
+pub(super) fn release(run: &Run, log: &mut Log) -> Result<Counts> {
+    log.check(run.copy.optimised_server())
+}
+
+pub(super) fn released_builds(run: &Run, log: &mut Log) -> Result<Counts> {
+    let mut xtask = run.checkout.command(env::current_exe()?);
+    xtask.arg("released-builds");
+    log.check(xtask)
+}
+
+pub(super) fn rust(run: &Run, log: &mut Log) -> Result<Counts> {
+    let tests = Tests {
+        programs: |name| name != SIMULATION,
+        ..Tests::ALL
+    };
+    tests.run(run, log)
+}
+
+pub(super) fn seeds(run: &Run, log: &mut Log) -> Result<Counts> {
+    let tests = Tests {
+        args: &[SEARCH],
+        variables: &[("LONGHAUL_SIM_SEEDS", QUICK_SEEDS)],
+        ..SIMULATION_TESTS
+    };
+    tests.run(run, log)
+}
+
+pub(super) fn simulation(run: &Run, log: &mut Log) -> Result<Counts> {
+    let tests = Tests {
+        args: &["--skip", PLANTED_BUGS],
+        variables: &[
+            ("LONGHAUL_SIM_FIRST", QUICK_SEEDS),
+            ("LONGHAUL_SIM_SEEDS", FURTHER_SEEDS),
+        ],
+        in_background: true,
+        ..SIMULATION_TESTS
+    };
+    tests.run(run, log)
+}
+
+pub(super) fn planted_bugs(run: &Run, log: &mut Log) -> Result<Counts> {
+    let tests = Tests {
+        args: &[PLANTED_BUGS],
+        in_background: true,
+        ..SIMULATION_TESTS
+    };
+    tests.run(run, log)
+}
+
+pub(super) fn readme(run: &Run, log: &mut Log) -> Result<Counts> {
+    log.suite(run.script(&["tests/quickstart/run.sh", "README"])?)
+}
+
+pub(super) fn failover(run: &Run, log: &mut Log) -> Result<Counts> {
+    faults(run, log, &["K1", "--rounds", "1", "--brief", "--plain"])
+}
+
+pub(super) fn faults(run: &Run, log: &mut Log, args: &[&str]) -> Result<Counts> {
+    log.suite(chaos::command(&run.checkout, "debug", &run.server(), args))
+}
+
+pub(super) fn published_docs(run: &Run, log: &mut Log) -> Result<Counts> {
+    let examples = ["test", "--workspace", "--doc", "--no-fail-fast"];
+    let examples = run.copy.cargo_in_background(&examples);
+    Ok(rustdoc(run, log, &PUBLISHED)? + log.rust_tests(examples)?)
+}
+
+pub(super) fn rustdoc(run: &Run, log: &mut Log, packages: &[&str]) -> Result<Counts> {
+    let args = ["doc", "--lib", "--no-deps", "--keep-going"];
+    let mut cargo = run.copy.cargo_in_background(&args);
+    cargo.args(packages).env("RUSTDOCFLAGS", "--deny warnings");
+    log.check(cargo)
+}
+
+pub(super) fn soak_node(run: &Run, log: &mut Log) -> Result<Counts> {
+    soak_seeds(run, log, "node", SOAK_SEEDS_OF_NODE)
+}
+
+pub(super) fn soak_cluster(run: &Run, log: &mut Log) -> Result<Counts> {
+    soak_seeds(run, log, "cluster", SOAK_SEEDS_OF_CLUSTER)
+}
+
+fn soak_seeds(run: &Run, log: &mut Log, module: &str, seeds: &str) -> Result<Counts> {
+    let tests = Tests {
+        args: &[&format!("{module}::{SEARCH}")],
+        variables: &[("LONGHAUL_SIM_SEEDS", seeds)],
+        ..SIMULATION_TESTS
+    };
+    tests.run(run, log)
+}
+
+pub(super) fn soak_properties(run: &Run, log: &mut Log) -> Result<Counts> {
+    let tests = Tests {
+        programs: |name| {
+            let packages = ["engine/", "storage/", "wal/"];
+            packages.iter().any(|package| name.starts_with(package))
+        },
+        variables: &[("PROPTEST_CASES", "20000")],
+        ..Tests::ALL
+    };
+    tests.run(run, log)
+}
+
+pub(super) fn soak_limiter(run: &Run, log: &mut Log) -> Result<Counts> {
+    let tests = Tests {
+        programs: |name| name == "limiter/suite",
+        args: &["--ignored"],
+        ..Tests::ALL
+    };
+    tests.run(run, log)
+}
+
+pub(super) fn soak_fuzz(run: &Run, log: &mut Log) -> Result<Counts> {
+    let mut xtask = run.checkout.command(env::current_exe()?);
+    xtask.args(["fuzz", "--seconds", "300"]);
+    log.check(xtask)
+}
+
+pub(super) fn soak_benchmarks(run: &Run, log: &mut Log) -> Result<Counts> {
+    let mut benchmarks = run.script(&["benches/node.sh"])?;
+    benchmarks
+        .arg(run.logs().join("benchmarks"))
+        .env("LONGHAUL", run.server());
+    log.check(benchmarks)
+}
