@@ -6,6 +6,7 @@
 //! model/        random steps in the engine and in a small model of its rules: both behave alike
 //! programs/     random orchestrations that fail, are repaired and rewound: their replays never diverge
 //! the rest      tables of cases for one subject each
+//! steps/        the generator of the steps of properties/ and model/
 //! support/      partitions that tests control step by step, and a decoder of history events
 //! ```
 //!
@@ -28,6 +29,7 @@ mod programs;
 mod properties;
 mod real_time;
 mod rewinding;
+mod steps;
 mod support;
 mod termination;
 mod transcripts;

@@ -30,13 +30,14 @@ mod reference;
 mod values;
 
 use driver::play;
-use driver::steps::{self, Step};
 use longhaul_engine::FeatureLevel;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
 use reference::Slip;
+
+use crate::steps::{Step, mixes};
 
 /// The file in which proptest stores failed cases.
 const REGRESSIONS: &str = "tests/suite/model/regressions.txt";
@@ -70,7 +71,7 @@ proptest! {
 
     #[test]
     fn the_engine_behaves_like_the_model(
-        steps in vec(steps::anything(), 1..80)
+        steps in vec(mixes::anything(), 1..80)
     ) {
         agree(&steps);
     }
@@ -81,27 +82,27 @@ proptest! {
 
     #[test]
     fn critical_sections_are_entered_and_left_as_the_model_says(
-        steps in vec(steps::sections(), 1..80)
+        steps in vec(mixes::sections(), 1..80)
     ) {
         agree(&steps);
     }
 
     #[test]
     fn generations_follow_each_other_as_the_model_says(
-        steps in vec(steps::generations(), 1..60)
+        steps in vec(mixes::generations(), 1..60)
     ) {
         agree(&steps);
     }
 
     #[test]
     fn failures_and_rewinds_go_as_the_model_says(
-        steps in vec(steps::failures(), 1..60)
+        steps in vec(mixes::failures(), 1..60)
     ) {
         agree(&steps);
     }
 
     #[test]
-    fn rewinds_after_retry_policies_go_as_the_model_says(steps in steps::retries()) {
+    fn rewinds_after_retry_policies_go_as_the_model_says(steps in mixes::retries()) {
         agree(&steps);
     }
 }
@@ -111,11 +112,11 @@ fn noticed(slip: Slip) -> Option<(usize, String)> {
     let mut runner = TestRunner::deterministic();
     let many = |step| vec(step, 40..80).boxed();
     let strategies = [
-        many(steps::anything()),
-        many(steps::failures()),
-        many(steps::sections()),
-        many(steps::generations()),
-        steps::retries().boxed(),
+        many(mixes::anything()),
+        many(mixes::failures()),
+        many(mixes::sections()),
+        many(mixes::generations()),
+        mixes::retries().boxed(),
     ];
     (0..RUNS).find_map(|run| {
         let steps = strategies[run % strategies.len()].new_tree(&mut runner);

@@ -11,15 +11,15 @@ use longhaul_engine::history::event::INBOUND;
 use longhaul_engine::{Command, Entity, InstanceKey, Reply};
 use longhaul_proto::sidecar::history_event::EventType;
 
-use super::step::{ENTITIES, Work};
 use super::worker;
-use super::world::{World, pick_from};
+use super::world::{World, entity_id, pick_from};
+use crate::steps::BatchWork;
 use crate::support::{Cluster, decode};
 
 impl World {
     /// Sends a signal. A repetition of a recent request has another input, which must not take effect.
-    pub(super) fn signal(&mut self, entity: usize, request: u8, delay_millis: u16) {
-        let key = Cluster::key(ENTITIES[entity]);
+    pub(super) fn signal(&mut self, pick: usize, request: u8, delay_millis: u32) {
+        let key = Cluster::key(entity_id(pick));
         self.signals += 1;
         let now = self.cluster.now;
         let delay = Duration::from_millis(u64::from(delay_millis));
@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Answers an old batch, unless its record may have been deleted since.
-    pub(super) fn answer_old_batch(&mut self, pick: usize, work: &Work) {
+    pub(super) fn answer_old_batch(&mut self, pick: usize, work: &BatchWork) {
         if let Some(batch) = self.old_batch(pick) {
             self.answer_batch(&batch, work);
         }
@@ -80,7 +80,7 @@ impl World {
         (clock < taken + RECENT_WINDOW).then_some(batch)
     }
 
-    pub(super) fn answer_batch(&mut self, batch: &Batch, work: &Work) {
+    pub(super) fn answer_batch(&mut self, batch: &Batch, work: &BatchWork) {
         let answer = worker::work_off(batch, work, self.cluster.now);
         match self.cluster.judge(&batch.context, answer) {
             Verdict::Commit(complete) => self.complete_batch(batch, *complete),
@@ -124,7 +124,7 @@ impl World {
 
     /// Completes every batch that is ready, with all its operations.
     pub(super) fn work_off_batches(&mut self) {
-        let work = Work {
+        let work = BatchWork {
             done: usize::MAX,
             fails: false,
             deletes: false,

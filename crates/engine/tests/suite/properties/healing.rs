@@ -9,8 +9,8 @@ use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
 
 use super::checks;
-use super::step::Choice;
 use super::world::World;
+use crate::steps::{Choice, TurnWork};
 
 /// Number of rounds after which everything has finished, except for deadlocks between nested critical sections.
 const SETTLING_ROUNDS: usize = 60;
@@ -24,8 +24,8 @@ impl World {
             }
             self.cluster.pass(Duration::from_secs(70));
             for from in 0..2 {
-                self.deliver_next(from);
-                self.ack(from);
+                self.deliver(from, self.received(from), 3);
+                self.ack(from, 0);
             }
             self.resume_all();
             self.fire_due();
@@ -42,7 +42,7 @@ impl World {
             for key in self.ready() {
                 // An earlier turn may have ended it.
                 if let Some(turn) = self.cluster.take(key.id.as_str()) {
-                    self.answer(&turn, &[Choice::UnlockAll], None);
+                    self.answer(&turn, &TurnWork::of(vec![Choice::UnlockAll]));
                 }
             }
         }

@@ -2,7 +2,6 @@
 //! messages.
 //!
 //! ```text
-//! step.rs           possible steps, as drawn by proptest
 //! worker.rs         random but valid answers to turns and batches
 //! world.rs          runs the steps; entities.rs those that concern entities
 //! healing.rs        lets everything finish, and checks what is left
@@ -17,9 +16,10 @@ mod entity_checks;
 mod healing;
 mod hints;
 mod sections;
-mod step;
 mod worker;
 mod world;
+
+use std::collections::BTreeSet;
 
 use longhaul_engine::batch::take_batch;
 use longhaul_engine::lists::InlineLimit;
@@ -27,9 +27,9 @@ use longhaul_engine::{FeatureLevel, apply, outstanding};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use crate::steps::{IDS, Step, mixes};
 use crate::support::Cluster;
-use step::Step;
-use world::World;
+use world::{ENTITIES, World};
 
 /// Returns a configuration that runs half of `PROPTEST_CASES` for each property.
 fn config() -> ProptestConfig {
@@ -57,13 +57,34 @@ fn any_level() -> impl Strategy<Value = FeatureLevel> {
     prop_oneof![1 => Just(FeatureLevel::V0_2), 2 => Just(FeatureLevel::V0_3)]
 }
 
+fn anything() -> BoxedStrategy<Step> {
+    mixes::beyond_the_model(mixes::anything())
+}
+
+fn lock_owners() -> BoxedStrategy<Step> {
+    mixes::beyond_the_model(mixes::lock_owners())
+}
+
+fn rewinds() -> BoxedStrategy<Step> {
+    mixes::beyond_the_model(mixes::rewinds())
+}
+
+#[test]
+fn both_partitions_have_instances_and_entities() {
+    let cluster = Cluster::new(2);
+    for ids in [&IDS[..], &ENTITIES[..]] {
+        let homes = BTreeSet::from_iter(ids.iter().map(|id| cluster.home(&Cluster::key(id))));
+        assert_eq!(homes.len(), 2, "{ids:?}");
+    }
+}
+
 proptest! {
     #![proptest_config(config())]
 
     #[test]
     fn invariants_hold_and_healing_leaves_nothing_undone(
         level in any_level(),
-        steps in vec(step::anything(), 1..120)
+        steps in vec(anything(), 1..120)
     ) {
         live_and_heal(level, &steps);
     }
@@ -71,7 +92,7 @@ proptest! {
     #[test]
     fn critical_sections_exclude_each_other_and_all_are_granted(
         level in any_level(),
-        steps in vec(step::sections(), 1..120)
+        steps in vec(lock_owners(), 1..120)
     ) {
         live_and_heal(level, &steps);
     }
@@ -79,14 +100,14 @@ proptest! {
     #[test]
     fn rewound_instances_continue_from_before_their_failure(
         level in any_level(),
-        steps in vec(step::rewinds(), 1..120)
+        steps in vec(rewinds(), 1..120)
     ) {
         live_and_heal(level, &steps);
     }
 
     #[test]
     fn the_same_log_gives_the_same_state_replies_and_effects(
-        steps in vec(step::anything(), 1..80)
+        steps in vec(anything(), 1..80)
     ) {
         let mut world = World::new();
         for step in &steps {
@@ -109,7 +130,7 @@ proptest! {
 
     #[test]
     fn lists_that_spill_give_the_same_replies_effects_and_work(
-        steps in prop_oneof![vec(step::anything(), 1..120), vec(step::sections(), 1..120), vec(step::rewinds(), 1..120)],
+        steps in prop_oneof![vec(anything(), 1..120), vec(lock_owners(), 1..120), vec(rewinds(), 1..120)],
         entries in 1_usize..3,
     ) {
         let mut world = World::new();
@@ -149,7 +170,7 @@ proptest! {
 
     #[test]
     fn pages_of_outstanding_work_of_any_size_say_the_same(
-        steps in vec(step::anything(), 1..60),
+        steps in vec(anything(), 1..60),
         limit in 1usize..5,
     ) {
         let mut world = World::new();

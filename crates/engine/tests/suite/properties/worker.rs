@@ -12,11 +12,12 @@ use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_types::Timestamp;
 
-use super::step::{Choice, ENTITIES, IDS, Sending, Work};
+use super::world::{ENTITIES, entity_id};
+use crate::steps::{BatchWork, Choice, IDS, Sending, TurnWork};
 use crate::support::{decode, decode_framed};
 
 /// Returns the worker's decisions for a turn.
-pub(crate) fn decide(turn: &Turn, choices: &[Choice], now: Timestamp) -> Vec<Decided> {
+pub(crate) fn decide(turn: &Turn, work: &TurnWork, now: Timestamp) -> Vec<Decided> {
     let past: Vec<HistoryEvent> = turn
         .past
         .inline()
@@ -40,9 +41,9 @@ pub(crate) fn decide(turn: &Turn, choices: &[Choice], now: Timestamp) -> Vec<Dec
         .iter()
         .rev()
         .find(|event| matches!(event.event_type, Some(EventType::TaskScheduled(_))));
-    let mut held = held_locks(turn);
+    let mut held = held_locks(turn, work.processed);
     let mut decided = Vec::new();
-    for (next, choice) in (next..).zip(choices) {
+    for (next, choice) in (next..).zip(&work.choices) {
         let again = matches!(choice, Choice::ScheduleAgain);
         let earlier = scheduled.filter(|_| again);
         let id = earlier.map_or(next, |event| event.event_id);
@@ -77,10 +78,12 @@ pub(crate) fn decide(turn: &Turn, choices: &[Choice], now: Timestamp) -> Vec<Dec
     decided
 }
 
-/// Returns the sections that were granted, each with an entity that is still locked.
-fn held_locks(turn: &Turn) -> Vec<(String, String)> {
+/// Returns the sections that were granted, each with an entity that is still locked. The worker does not know of
+/// grants after the events that it has `processed`.
+fn held_locks(turn: &Turn, processed: Option<u32>) -> Vec<(String, String)> {
     let past = turn.past.inline().iter().cloned().flat_map(decode_framed);
-    let events = past.chain(turn.new.iter().map(|event| decode(event)));
+    let processed = processed.map_or(usize::MAX, |count| count as usize);
+    let events = past.chain(turn.new.iter().take(processed).map(|event| decode(event)));
     let mut wanted: Vec<(String, String)> = Vec::new();
     let mut granted = Vec::new();
     for event in events {
@@ -127,7 +130,11 @@ fn action(choice: &Choice, name: &str, now: Timestamp) -> Action {
         tags: Default::default(),
         trace: None,
     };
-    let due = |millis: u16| (millis > 0).then(|| now + Duration::from_millis(u64::from(millis)));
+    let send = |instance: &str| Action::SendEvent {
+        instance: instance.into(),
+        name: "Ping".into(),
+        data: None,
+    };
     match choice {
         Choice::Schedule | Choice::ScheduleAgain => schedule("Work"),
         Choice::ScheduleNameless => schedule(""),
@@ -140,29 +147,24 @@ fn action(choice: &Choice, name: &str, now: Timestamp) -> Action {
             };
             Action::CreateTimer { fire_at }
         }
-        Choice::Child { id } => child(IDS[*id]),
-        Choice::UnnamedChild => child(""),
-        Choice::ChildWithBadId => child("@not@allowed"),
-        Choice::Send { id } => Action::SendEvent {
-            instance: IDS[*id].into(),
-            name: "Ping".into(),
-            data: None,
-        },
+        Choice::Child { id, .. } => child(IDS[*id]),
+        // The model tests children that are retried under their action ids.
+        Choice::UnnamedChild | Choice::ChildAgain => child(""),
+        Choice::ImpossibleChild => child("@not@allowed"),
+        Choice::Send { id } => send(IDS[*id]),
+        Choice::SendNowhere => send("@not@allowed"),
         Choice::Terminate { id, recurse } => Action::Terminate {
             instance: IDS[*id].into(),
             reason: Some("by another".into()),
             recurse: *recurse,
         },
-        Choice::Call { entity, millis } => request(true, ENTITIES[*entity], name, due(*millis)),
-        Choice::CallNothing => request(true, "nothing", name, None),
-        Choice::SignalEntity { entity, millis } => {
-            request(false, ENTITIES[*entity], name, due(*millis))
+        Choice::Call { pick, millis } => request(true, entity_id(*pick), name, later(*millis, now)),
+        Choice::AskNothing { call } => request(*call, "nothing", name, None),
+        Choice::Signal { pick, millis } => {
+            request(false, entity_id(*pick), name, later(*millis, now))
         }
-        Choice::Lock {
-            entities,
-            backwards,
-        } => {
-            let chosen = (0..ENTITIES.len()).filter(|bit| entities >> bit & 1 == 1);
+        Choice::Lock { bits, backwards } => {
+            let chosen = (0..ENTITIES.len()).filter(|bit| bits >> bit & 1 == 1);
             let mut lock_set: Vec<String> = chosen.map(|bit| ENTITIES[bit].into()).collect();
             if *backwards {
                 lock_set.reverse();
@@ -182,15 +184,19 @@ fn action(choice: &Choice, name: &str, now: Timestamp) -> Action {
             result: Some("out".into()),
             failure: (how % 2 == 0).then(|| event::failure_details("Oops", "no luck")),
         },
-        Choice::ContinueAsNew { carry } => Action::ContinueAsNew {
+        Choice::ContinueAsNew { carry, version } => Action::ContinueAsNew {
             input: Some("next".into()),
-            version: None,
+            version: version.then(|| "2".into()),
             carryover: (0..*carry)
                 .map(|_| event::event_raised(now, "Carried", None))
                 .collect(),
         },
         Choice::Refused => Action::Refused("no such action".into()),
     }
+}
+
+fn later(millis: u32, now: Timestamp) -> Option<Timestamp> {
+    (millis > 0).then(|| now + Duration::from_millis(u64::from(millis)))
 }
 
 fn request(call: bool, target: &str, name: &str, scheduled: Option<Timestamp>) -> Action {
@@ -205,7 +211,7 @@ fn request(call: bool, target: &str, name: &str, scheduled: Option<Timestamp>) -
 }
 
 /// Returns the worker's answer to a batch. The state counts the completed operations.
-pub(crate) fn work_off(batch: &Batch, work: &Work, now: Timestamp) -> BatchAnswer {
+pub(crate) fn work_off(batch: &Batch, work: &BatchWork, now: Timestamp) -> BatchAnswer {
     let done = work.done.min(batch.events.len());
     let results = (0..done).map(|_| match work.fails {
         true => OperationResult::Failed(event::failure_details("Oops", "no luck")),
@@ -220,25 +226,25 @@ pub(crate) fn work_off(batch: &Batch, work: &Work, now: Timestamp) -> BatchAnswe
 }
 
 fn sent(sending: &Sending, now: Timestamp) -> EntityAction {
-    let signal = |target: &str, millis: u16| EntityAction::Signal {
+    let signal = |target: &str, millis: u32| EntityAction::Signal {
         target: target.into(),
         operation: "add".into(),
         input: None,
-        scheduled: (millis > 0).then(|| now + Duration::from_millis(u64::from(millis))),
+        scheduled: later(millis, now),
     };
-    let start = |instance: &str| EntityAction::Start {
+    let start = |instance: &str, millis: u32| EntityAction::Start {
         instance: instance.into(),
         name: "Started".into(),
         version: None,
         input: None,
-        scheduled: None,
+        scheduled: later(millis, now),
         tags: Default::default(),
         trace: None,
     };
     match sending {
-        Sending::Signal { entity, millis } => signal(ENTITIES[*entity], *millis),
+        Sending::Signal { pick, millis } => signal(entity_id(*pick), *millis),
         Sending::SignalNothing => signal("nothing", 0),
-        Sending::Start { id } => start(IDS[*id]),
-        Sending::StartUnnamed => start(""),
+        Sending::Start { id, millis } => start(IDS[*id], *millis),
+        Sending::StartUnnamed => start("", 0),
     }
 }

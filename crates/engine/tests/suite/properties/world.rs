@@ -15,9 +15,15 @@ use longhaul_types::{ExecutionId, Timestamp};
 
 use super::hints::Hints;
 use super::sections::Sections;
-use super::step::{Choice, ENTITIES, IDS, Management, Step};
 use super::{checks, entity_checks, worker};
+use crate::steps::{IDS, Management, Step, TurnWork};
 use crate::support::{Cluster, START};
+
+/// Entities; both partitions have some, and they alternate in the order in which they are locked.
+pub(super) const ENTITIES: [&str; 4] = ["@a@1", "@b@1", "@c@1", "@d@1"];
+
+/// Picks below this, one in eight, name an id whether its instance exists or not.
+const RARE_PICKS: usize = 8;
 
 /// Two partitions, with all work that was ever handed out and all messages that were ever sent between them.
 pub(crate) struct World {
@@ -65,12 +71,12 @@ impl World {
                 let earlier = self.cluster.now - Duration::from_millis(u64::from(*millis));
                 self.cluster.now = earlier.max(START);
             }
-            Step::Create {
+            Step::Start {
                 id,
                 reuse,
-                delay_millis,
-                fingerprint,
-            } => self.create(Cluster::key(IDS[*id]), *reuse, *delay_millis, *fingerprint),
+                delay,
+                request,
+            } => self.create(Cluster::key(IDS[*id]), *reuse, *delay, u64::from(*request)),
             Step::Raise { pick } => {
                 let key = self.some_instance(*pick);
                 let event = event::event_raised(self.cluster.now, "Ping", Some(b"1"));
@@ -105,26 +111,21 @@ impl World {
                 };
                 self.once(command, &key);
             }
-            Step::Take { pick } => drop(self.take_turn(*pick)),
-            Step::Answer {
-                pick,
-                choices,
-                processed,
-            } => {
+            Step::TakeTurn { pick } => drop(self.take_turn(*pick)),
+            // This world has no leases, so any turn, activity or batch may be answered at any time.
+            Step::Abandon { .. } => {}
+            Step::AnswerTurn { pick, work } | Step::StaleTurn { pick, work } => {
                 if let Some(turn) = pick_from(&self.turns, *pick).cloned() {
-                    self.answer(&turn, choices, *processed);
+                    self.answer(&turn, work);
                 }
             }
-            Step::Turn { pick, choices } => {
+            Step::Turn { pick, work } => {
                 if let Some(turn) = self.take_turn(*pick) {
-                    self.answer(&turn, choices, None);
+                    self.answer(&turn, work);
                 }
             }
-            Step::FinishActivity { pick, fails } => {
-                if let Some(activity) = pick_from(&self.activities, *pick).cloned() {
-                    self.finish(activity, *fails);
-                }
-            }
+            Step::FinishTask { pick, fails } => self.finish_some(*pick, *fails),
+            Step::StaleTask { pick } => self.finish_some(pick / 2, pick.is_multiple_of(2)),
             Step::Fire { pick } => {
                 if let Some(timer) = pick_from(&self.timers, *pick).cloned() {
                     let key = timer.key.clone();
@@ -132,21 +133,26 @@ impl World {
                 }
             }
             Step::FireDue => self.fire_due(),
-            Step::Rewind { pick } => self.rewind_failed(*pick),
+            Step::Manage {
+                pick,
+                how: Management::Rewind,
+            } => self.rewind(*pick),
             Step::Manage { pick, how } => self.manage(&self.some_instance(*pick), *how),
             Step::Signal {
-                entity,
+                pick,
                 request,
-                delay_millis,
-            } => self.signal(*entity, *request, *delay_millis),
+                delay,
+            } => self.signal(*pick, *request, *delay),
             Step::TakeBatch { pick } => drop(self.take_batch(*pick)),
-            Step::AnswerBatch { pick, work } => self.answer_old_batch(*pick, work),
+            Step::AnswerBatch { pick, work } | Step::StaleBatch { pick, work } => {
+                self.answer_old_batch(*pick, work)
+            }
             Step::Batch { pick, work } => {
                 if let Some(batch) = self.take_batch(*pick) {
                     self.answer_batch(&batch, work);
                 }
             }
-            Step::GiveUp { pick } => self.give_up(*pick),
+            Step::GiveUpBatch { pick } => self.give_up(*pick),
             Step::Release { pick } => {
                 if let Some(due) = pick_from(&self.operations, *pick).cloned() {
                     let key = due.key.clone();
@@ -154,22 +160,39 @@ impl World {
                 }
             }
             Step::ReleaseDue => self.release_due(),
-            Step::PurgeEntity { entity } => {
-                let key = Cluster::key(ENTITIES[*entity]);
-                self.purge(&key, None);
-            }
-            Step::Expire { entity } => {
-                let key = Cluster::key(ENTITIES[*entity]);
-                self.apply_at_home(Command::ExpireEntities(vec![key.clone()]), &key);
-            }
-            Step::Deliver { from, first, count } => {
-                let sent = self.sent[*from].len();
-                if sent > 0 {
-                    self.deliver(*from, first % sent, *count);
+            Step::PurgeEntity { pick } => self.purge(&Cluster::key(entity_id(*pick)), None),
+            // Whether they exist and have expired or not.
+            Step::Expire => {
+                for key in ENTITIES.map(Cluster::key) {
+                    self.apply_at_home(Command::ExpireEntities(vec![key.clone()]), &key);
                 }
             }
-            Step::DeliverNext { from } => self.deliver_next(*from),
-            Step::Ack { from } => self.ack(*from),
+            Step::Deliver { road, again, count } => {
+                let from = road % 2;
+                self.deliver(
+                    from,
+                    self.received(from).saturating_sub(*again),
+                    again + count,
+                );
+            }
+            Step::DeliverTooEarly { road } => {
+                let (from, gap) = (road % 2, 1 + road / 2 % 3);
+                let first = self.received(from) + gap;
+                if first < self.sent[from].len() {
+                    self.deliver(from, first, 3);
+                }
+            }
+            Step::DeliverAll => {
+                for from in 0..2 {
+                    self.deliver(from, self.received(from), usize::MAX);
+                }
+            }
+            Step::Acknowledge { road, back } => self.ack(road % 2, *back),
+            Step::Crash => {
+                for from in 0..2 {
+                    self.deliver(from, 0, self.received(from));
+                }
+            }
         }
     }
 
@@ -264,7 +287,7 @@ impl World {
         sent.extend(new);
     }
 
-    fn create(&mut self, key: InstanceKey, reuse: u8, delay_millis: u16, fingerprint: u64) {
+    fn create(&mut self, key: InstanceKey, reuse: u8, delay_millis: u32, fingerprint: u64) {
         let mut creation = self.cluster.creation("Job");
         creation.request_fingerprint = fingerprint;
         if delay_millis > 0 {
@@ -303,13 +326,14 @@ impl World {
         let partitions = self.cluster.partitions.iter();
         let all = partitions.flat_map(|tables| tables.instances.keys());
         let all: Vec<&InstanceKey> = all.collect();
-        match pick_from(&all, pick / 8) {
-            Some(key) if !pick.is_multiple_of(8) => (*key).clone(),
+        match pick_from(&all, pick) {
+            Some(key) if pick >= RARE_PICKS => (*key).clone(),
             _ => Cluster::key(IDS[pick % IDS.len()]),
         }
     }
 
-    fn rewind_failed(&mut self, pick: usize) {
+    /// Rewinds an instance, mostly a failed one.
+    fn rewind(&mut self, pick: usize) {
         let all = self
             .cluster
             .partitions
@@ -317,9 +341,11 @@ impl World {
             .flat_map(|tables| &tables.instances);
         let failed = all.filter(|(_, instance)| instance.status == Status::Failed);
         let failed: Vec<InstanceKey> = failed.map(|(key, _)| key.clone()).collect();
-        if let Some(key) = pick_from(&failed, pick) {
-            self.manage(key, Management::Rewind);
-        }
+        let key = match pick_from(&failed, pick) {
+            Some(key) if pick >= RARE_PICKS => key.clone(),
+            _ => self.some_instance(pick),
+        };
+        self.manage(&key, Management::Rewind);
     }
 
     fn manage(&mut self, key: &InstanceKey, how: Management) {
@@ -340,7 +366,7 @@ impl World {
                 key: key.clone(),
                 reason: Some("enough".into()),
             },
-            Management::Purge => return self.purge(key, None),
+            Management::Purge | Management::PurgeTree => return self.purge(key, None),
             Management::PurgeAnother => return self.purge(key, Some(now)),
         };
         self.apply_at_home(command, key);
@@ -362,15 +388,21 @@ impl World {
         Some(turn)
     }
 
-    pub(super) fn answer(&mut self, turn: &Turn, choices: &[Choice], processed: Option<u32>) {
+    pub(super) fn answer(&mut self, turn: &Turn, work: &TurnWork) {
         let now = self.cluster.now;
         let answer = Answer {
-            actions: worker::decide(turn, choices, now),
-            events_processed: processed,
+            actions: worker::decide(turn, work, now),
+            events_processed: work.processed,
             ..Answer::default()
         };
         let command = decide(&turn.context, answer, now, &mut || self.cluster.fresh());
         self.apply_at_home(Command::CompleteTurn(Box::new(command)), &turn.context.key);
+    }
+
+    fn finish_some(&mut self, pick: usize, fails: bool) {
+        if let Some(activity) = pick_from(&self.activities, pick).cloned() {
+            self.finish(activity, fails);
+        }
     }
 
     pub(super) fn finish(&mut self, activity: (InstanceKey, ExecutionId, u64, i32), fails: bool) {
@@ -403,7 +435,8 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, from: usize, index: usize, count: usize) {
+    /// Delivers up to `count` messages that were ever sent, beginning with the one at `index`.
+    pub(super) fn deliver(&mut self, from: usize, index: usize, count: usize) {
         let messages = self.sent[from]
             .iter()
             .skip(index)
@@ -419,16 +452,21 @@ impl World {
         self.apply(1 - from, command);
     }
 
-    pub(super) fn deliver_next(&mut self, from: usize) {
-        let next = usize::try_from(self.cluster.received(from, 1 - from)).expect("small");
-        self.deliver(from, next, 3);
+    /// Returns how many messages of a partition the other one has received.
+    pub(super) fn received(&self, from: usize) -> usize {
+        usize::try_from(self.cluster.received(from, 1 - from)).expect("small")
     }
 
-    pub(super) fn ack(&mut self, from: usize) {
-        let through = self.cluster.received(from, 1 - from);
+    /// Acknowledges the messages that were received, except for the last `back`.
+    pub(super) fn ack(&mut self, from: usize, back: usize) {
+        let through = self.received(from).saturating_sub(back) as u64;
         let target = self.cluster.partitions[1 - from].partition.id;
         self.apply(from, Command::AckOutbox { target, through });
     }
+}
+
+pub(super) fn entity_id(pick: usize) -> &'static str {
+    ENTITIES[pick % ENTITIES.len()]
 }
 
 pub(super) fn pick_from<T>(items: &[T], pick: usize) -> Option<&T> {

@@ -1,7 +1,6 @@
 //! Takes every step in the model and in the engine, and compares everything that is visible after each.
 //!
 //! ```text
-//! steps.rs     possible steps, as drawn by proptest
 //! worker.rs    random but valid answers to turns and batches
 //! engine.rs    the real engine: partitions, outboxes, and the work that a leader derives
 //! work.rs      hands out work and takes answers: in time, late and repeated
@@ -13,7 +12,6 @@
 mod engine;
 mod names;
 mod observe;
-pub(crate) mod steps;
 mod work;
 mod worker;
 mod world;
@@ -31,10 +29,13 @@ use longhaul_types::{ExecutionId, Timestamp};
 
 use self::engine::{Engine, home, key};
 use self::names::Names;
-use self::steps::Step;
 use self::worker::Fresh;
 use crate::model::reference::{BatchItem, Map, Model, Slip, TaskItem, TurnItem};
 use crate::model::values::{Event, Id};
+use crate::steps::Step;
+
+/// Entities in several partitions; the first two ids name the same entity.
+const ENTITIES: [&str; 5] = ["@count@x", "@Count@x", "@list@x", "@list@X y", "@box@@"];
 
 /// The time at which every run begins.
 const START: Timestamp = Timestamp {

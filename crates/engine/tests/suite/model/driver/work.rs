@@ -10,10 +10,10 @@ use longhaul_engine::{Command, dispatch};
 use longhaul_types::Timestamp;
 
 use super::engine::{home, key, worker_failure};
-use super::steps::{BatchWork, TurnWork};
 use super::{BatchOut, Difference, TurnOut, World, observe, pick_from, worker};
 use crate::model::reference::TaskItem;
 use crate::model::values::{Event, Finish, Id, Reply, Request, Text, What};
+use crate::steps::{BatchWork, TurnWork};
 
 /// The parts of a turn that are the same in the model and in the engine.
 type TurnSeen = (Id, Id, Vec<Event>, Vec<Event>);

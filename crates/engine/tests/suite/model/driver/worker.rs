@@ -9,13 +9,14 @@ use longhaul_engine::history::event;
 use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
 use longhaul_types::Timestamp;
 
+use super::ENTITIES;
 use super::engine::worker_failure;
 use super::names::Names;
-use super::steps::{BatchWork, Choice, ENTITIES, IDS, Sending, TurnWork};
 use crate::model::reference::{BatchItem, TurnItem};
 use crate::model::values::{
     Act, BatchAnswer, Deed, Event, Finish, Id, Sent, Status, Tags, Text, TurnAnswer, What,
 };
+use crate::steps::{BatchWork, Choice, IDS, Sending, TurnWork};
 
 /// Generates ids that were never used before.
 #[derive(Default)]
@@ -264,6 +265,7 @@ fn deed(choice: &Choice, now: Timestamp, fresh: &mut Fresh) -> Deed {
         | Choice::CallInside { .. }
         | Choice::Unlock { .. }
         | Choice::UnlockAll => unreachable!("depend on what the orchestrator remembers"),
+        Choice::Refused => unreachable!("beyond the model"),
     }
 }
 
@@ -409,6 +411,7 @@ pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> B
             input: Some("alone".to_owned()),
             start: later(*millis, now),
         },
+        Sending::StartUnnamed => unreachable!("beyond the model"),
     });
     BatchAnswer {
         results: results.collect(),

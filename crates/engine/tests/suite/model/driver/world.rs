@@ -11,10 +11,10 @@ use longhaul_engine::message::Creation;
 use longhaul_types::{InstanceId, Timestamp};
 
 use super::engine::{home, key};
-use super::steps::{ENTITIES, IDS, Management, Step};
 use super::work::told;
-use super::{Difference, World, pick_from};
+use super::{Difference, ENTITIES, World, pick_from};
 use crate::model::values::{Id, NewInstance, Request, Reuse, Status, What};
+use crate::steps::{IDS, Management, Step};
 
 impl World {
     pub(super) fn take(&mut self, step: &Step) -> Result<(), Difference> {
@@ -25,6 +25,7 @@ impl World {
                 self.model.pass(time);
                 Ok(())
             }
+            Step::ClockBack { .. } => unreachable!("beyond the model"),
             Step::Start {
                 id,
                 reuse,

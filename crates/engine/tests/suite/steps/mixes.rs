@@ -1,226 +1,12 @@
-//! The possible steps. Numbers called `pick` choose among the items that exist when the step is taken.
+//! Draws steps. Each mix makes other situations frequent.
+//!
+//! The seeds in `model/regressions.txt` give their cases only while the mixes of the model draw the same steps.
 
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
-/// Ids that clients and orchestrations use, in several partitions.
-pub(crate) const IDS: [&str; 6] = ["a", "b", "order-1", "order 2", "x:0001", "ünï"];
-
-/// Entities in several partitions; the first two ids name the same entity.
-pub(crate) const ENTITIES: [&str; 5] = ["@count@x", "@Count@x", "@list@x", "@list@X y", "@box@@"];
-
-#[derive(Clone, Debug)]
-pub(crate) enum Step {
-    Pass {
-        millis: u32,
-    },
-    Start {
-        id: usize,
-        reuse: u8,
-        delay: u32,
-        request: u8,
-    },
-    Raise {
-        pick: usize,
-    },
-    Suspend {
-        pick: usize,
-    },
-    Resume {
-        pick: usize,
-    },
-    Terminate {
-        pick: usize,
-        recurse: bool,
-    },
-    /// An operator's command for an instance.
-    Manage {
-        pick: usize,
-        how: Management,
-    },
-    PurgeEntity {
-        pick: usize,
-    },
-    /// A turn that is taken and completed immediately. This is the most frequent case in reality.
-    Turn {
-        pick: usize,
-        work: TurnWork,
-    },
-    TakeTurn {
-        pick: usize,
-    },
-    /// The answer to a leased turn.
-    AnswerTurn {
-        pick: usize,
-        work: TurnWork,
-    },
-    /// An answer to a turn that was leased before.
-    StaleTurn {
-        pick: usize,
-        work: TurnWork,
-    },
-    FinishTask {
-        pick: usize,
-        fails: bool,
-    },
-    /// The result of an activity that was leased before.
-    StaleTask {
-        pick: usize,
-    },
-    /// A timer, whether due or not. It may have fired before.
-    Fire {
-        pick: usize,
-    },
-    FireDue,
-    Signal {
-        pick: usize,
-        request: u8,
-        delay: u32,
-    },
-    Batch {
-        pick: usize,
-        work: BatchWork,
-    },
-    TakeBatch {
-        pick: usize,
-    },
-    AnswerBatch {
-        pick: usize,
-        work: BatchWork,
-    },
-    StaleBatch {
-        pick: usize,
-        work: BatchWork,
-    },
-    /// The server gives up because no worker could run it.
-    GiveUpBatch {
-        pick: usize,
-    },
-    /// A scheduled operation, whether due or not.
-    Release {
-        pick: usize,
-    },
-    ReleaseDue,
-    /// Deletes the records of entities that have expired.
-    Expire,
-    /// Some messages between two partitions. The first `again` of them have arrived before.
-    Deliver {
-        road: usize,
-        again: usize,
-        count: usize,
-    },
-    /// Messages after a gap.
-    DeliverTooEarly {
-        road: usize,
-    },
-    DeliverAll,
-    Acknowledge {
-        road: usize,
-        back: usize,
-    },
-    /// The worker gives a turn and a batch back.
-    Abandon {
-        pick: usize,
-    },
-    /// Every leader loses its state in memory.
-    Crash,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Management {
-    Rewind,
-    Restart,
-    ForceTerminate,
-    Purge,
-    /// Purge the instance and those of its children that have ended.
-    PurgeTree,
-    /// Purge it only if it ended at another time, so that nothing is purged.
-    PurgeAnother,
-}
-
-/// A worker's answer to a turn.
-#[derive(Clone, Debug)]
-pub(crate) struct TurnWork {
-    pub(crate) choices: Vec<Choice>,
-    pub(crate) processed: Option<u32>,
-    pub(crate) custom_status: u8,
-}
-
-/// A decision of an orchestrator.
-#[derive(Clone, Debug)]
-pub(crate) enum Choice {
-    Schedule,
-    ScheduleNameless,
-    /// Schedule the activity that failed last, under the same action id.
-    ScheduleAgain,
-    Timer {
-        millis: i32,
-    },
-    Child {
-        id: usize,
-        tags: u8,
-    },
-    UnnamedChild,
-    ImpossibleChild,
-    /// Start the child that failed last, under the same action id.
-    ChildAgain,
-    Send {
-        id: usize,
-    },
-    SendNowhere,
-    Terminate {
-        id: usize,
-        recurse: bool,
-    },
-    Call {
-        pick: usize,
-        millis: u32,
-    },
-    Signal {
-        pick: usize,
-        millis: u32,
-    },
-    AskNothing {
-        call: bool,
-    },
-    Lock {
-        bits: u8,
-        backwards: bool,
-    },
-    /// Call an entity that is locked.
-    CallInside {
-        pick: usize,
-    },
-    /// Unlock one entity; if none is locked, one that was unlocked before.
-    Unlock {
-        pick: usize,
-    },
-    UnlockAll,
-    Complete {
-        how: u8,
-    },
-    ContinueAsNew {
-        carry: u8,
-        version: bool,
-    },
-}
-
-/// A worker's answer to a batch.
-#[derive(Clone, Debug)]
-pub(crate) struct BatchWork {
-    pub(crate) done: usize,
-    pub(crate) fails: bool,
-    pub(crate) deletes: bool,
-    pub(crate) sends: Vec<Sending>,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum Sending {
-    Signal { pick: usize, millis: u32 },
-    SignalNothing,
-    Start { id: usize, millis: u32 },
-}
+use super::{BatchWork, Choice, IDS, Management, Sending, Step, TurnWork};
 
 fn pick() -> impl Strategy<Value = usize> {
     0..64_usize
@@ -377,7 +163,7 @@ fn of_the_world() -> BoxedStrategy<Step> {
     .boxed()
 }
 
-/// All possible steps.
+/// All steps that the model describes.
 pub(crate) fn anything() -> BoxedStrategy<Step> {
     prop_oneof![
         3 => of_clients(),
@@ -440,11 +226,7 @@ pub(crate) fn failures() -> BoxedStrategy<Step> {
 pub(crate) fn retries() -> impl Strategy<Value = Vec<Step>> {
     let turn = |choices| Step::Turn {
         pick: 0,
-        work: TurnWork {
-            choices,
-            processed: None,
-            custom_status: 0,
-        },
+        work: TurnWork::of(choices),
     };
     let attempt = || {
         prop_oneof![
@@ -510,6 +292,82 @@ pub(crate) fn generations() -> BoxedStrategy<Step> {
         3 => answer.prop_map(|(pick, work)| Step::AnswerTurn { pick, work }),
         2 => of_the_world(),
         1 => of_clients(),
+    ]
+    .boxed()
+}
+
+/// Orchestrations that lock entities, use them, and end while they hold the locks.
+pub(crate) fn lock_owners() -> BoxedStrategy<Step> {
+    busy(prop_oneof![
+        5 => lock(),
+        6 => pick().prop_map(|pick| Choice::CallInside { pick }),
+        2 => (pick(), delay()).prop_map(|(pick, millis)| Choice::Call { pick, millis }),
+        3 => (pick(), delay()).prop_map(|(pick, millis)| Choice::Signal { pick, millis }),
+        2 => pick().prop_map(|pick| Choice::Unlock { pick }),
+        1 => Just(Choice::UnlockAll),
+        1 => (0..6_u8).prop_map(|how| Choice::Complete { how }),
+        1 => Just(Choice::ContinueAsNew { carry: 0, version: false }),
+    ])
+}
+
+/// Orchestrations that fail and are rewound while they wait for calls and locks. The model leaves such rewinds out.
+pub(crate) fn rewinds() -> BoxedStrategy<Step> {
+    busy(prop_oneof![
+        4 => Just(Choice::Schedule),
+        1 => Just(Choice::ScheduleAgain),
+        1 => Just(Choice::ScheduleNameless),
+        2 => (-30_000..30_000_i32).prop_map(|millis| Choice::Timer { millis }),
+        4 => (0..IDS.len()).prop_map(|id| Choice::Child { id, tags: 0 }),
+        1 => Just(Choice::UnnamedChild),
+        1 => Just(Choice::ImpossibleChild),
+        3 => (pick(), delay()).prop_map(|(pick, millis)| Choice::Call { pick, millis }),
+        1 => Just(Choice::AskNothing { call: true }),
+        2 => lock(),
+        1 => Just(Choice::Complete { how: 0 }),
+        3 => Just(Choice::Complete { how: 1 }),
+        1 => Just(Choice::ContinueAsNew { carry: 1, version: false }),
+    ])
+}
+
+/// Few commands of clients, and many turns that each decide something.
+fn busy(choice: impl Strategy<Value = Choice> + 'static) -> BoxedStrategy<Step> {
+    let work = vec(choice, 1..4).prop_map(TurnWork::of);
+    prop_oneof![
+        3 => start(),
+        4 => pick().prop_map(|pick| Step::Raise { pick }),
+        4 => pick().prop_map(|pick| Step::Manage { pick, how: Management::Rewind }),
+        3 => of_clients(),
+        1 => pick().prop_map(|pick| Step::TakeTurn { pick }),
+        22 => (pick(), work).prop_map(|(pick, work)| Step::Turn { pick, work }),
+        4 => (pick(), any::<bool>()).prop_map(|(pick, fails)| Step::FinishTask { pick, fails }),
+        5 => (pick(), batch_work()).prop_map(|(pick, work)| Step::Batch { pick, work }),
+        5 => of_entities(),
+        7 => pick().prop_map(|road| Step::Deliver { road, again: 0, count: 3 }),
+        7 => of_the_world(),
+    ]
+    .boxed()
+}
+
+/// Adds to a mix what the model does not describe: clocks that go back, refused actions, answers that consume nothing,
+/// and starts without an id.
+pub(crate) fn beyond_the_model(mix: BoxedStrategy<Step>) -> BoxedStrategy<Step> {
+    let refused = work_of(prop_oneof![Just(Choice::Refused), choice()].boxed());
+    let idle_turn = turn_work().prop_map(|work| TurnWork {
+        processed: Some(0),
+        ..work
+    });
+    let idle_batch = batch_work().prop_map(|work| BatchWork { done: 0, ..work });
+    let unnamed = batch_work().prop_map(|mut work| {
+        work.sends.push(Sending::StartUnnamed);
+        work
+    });
+    let turn = prop_oneof![3 => refused, 1 => idle_turn];
+    let batch = prop_oneof![idle_batch, unnamed];
+    prop_oneof![
+        75 => mix,
+        1 => (0..65_000_u32).prop_map(|millis| Step::ClockBack { millis }),
+        2 => (pick(), turn).prop_map(|(pick, work)| Step::Turn { pick, work }),
+        2 => (pick(), batch).prop_map(|(pick, work)| Step::Batch { pick, work }),
     ]
     .boxed()
 }
