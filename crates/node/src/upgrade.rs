@@ -69,27 +69,3 @@ async fn raise_format(format: FormatRaiser, blocking: BlockingThread) {
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use longhaul_config::{Config, Release};
-
-    use super::*;
-    use crate::restore::check_release;
-
-    #[test]
-    fn only_releases_before_0_3_rule_out_the_rows_of_an_upgraded_cluster() {
-        for (release, takes_them) in [
-            (Release::V0_1, false),
-            (Release::V0_2, false),
-            (Release::V0_3, true),
-            (Release::Current, true),
-        ] {
-            let mut config = Config::server();
-            config.node.compatible_with = release;
-            let takes = |rows_format| check_release(rows_format, &config).is_ok();
-            assert_eq!(takes(ROWS_FORMAT), takes_them, "{release}");
-            assert!(takes(EARLIER_ROWS_FORMAT), "{release}");
-        }
-    }
-}

@@ -6,7 +6,7 @@
 
 use crate::{FeatureLevel, Release};
 
-/// What shows that all nodes know a feature.
+/// The evidence that all nodes know a feature.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Evidence {
     /// The links of this node, or the catalog.
@@ -121,7 +121,7 @@ features! {
 /// The refusal of a request that needs a feature which not all nodes are known to have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the cluster cannot {} yet: finish the upgrade to release {}, which ends once all nodes run this release or a later one, \
+    "the cluster cannot {} yet: finish the upgrade to release {}, which ends once all nodes run that release or a later one, \
      without an earlier one in node.compatible_with",
     .0.purpose(),
     .0.release()
@@ -194,7 +194,7 @@ mod tests {
     fn a_refusal_names_the_first_release_that_has_the_feature() {
         assert_eq!(
             NeedsUpgrade(Feature::BlobPurge).to_string(),
-            "the cluster cannot purge blobs yet: finish the upgrade to release 0.3, which ends once all nodes run this release \
+            "the cluster cannot purge blobs yet: finish the upgrade to release 0.3, which ends once all nodes run that release \
              or a later one, without an earlier one in node.compatible_with"
         );
         assert_eq!(Feature::RewindFromStep.release(), Release::V0_2);

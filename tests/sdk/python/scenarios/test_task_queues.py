@@ -244,7 +244,7 @@ def test_a_cluster_takes_task_queues_after_its_upgrade_and_keeps_them_through_tr
         for node in nodes:
             node.wait_ready()
         refused = nodes[0].cli(setting)
-        assert refused.returncode != 0 and "once all nodes run this release" in refused.stderr, refused.stderr
+        assert refused.returncode != 0 and "finish the upgrade to release 0.3" in refused.stderr, refused.stderr
         assert "node-3" in nodes[0].cli("longhaul cluster health").stdout
         nodes[2].stop()
         nodes[2].run_as(binary())
