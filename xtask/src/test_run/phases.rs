@@ -34,7 +34,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Quick, "readme", Waits, "the README's program", Call(work::readme)).after(&[SERVER]).needs(PYTHON),
     Phase::new(Quick, "failover", Waits, "three real nodes, of which one is killed", Call(work::failover)).after(&["build", SERVER]),
 
-    suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(306)
+    suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(262)
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/demo/", "docs/reference/openapi.json"]),
     suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(550),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(218)
@@ -57,22 +57,23 @@ pub(super) const PHASES: &[Phase] = &[
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27)
         .inputs(&["crates/auth/", "crates/gateway/", "crates/http-client/", "docs/operate/issuers.md", "docs/operate/security.md", PYTHON_SUPPORT]),
     suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(15)
-        .inputs(&["xtask/src/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md", "docs/operate/cluster.md"]),
+        .inputs(&["xtask/src/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md",
+            "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md"]),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(3)
         .inputs(&["crates/engine/src/entity", "crates/engine/src/commands/entity", PYTHON_SUPPORT]),
     // Not at the beginning of `python`, whose orchestrations miss their time limits while a Kubernetes starts.
-    suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(54)
-        .inputs(&["deploy/chart/", "xtask/src/image/", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
+    suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(55)
+        .inputs(&["deploy/chart/", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", PYTHON_SUPPORT]),
-    Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(|run, log| work::faults(run, log, &["K2", "--nodes", "1", "--sdk", "python", "--rounds", "50"]))).after(&["build", SERVER]).needs(PYTHON),
-    Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, &["short"]))).after(&["build", SERVER]).checks(4),
+    Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["build", SERVER]).needs(PYTHON),
+    Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["build", SERVER]).checks(4),
     Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["build"]).checks(11),
     Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["build"]).checks(45)
         .inputs(&["chaos/sim/"]),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27)
         .inputs(&["proto/", "tests/sdk/python/requirements.txt", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),
     suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(86).inputs(&[]),
-    suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript, Go and workflows; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(9),
+    suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript, Go and workflows; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(10),
     Phase::new(Always, "published-docs", Compiles, "the documentation of the published crates, and its examples", Call(work::published_docs)).after(&["build"]).checks(12),
     Phase::new(Optional, "rustdoc", Compiles, "the documentation of all crates", Call(|run, log| work::rustdoc(run, log, &["--workspace"]))).after(&["sources"]),
 
@@ -80,8 +81,8 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Soak, "soak-cluster", Alone, "2,000 seeds of each simulation of a cluster", Call(work::soak_cluster)).after(&["build"]).checks(3),
     Phase::new(Soak, "soak-properties", Alone, "20,000 cases of each property of the engine, the store and the log", Call(work::soak_properties)).after(&["build"]),
     Phase::new(Soak, "soak-limiter", Alone, "2,000 seeds of the limiter's model", Call(work::soak_limiter)).after(&["build"]),
-    Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, &["all", "--minutes", "60"]))).after(&["build", SERVER]).checks(22),
-    Phase::new(Soak, "soak-crash", Alone, "one node that is killed 500 times", Call(|run, log| work::faults(run, log, &["K2", "--nodes", "1", "--sdk", "python", "--rounds", "500"]))).after(&["build", SERVER]).needs(PYTHON),
+    Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, "all --minutes 60"))).after(&["build", SERVER]).checks(22),
+    Phase::new(Soak, "soak-crash", Alone, "one node that is killed 500 times", Call(work::soak_crash)).after(&["build", SERVER]).needs(PYTHON),
     Phase::new(Soak, "soak-fuzz", Alone, "five minutes of search with each fuzz target", Call(work::soak_fuzz)).needs(&["cargo-fuzz"]),
     Phase::new(Soak, "soak-benchmarks", Alone, "the benchmarks of one node", Call(work::soak_benchmarks)).after(&[SERVER]),
 ];

@@ -27,6 +27,9 @@ const SIMULATION_TESTS: Tests = Tests {
     ..Tests::ALL
 };
 
+/// Arguments of the chaos tool that kill a single node. Five rounds kill it six times.
+const KILLS: &str = "K2 --nodes 1 --sdk python --brief --plain";
+
 /// The crates that have documentation on docs.rs, and examples in it.
 const PUBLISHED: [&str; 3] = [
     "--package=longhaul",
@@ -108,10 +111,23 @@ pub(super) fn readme(run: &Run, log: &mut Log) -> Result<Counts> {
 }
 
 pub(super) fn failover(run: &Run, log: &mut Log) -> Result<Counts> {
-    faults(run, log, &["K1", "--rounds", "1", "--brief", "--plain"])
+    faults(run, log, "K1 --rounds 1 --brief --plain")
 }
 
-pub(super) fn faults(run: &Run, log: &mut Log, args: &[&str]) -> Result<Counts> {
+pub(super) fn crash(run: &Run, log: &mut Log) -> Result<Counts> {
+    faults(
+        run,
+        log,
+        &format!("{KILLS} --rounds 42 --pulses 1 --drivers 4"),
+    )
+}
+
+pub(super) fn soak_crash(run: &Run, log: &mut Log) -> Result<Counts> {
+    faults(run, log, &format!("{KILLS} --rounds 417"))
+}
+
+pub(super) fn faults(run: &Run, log: &mut Log, args: &str) -> Result<Counts> {
+    let args = args.split(' ');
     log.suite(chaos::command(&run.checkout, "debug", &run.server(), args))
 }
 
