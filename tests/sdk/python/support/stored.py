@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import json
+import urllib.error
 import urllib.request
+from http import HTTPStatus
 from typing import Any
 
 from durabletask.internal import orchestrator_service_pb2 as pb
@@ -35,8 +37,7 @@ def _hub(server: Server, name: str) -> dict[str, Any]:
     finally:
         hub.close()
     schedules = _listed(server, f"hubs/{name}/schedules")
-    queues = {queue["name"]: {"settings": queue["settings"], "paused": "pause" in queue}
-              for queue in _listed(server, f"hubs/{name}/queues")}
+    queues = _queues(server, name)
     return {
         # Descriptions of releases without task queues lack the field.
         **({"queues": queues} if queues else {}),
@@ -48,6 +49,17 @@ def _hub(server: Server, name: str) -> dict[str, Any]:
         "schedules": {schedule["id"]: _picked(schedule, "status", "orchestration", "intervalSeconds", "startAt")
                       for schedule in schedules},
     }
+
+
+def _queues(server: Server, hub: str) -> dict[str, Any]:
+    try:
+        queues = _listed(server, f"hubs/{hub}/queues")
+    except urllib.error.HTTPError as error:
+        # Releases before 0.3.0 lack the route.
+        if error.code != HTTPStatus.NOT_FOUND:
+            raise
+        return {}
+    return {queue["name"]: {"settings": queue["settings"], "paused": "pause" in queue} for queue in queues}
 
 
 def _instance(hub: Hub, instance_id: str) -> dict[str, Any]:
