@@ -19,11 +19,15 @@ import { sdk } from "./support/sdk.mjs";
 const USERS_EACH = 3;
 const WAITS_S = 60;
 const RETRY_MS = 100;
+// After SIGTERM there are no more faults. An instance for which a wait fails this much later counts as stalled.
+const OVERDUE_AFTER_MS = 20_000;
 
 const [program, ...addresses] = process.argv.slice(2);
 let ending = false;
+let overdueAt = Infinity;
 process.once("SIGTERM", () => {
   ending = true;
+  overdueAt = Date.now() + OVERDUE_AFTER_MS;
 });
 
 const tell = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
@@ -77,8 +81,14 @@ async function errand(client, instanceId, number) {
   if (read && !read.answer) tell({ call: "read", wrong: `${instanceId} was started and is not there` });
   // Without the event there would be no end to wait for.
   while (!await call("raise", () => client.raiseOrchestrationEvent(instanceId, "add", 1))) await pause(RETRY_MS);
-  const waited = await call("wait", () => client.waitForOrchestrationCompletion(instanceId, true, WAITS_S));
-  if (!waited) return;
+  let waited;
+  while (!(waited = await call("wait", () => client.waitForOrchestrationCompletion(instanceId, true, WAITS_S)))) {
+    if (Date.now() > overdueAt) {
+      tell({ call: "wait", wrong: `${instanceId} has not ended` });
+      return;
+    }
+    await pause(RETRY_MS);
+  }
   const { runtimeStatus, serializedOutput } = waited.answer ?? {};
   const expected = JSON.stringify((number * 2 + 1) * 2);
   if (runtimeStatus !== sdk.OrchestrationStatus.COMPLETED || serializedOutput !== expected) {

@@ -33,6 +33,8 @@ from durabletask.grpc_options import GrpcChannelOptions, GrpcRetryPolicyOptions,
 USERS_EACH = 3
 WAITS_S = 60
 RETRY_S = 0.1
+# After SIGTERM there are no more faults. An instance for which a wait fails this much later counts as stalled.
+OVERDUE_AFTER_S = 20
 
 # This SDK retries only if a program requests it. A program should, because nodes may fail.
 OPTIONS: dict[str, Any] = {
@@ -43,7 +45,7 @@ OPTIONS: dict[str, Any] = {
                      ("grpc.max_reconnect_backoff_ms", 200)]),
 }
 
-ending = threading.Event()
+ending, overdue = threading.Event(), threading.Event()
 
 
 def tell(**line: str) -> None:
@@ -103,9 +105,11 @@ def errand(client: DurableTaskSchedulerClient, instance: str, number: int) -> No
     # The instance ends only after this event.
     while not call("raise", lambda: client.raise_orchestration_event(instance, "add", data=1)):
         time.sleep(RETRY_S)
-    waited = call("wait", lambda: client.wait_for_orchestration_completion(instance, timeout=WAITS_S))
-    if not waited:
-        return
+    while not (waited := call("wait", lambda: client.wait_for_orchestration_completion(instance, timeout=WAITS_S))):
+        if overdue.is_set():
+            tell(call="wait", wrong=f"{instance} has not ended")
+            return
+        time.sleep(RETRY_S)
     state, expected = waited[0], json.dumps((number * 2 + 1) * 2)
     if state is None or (state.runtime_status, state.serialized_output) != (OrchestrationStatus.COMPLETED, expected):
         tell(call="wait", wrong=f"{instance} is {state} instead of completed with {expected}")
@@ -140,8 +144,15 @@ def start_worker(address: str) -> DurableTaskSchedulerWorker:
     return worker
 
 
+def end(*_: object) -> None:
+    ending.set()
+    timer = threading.Timer(OVERDUE_AFTER_S, overdue.set)
+    timer.daemon = True
+    timer.start()
+
+
 def main(program: str, *addresses: str) -> None:
-    signal.signal(signal.SIGTERM, lambda *_: ending.set())
+    signal.signal(signal.SIGTERM, end)
     workers = [start_worker(address) for address in addresses]
     clients = [DurableTaskSchedulerClient(host_address=address, **OPTIONS) for address in addresses]
     users = [(client, f"{program}-{nth}{user}") for nth, client in enumerate(clients) for user in range(USERS_EACH)]
