@@ -30,10 +30,12 @@ pub use dispatcher::{
 };
 pub(crate) use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
+pub(crate) use lease::ActivityOut;
+#[cfg(feature = "testing")]
+pub(crate) use lease::Parts;
 pub use lease::{
     AbandonDelay, ActivityLease, BatchLease, Claimed, LeaseId, PartialTooLarge, TurnLease,
 };
-pub(crate) use lease::{ActivityOut, Parts};
 pub use load::Load;
 use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;

@@ -202,7 +202,9 @@ fn the_version_names_the_commit() {
     let git = |args: &[&str]| Command::new("git").args(args).output();
     let is_checkout = git(&["rev-parse", "HEAD"]).is_ok_and(|output| output.status.success());
     let is_archive = !include_str!("../../../src/commit.txt").starts_with('$');
-    if is_checkout && option_env!("LONGHAUL_COMMIT").is_none() && !is_archive {
+    if let Some(named) = option_env!("LONGHAUL_COMMIT") {
+        assert!(named.starts_with(commit), "{version}");
+    } else if is_checkout && !is_archive {
         let ancestor = git(&["merge-base", "--is-ancestor", commit, "HEAD"]).expect("git runs");
         assert!(ancestor.status.success(), "{version}: {ancestor:?}");
     }
