@@ -24,7 +24,8 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # for the changes since the last complete run, and for earlier releases
       - run: .github/runner.sh prepare
-      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+      - id: cache
+        uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ~/.cache/longhaul
@@ -32,3 +33,11 @@ jobs:
           key: tests-${{ hashFiles('.github/runner.sh') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
           restore-keys: tests-${{ hashFiles('.github/runner.sh') }}-
       - run: .github/runner.sh as-root .ci/run
+      # Also after a failure, so that the next run need not begin with nothing.
+      - if: ${{ !cancelled() && steps.cache.outcome == 'success' && steps.cache.outputs.cache-hit != 'true' }}
+        uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: |
+            ~/.cache/longhaul
+            ~/.cargo/registry
+          key: ${{ steps.cache.outputs.cache-primary-key }}

@@ -81,6 +81,8 @@ fi
 # The comparison with Restate is a workspace of its own.
 restate=(--manifest-path benches/restate/Cargo.toml)
 check "rustfmt of benches" cargo fmt --check "${restate[@]}"
+# All checkouts share the target directory, and cargo would take the result of another one if these files were older.
+touch benches/restate/src/main.rs
 check "clippy of benches" cargo clippy --quiet --locked "${restate[@]}" --target-dir "${CARGO_TARGET_DIR:-target}/restate" -- --deny warnings
 check "C of benches" cc -fsyntax-only -Wall -Wextra -Werror benches/restate/slow_sync.c
 

@@ -16,6 +16,7 @@ pub(crate) struct BuildEnv {
     root: PathBuf,
     target: PathBuf,
     variables: Vec<(&'static str, String)>,
+    is_in_background: bool,
 }
 
 impl BuildEnv {
@@ -31,6 +32,15 @@ impl BuildEnv {
             root: root.to_owned(),
             target,
             variables: Vec::new(),
+            is_in_background: false,
+        }
+    }
+
+    /// Returns this environment for programs that get only the CPU time which others leave.
+    pub(crate) fn in_background(&self) -> Self {
+        Self {
+            is_in_background: true,
+            ..self.clone()
         }
     }
 
@@ -49,7 +59,13 @@ impl BuildEnv {
 
     /// Returns a command that runs a program in the workspace root with this environment.
     pub(crate) fn command(&self, program: impl Into<OsString>) -> Command {
-        let mut command = Command::new(program.into());
+        let mut command = if self.is_in_background {
+            let mut nice = Command::new("nice");
+            nice.args(["-n", "19"]).arg(program.into());
+            nice
+        } else {
+            Command::new(program.into())
+        };
         command
             .current_dir(&self.root)
             .env("CARGO_TARGET_DIR", &self.target)
@@ -68,20 +84,6 @@ impl BuildEnv {
     /// Returns a `cargo` command with these arguments.
     pub(crate) fn cargo(&self, args: &[&str]) -> Command {
         let mut command = self.command(cargo());
-        command.args(args);
-        command
-    }
-
-    /// Returns a command that gets only the CPU time that other programs leave.
-    pub(crate) fn command_in_background(&self, program: impl Into<OsString>) -> Command {
-        let mut nice = self.command("nice");
-        nice.args(["-n", "19"]).arg(program.into());
-        nice
-    }
-
-    /// Returns such a command for `cargo` with these arguments.
-    pub(crate) fn cargo_in_background(&self, args: &[&str]) -> Command {
-        let mut command = self.command_in_background(cargo());
         command.args(args);
         command
     }

@@ -59,7 +59,7 @@ struct Run {
     root: PathBuf,
     /// Runs tests and scripts, in the checkout.
     checkout: BuildEnv,
-    /// Compiles, in the [copy of the sources](source_copy).
+    /// Compiles, in the [copy of the sources](source_copy) and with the lowest priority.
     copy: BuildEnv,
     server: Server,
     cores: usize,
@@ -85,6 +85,7 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
         root: root.to_owned(),
         checkout: BuildEnv::with_target(root, target.dir().to_owned()),
         copy: BuildEnv::with_target(&target.sources(), target.dir().to_owned())
+            .in_background()
             // For `longhaul version`, because the copy is not a repository.
             .with_default("LONGHAUL_COMMIT", changes::head(root).as_deref())
             // Line tables take time to compile and link, and a panic names its line without them.

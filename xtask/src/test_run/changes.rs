@@ -13,7 +13,7 @@ pub(super) const RECORD: &str = ".ci/complete";
 /// All phases run if more commits than this lie between the last complete run and the checkout.
 const COMMITS_MAX: u32 = 50;
 
-/// Inputs of all phases: the libraries, the build, and the test run itself.
+/// Inputs of all phases: the libraries, the build, the test run itself, and the Python in which most suites are written.
 pub(super) const INPUTS_OF_ALL: &[&str] = &[
     "Cargo.lock",
     "Cargo.toml",
@@ -21,6 +21,10 @@ pub(super) const INPUTS_OF_ALL: &[&str] = &[
     ".ci/run",
     ".ci/expected-skips",
     "xtask/src/test_run",
+    "tests/sdk/python/conftest.py",
+    "tests/sdk/python/pytest.ini",
+    "tests/sdk/python/requirements.txt",
+    "tests/sdk/python/venv.sh",
 ];
 
 /// Characters of a commit's id in the report.

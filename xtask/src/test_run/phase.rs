@@ -140,11 +140,12 @@ impl Phase {
         own.into_iter().chain(self.inputs.iter().copied()).collect()
     }
 
-    /// Returns after what time one of its programs counts as hanging. Compilers and soak tests may take any time.
+    /// Returns after what time one of its programs counts as hanging. Compilers, programs in the background and soak
+    /// tests may take any time.
     pub(super) fn time_limit(&self) -> Duration {
-        match self.work {
-            Work::Suite(_) if self.tier != Tier::Soak => SUITE_TIME_MAX,
-            _ => Duration::MAX,
+        match self.load {
+            Load::Computes | Load::Waits => SUITE_TIME_MAX,
+            Load::Compiles | Load::Background | Load::Alone => Duration::MAX,
         }
     }
 
@@ -155,7 +156,7 @@ impl Phase {
             return log.skip(&format!("{program} is not installed"));
         }
         match self.work {
-            Work::Cargo(args) => log.check(run.copy.cargo_in_background(args)),
+            Work::Cargo(args) => log.check(run.copy.cargo(args)),
             Work::Suite(command) => log.suite(run.script(command)?),
             Work::Call(work) => work(run, log),
         }

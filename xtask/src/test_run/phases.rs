@@ -28,24 +28,24 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Quick, "build", Compiles, "compiles the Rust tests and a server with assertions", Call(rust_tests::build)).after(&["sources"]),
     Phase::new(Prerequisite, "release", Compiles, "compiles the optimised server", Call(work::release)).after(&["sources"]),
     Phase::new(Prerequisite, "released-builds", Compiles, "finds or compiles the servers of earlier releases", Call(work::released_builds)),
-    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2100),
+    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2250),
     Phase::new(Quick, "clippy", Compiles, "lints of Rust", Cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(4),
     Phase::new(Quick, "readme", Waits, "the README's program", Call(work::readme)).after(&[SERVER]).needs(PYTHON),
     Phase::new(Quick, "failover", Waits, "three real nodes, of which one is killed", Call(work::failover)).after(&["build", SERVER]),
 
-    suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(262)
-        .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/demo/", "docs/reference/openapi.json"]),
-    suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(550),
+    suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(329)
+        .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
+    suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(561),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(218)
-        .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "crates/frontend/src/backend_service/"]),
+        .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/"]),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17)
         .inputs(&["deploy/proxy/", "crates/gateway/", "tests/sdk/identity/", PYTHON_SUPPORT]),
     suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(45)
         .inputs(&["crates/backup/", "crates/bucket/", "crates/recovery/", "crates/admin/src/backup", "crates/cli/src/operate/backup/",
             "crates/node/src/backup", "crates/node/src/recover", "crates/node/src/restore", "crates/node/src/standby", "crates/node/src/seal.rs",
             "crates/server/src/recover_command.rs", "crates/server/src/restore_command.rs", "crates/server/src/standby_command.rs",
-            "crates/storage/src/records/", "docs/operate/backups.md", "docs/operate/restoring.md", "tests/releases/buckets/", PYTHON_SUPPORT]),
+            "crates/storage/src/records/", "docs/operate/backups.md", "docs/operate/restoring.md", "tests/releases/buckets/", "tests/sdk/identity/", PYTHON_SUPPORT]),
     suite("javascript", Waits, "the JavaScript SDK", &["tests/sdk/javascript/run.sh"]).needs(NODE).checks(256),
     suite("java", Computes, "the Java SDK", &["tests/sdk/java/run.sh"]).needs(&["javac", "mvn"]).checks(120),
     suite("dotnet", Computes, "the .NET SDK", &["tests/sdk/dotnet/run.sh"]).checks(120),
@@ -58,22 +58,23 @@ pub(super) const PHASES: &[Phase] = &[
         .inputs(&["crates/auth/", "crates/gateway/", "crates/http-client/", "docs/operate/issuers.md", "docs/operate/security.md", PYTHON_SUPPORT]),
     suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(15)
         .inputs(&["xtask/src/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md",
-            "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md"]),
+            "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md", PYTHON_SUPPORT]),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(3)
         .inputs(&["crates/engine/src/entity", "crates/engine/src/commands/entity", PYTHON_SUPPORT]),
-    // Not at the beginning of `python`, whose orchestrations miss their time limits while a Kubernetes starts.
-    suite("kubernetes", Waits, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(55)
+    // Its many nodes make other suites miss their time limits. So it runs late, and beside none that computes.
+    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(91)
         .inputs(&["deploy/chart/", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
-            "docs/operate/kubernetes", "docs/operate/autoscaling.md", PYTHON_SUPPORT]),
+            "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["build", SERVER]).needs(PYTHON),
     Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["build", SERVER]).checks(4),
     Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["build"]).checks(11),
     Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["build"]).checks(45)
         .inputs(&["chaos/sim/"]),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27)
-        .inputs(&["proto/", "tests/sdk/python/requirements.txt", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),
-    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(86).inputs(&[]),
+        .inputs(&["proto/", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),
+    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(86).inputs(&["deploy/chart/monitoring/"]),
     suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript, Go and workflows; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(10),
+    Phase::new(Always, "server-alone", Compiles, "lints the server as users build it, without the features for tests", Cargo(&["clippy", "--package=longhaul-server", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Always, "published-docs", Compiles, "the documentation of the published crates, and its examples", Call(work::published_docs)).after(&["build"]).checks(12),
     Phase::new(Optional, "rustdoc", Compiles, "the documentation of all crates", Call(|run, log| work::rustdoc(run, log, &["--workspace"]))).after(&["sources"]),
 

@@ -51,7 +51,7 @@ pub(super) fn build(run: &Run, log: &mut Log) -> Result<Counts> {
         "--no-run",
         "--message-format=json-render-diagnostics",
     ];
-    let mut cargo = run.copy.cargo_in_background(&args);
+    let mut cargo = run.copy.cargo(&args);
     cargo.stdout(File::create(run.logs().join(MESSAGES))?);
     log.check_errors_of(cargo)
 }
@@ -100,7 +100,7 @@ impl Tests<'_> {
         let name = &program.name;
         let mut output = phase.part(&name.replace('/', "-"))?;
         let mut command = if self.in_background {
-            run.checkout.command_in_background(&program.path)
+            run.checkout.in_background().command(&program.path)
         } else {
             run.checkout.command(&program.path)
         };

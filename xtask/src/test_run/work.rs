@@ -62,7 +62,7 @@ pub(super) fn release(run: &Run, log: &mut Log) -> Result<Counts> {
 }
 
 pub(super) fn released_builds(run: &Run, log: &mut Log) -> Result<Counts> {
-    let mut xtask = run.checkout.command(env::current_exe()?);
+    let mut xtask = run.checkout.in_background().command(env::current_exe()?);
     xtask.arg("released-builds");
     log.check(xtask)
 }
@@ -133,13 +133,13 @@ pub(super) fn faults(run: &Run, log: &mut Log, args: &str) -> Result<Counts> {
 
 pub(super) fn published_docs(run: &Run, log: &mut Log) -> Result<Counts> {
     let examples = ["test", "--workspace", "--doc", "--no-fail-fast"];
-    let examples = run.copy.cargo_in_background(&examples);
+    let examples = run.copy.cargo(&examples);
     Ok(rustdoc(run, log, &PUBLISHED)? + log.rust_tests(examples)?)
 }
 
 pub(super) fn rustdoc(run: &Run, log: &mut Log, packages: &[&str]) -> Result<Counts> {
     let args = ["doc", "--lib", "--no-deps", "--keep-going"];
-    let mut cargo = run.copy.cargo_in_background(&args);
+    let mut cargo = run.copy.cargo(&args);
     cargo.args(packages).env("RUSTDOCFLAGS", "--deny warnings");
     log.check(cargo)
 }
