@@ -10,7 +10,7 @@ use crate::setup;
 /// Among the prerequisites of a phase, stands for the phase that builds the [`Server`] of the run.
 pub(super) const SERVER: &str = "the server";
 
-/// The longest suite takes a third of this on two cores.
+/// The longest suite takes two thirds of this on two slow cores, beside others.
 const SUITE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// A row of the [table of phases](super::phases).
@@ -40,7 +40,7 @@ pub(super) enum Tier {
     Always,
     /// In the complete run, and in CI if its inputs have changed since then.
     Optional,
-    /// In `cargo xtask soak`. Each of these phases ends within two hours on two cores.
+    /// In `cargo xtask soak`. A phase that takes more than two hours on two cores is to be shortened.
     Soak,
     /// If another phase needs it.
     Prerequisite,

@@ -13,7 +13,7 @@ const QUICK_SEEDS: &str = "2";
 /// Seeds of each simulation in CI, after those of the quick tier.
 const FURTHER_SEEDS: &str = "40";
 
-/// Seeds of the soak: of a node, and of each of the three simulations of a cluster.
+/// Seeds of the soak: of a node, and of a cluster, whose seeds take seconds each.
 const SOAK_SEEDS_OF_NODE: &str = "10000";
 const SOAK_SEEDS_OF_CLUSTER: &str = "2000";
 
