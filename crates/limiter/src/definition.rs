@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use longhaul_types::WorkKind;
+use longhaul_types::excerpt::quoted;
 
 use crate::protocol::Need;
 use crate::values::{Priority, Rate, TenantKey};
@@ -161,7 +162,8 @@ impl Definition {
         let entities = &self.names[WorkKind::Entity as usize];
         if let Some(id) = entities.iter().find(|it| it.starts_with('@')) {
             let reason = format!(
-                "{id:?} is the id of an entity; give only its name, such as counter for @counter@1"
+                "{} is the id of an entity; give only its name, such as counter for @counter@1",
+                quoted(id)
             );
             return Err(Invalid::new("entities", reason));
         }
@@ -262,7 +264,8 @@ fn check_names(field: &'static str, names: &[String]) -> Result<(), Invalid> {
         Some(name) => Err(Invalid::new(
             field,
             format!(
-                "{name:?} is neither a name nor a prefix such as Import*; use 1 to {NAME_BYTES_MAX} bytes without spaces at the ends, and * only at the end"
+                "{} is neither a name nor a prefix such as Import*; use 1 to {NAME_BYTES_MAX} bytes without spaces at the ends, and * only at the end",
+                quoted(name)
             ),
         )),
         None => Ok(()),

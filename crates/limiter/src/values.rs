@@ -4,6 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use longhaul_types::excerpt::quoted;
+
 /// The name of a task queue, in lower case.
 pub type QueueName = Arc<str>;
 
@@ -22,7 +24,8 @@ pub fn queue_name(text: &str) -> Result<QueueName, String> {
     match is_valid {
         true => Ok(text.to_ascii_lowercase().into()),
         false => Err(format!(
-            "{text:?} is not the name of a task queue; use 3 to 64 letters, digits and hyphens"
+            "{} is not the name of a task queue; use 3 to 64 letters, digits and hyphens",
+            quoted(text)
         )),
     }
 }
@@ -104,7 +107,12 @@ impl FromStr for Rate {
             let (_, seconds) = UNITS.iter().find(|(name, _)| *name == unit.trim())?;
             Self::new(count.trim().parse().ok()?, *seconds)
         });
-        parsed.ok_or_else(|| format!("{text:?} is not a rate; use a whole number above 0 and a unit, such as 100/s, 30/m or 500/h"))
+        parsed.ok_or_else(|| {
+            format!(
+                "{} is not a rate; use a whole number above 0 and a unit, such as 100/s, 30/m or 500/h",
+                quoted(text)
+            )
+        })
     }
 }
 
@@ -139,7 +147,8 @@ impl FromStr for TenantKey {
             }
             None if text == "instance" => Ok(Self::Instance),
             _ => Err(format!(
-                "{text:?} does not say what a tenant is; use tag:NAME, id-prefix:SEPARATOR or instance"
+                "{} does not say what a tenant is; use tag:NAME, id-prefix:SEPARATOR or instance",
+                quoted(text)
             )),
         }
     }

@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::limits;
+use crate::{excerpt, limits};
 
 /// Id of an orchestration instance (or, beginning with `@`, of an entity); compared byte by byte.
 ///
@@ -25,10 +25,10 @@ pub enum InvalidInstanceId {
     #[error("an instance id cannot have control characters")]
     ControlCharacter,
     /// Ids beginning with `@` name entities.
-    #[error("ids beginning with '@' are reserved for entities: {0:?}")]
+    #[error("ids beginning with '@' are reserved for entities: {}", excerpt::quoted(.0))]
     ReservedForEntities(String),
     /// Not `@name@key`.
-    #[error("the id of an entity is '@name@key', this one is {0:?}")]
+    #[error("the id of an entity is '@name@key', this one is {}", excerpt::quoted(.0))]
     NotAnEntity(String),
 }
 

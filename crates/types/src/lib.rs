@@ -2,6 +2,8 @@
 //!
 //! Parse, order, hash and print; no other behaviour. No clock, no randomness, no I/O.
 
+pub mod duration;
+pub mod excerpt;
 mod feature_level;
 mod features;
 mod hash_range;
