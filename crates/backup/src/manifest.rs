@@ -13,10 +13,10 @@ pub const FORMAT: u32 = 1;
 
 /// Version of the format of the rows, whose keys and records are described in `docs/internals/storage.md`. It changes when
 /// older releases cannot read them.
-pub const ROWS_FORMAT: u32 = 2;
+pub const ROWS_FORMAT: u32 = 3;
 
-/// The format of rows while a cluster follows the rules of release 0.2.
-pub const EARLIER_ROWS_FORMAT: u32 = 1;
+/// The format of rows in releases 0.1 and 0.2. A cluster writes an older format as long as it follows an earlier release's rules.
+pub const OLDEST_ROWS_FORMAT: u32 = 1;
 
 /// The name of the manifest file.
 pub const FILE_NAME: &str = "manifest.json";

@@ -42,7 +42,7 @@ use longhaul_types::NodeId;
 use longhaul_wal::{Files, RealFiles};
 use tempfile::TempDir;
 
-pub use identity::{FORMAT, Identity, IdentityError, Membership, hex};
+pub use identity::{Identity, IdentityError, Membership, hex};
 pub use lock::LockError;
 pub use longhaul_cluster::durable_file::{FileError, Sync};
 pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve};
@@ -400,7 +400,7 @@ impl DataDir {
     }
 }
 
-/// Raises the format of a data directory to [`FORMAT`], after which earlier releases refuse it.
+/// Raises the format of a data directory, so that the releases which cannot read its content refuse it.
 #[derive(Clone)]
 pub(crate) struct FormatRaiser {
     file: DurableFile,
@@ -408,10 +408,12 @@ pub(crate) struct FormatRaiser {
 }
 
 impl FormatRaiser {
-    pub(crate) fn raise(mut self) -> Result<(), FileError> {
-        if std::mem::replace(&mut self.identity.format, FORMAT) == FORMAT {
+    /// Writes `format`, unless the directory had it or a later one when this handle was made. Later calls must not name a lower one.
+    pub(crate) fn raise(mut self, format: u32) -> Result<(), FileError> {
+        if self.identity.format >= format {
             return Ok(());
         }
+        self.identity.format = format;
         self.identity.write(&self.file)
     }
 }

@@ -25,6 +25,7 @@ mod disk;
 pub mod fault;
 mod files;
 pub mod findings;
+pub mod formats;
 pub mod formed_settings;
 mod full_disk;
 pub mod gauges;
@@ -46,7 +47,7 @@ pub mod seal;
 pub mod second_cluster;
 pub mod standby;
 pub mod strangers;
-pub mod upgrade;
+mod upgrade;
 
 pub use component_configs::{Components, RETRY_TIMEOUT};
 pub use disk::Disk;

@@ -25,9 +25,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::survivor::Survivor;
 use crate::backup::hubs;
 use crate::data_dir::{self, BEFORE_RECOVERY, DataDir, Restoring, Scratch, hex};
+use crate::formats::Formats;
 use crate::machine::Machine;
 use crate::restore::{Contents, NewCluster, RowsAt, check_release, open_store};
-use crate::upgrade;
 
 /// The directory with the store of the new cluster, until the operator has agreed.
 const SCRATCH: &str = ".recovering";
@@ -74,8 +74,8 @@ impl Recovery {
         });
         let survivors: Vec<Survivor> = survivors.collect::<Result<_, _>>()?;
         let catalog = newest_catalog(&survivors)?;
-        let rows_format = upgrade::rows_format(catalog);
-        check_release(rows_format, config)?;
+        let formats = Formats::at(catalog.level());
+        check_release(formats, config)?;
         let scratch = Scratch(dir.join(SCRATCH));
         data_dir::remove(&scratch.0)?;
         let mut cut = Cut::open(open_store(&scratch.0, config, machine)?)?;
@@ -90,7 +90,7 @@ impl Recovery {
             hubs: manifest::Hubs::from(hubs),
             keys_and_settings: Some(catalog.keys_and_settings()),
             replicas: catalog.spec.replicas.into(),
-            rows_format,
+            rows_format: formats.rows,
             fingerprint: xxh3_64(format!("{old_cluster}{positions:?}").as_bytes()),
         };
         let own = survivors.into_iter().next().filter(|_| has_data);

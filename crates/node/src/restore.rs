@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, ROWS_FORMAT};
+use longhaul_backup::manifest;
 use longhaul_cluster::catalog::{Command, Reply};
 use longhaul_cluster::meta::{self, Meta};
 use longhaul_config::Config;
@@ -35,13 +35,14 @@ use longhaul_storage::records::{Position, decode_partition_row, put_partition_ro
 use longhaul_storage::repartition::repartition;
 use longhaul_storage::rows::RowBatch;
 use longhaul_storage::{Store, keys};
-use longhaul_types::{Feature, HubId, HubName, PartitionMap};
+use longhaul_types::{Feature, FeatureLevel, HubId, HubName, PartitionMap};
 
 pub use self::from_bucket::{Replayed, catalog_at};
 pub use self::from_files::{Backup, restore};
 use crate::component_configs::{Components, storage_config};
 use crate::data_dir::{DataDir, Restoring, Scratch};
 use crate::files::Files;
+use crate::formats::Formats;
 use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, Endpoints, MetaParts};
@@ -73,7 +74,6 @@ impl Contents {
         let commands = self.keys_and_settings.get_or_insert_default();
         // Earlier releases know no pause.
         commands.push(Command::RaiseProtocol(Feature::TaskQueues.protocol()));
-        self.rows_format = ROWS_FORMAT;
         for hub in &self.hubs.listed {
             let hub = HubName::parse(&hub.name)?;
             let change = Change {
@@ -84,6 +84,16 @@ impl Contents {
             commands.extend(is_chosen(&hub).then_some(Command::ChangeQueues { hub, base, change }));
         }
         Ok(())
+    }
+
+    /// Returns the formats that a cluster with these contents needs. The catalog can have a higher level than the rows.
+    pub(crate) fn formats(&self) -> Formats {
+        let commands = self.keys_and_settings.iter().flatten();
+        let levels = commands.filter_map(|command| match command {
+            Command::RaiseProtocol(version) => Some(FeatureLevel::of_protocol(*version)),
+            _ => None,
+        });
+        Formats::at(levels.fold(Formats::with_rows(self.rows_format).level, Ord::max))
     }
 
     /// Draws the id of a cluster with these contents.
@@ -138,7 +148,6 @@ impl NewCluster<'_> {
     /// Creates it in an empty directory.
     async fn fill(self, config: &Config, machine: &Machine) -> anyhow::Result<()> {
         let (contents, keeps_splits) = (self.contents, self.partitions.is_none());
-        check_release(contents.rows_format, config)?;
         let mut data = DataDir::open(&config.node.data_dir, machine.fresh_directory())?;
         if let Some(predecessor) = self.predecessor {
             data.predecessor_file().replace(predecessor.as_bytes())?;
@@ -182,9 +191,7 @@ impl NewCluster<'_> {
         });
         imported.await??;
         data.note_log()?;
-        if contents.rows_format > EARLIER_ROWS_FORMAT {
-            data.format_raiser().raise()?;
-        }
+        data.format_raiser().raise(contents.formats().directory)?;
 
         let components = Components::of(config, machine);
         let parts = MetaParts {
@@ -206,11 +213,12 @@ impl NewCluster<'_> {
     }
 }
 
-/// Fails if the node has to stay compatible with a release that cannot read rows of this format.
-pub(crate) fn check_release(rows_format: u32, config: &Config) -> anyhow::Result<()> {
+/// Fails if the node has to stay compatible with a release that cannot read these formats.
+pub(crate) fn check_release(formats: Formats, config: &Config) -> anyhow::Result<()> {
+    let release = config.node.compatible_with;
     ensure!(
-        rows_format == EARLIER_ROWS_FORMAT || config.node.compatible_with.has(Feature::DataFormat3),
-        "the backup was taken after the upgrade to release 0.3, or is to be paused, so earlier releases cannot use it; remove node.compatible_with, or restore an older backup"
+        formats.level <= FeatureLevel::of_protocol(release.protocol()),
+        "release {release} cannot use the backup, because it was taken after the upgrade to a later release, or is to be paused; remove node.compatible_with, or restore an older backup"
     );
     Ok(())
 }
@@ -362,17 +370,16 @@ mod tests {
 
     #[test]
     fn a_node_that_must_stay_compatible_restores_only_rows_that_its_release_reads() {
-        for (release, reads_current_rows) in [
-            (Release::V0_1, false),
-            (Release::V0_2, false),
-            (Release::V0_3, true),
-            (Release::Current, true),
+        for (release, reads) in [
+            (Release::V0_1, [true, false, false]),
+            (Release::V0_2, [true, false, false]),
+            (Release::V0_3, [true, true, false]),
+            (Release::Current, [true, true, true]),
         ] {
             let mut config = Config::server();
             config.node.compatible_with = release;
-            let restores = |format| check_release(format, &config).is_ok();
-            assert!(restores(EARLIER_ROWS_FORMAT), "{release:?}");
-            assert_eq!(restores(ROWS_FORMAT), reads_current_rows, "{release:?}");
+            let restores = |rows| check_release(Formats::with_rows(rows), &config).is_ok();
+            assert_eq!([1, 2, 3].map(restores), reads, "{release:?}");
         }
     }
 
@@ -399,7 +406,7 @@ mod tests {
                 hubs: hubs(),
                 keys_and_settings: restored.clone(),
                 replicas: 1,
-                rows_format: EARLIER_ROWS_FORMAT,
+                rows_format: Formats::OLDEST.rows,
                 fingerprint: 0,
             };
             contents
@@ -407,7 +414,7 @@ mod tests {
                 .unwrap();
             let expected = [restored.unwrap_or_default(), pausing.to_vec()].concat();
             assert_eq!(contents.keys_and_settings, Some(expected));
-            assert_eq!(contents.rows_format, ROWS_FORMAT);
+            assert_eq!(contents.formats().level, FeatureLevel::V0_3);
         }
     }
 }

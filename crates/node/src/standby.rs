@@ -22,6 +22,7 @@ use futures::future::LocalBoxFuture;
 use longhaul_backup::in_bucket::Millis;
 use longhaul_bucket::{Bucket, Location};
 use longhaul_config::Config;
+use longhaul_types::{Feature, FeatureLevel};
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
@@ -29,6 +30,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::control::{Control, Promotion, Status};
 use self::follower::Follower;
 use crate::data_dir::{self, Restoring};
+use crate::formats::Formats;
 use crate::machine::Machine;
 use crate::restore::{NewCluster, RowsAt, check_release};
 
@@ -67,7 +69,9 @@ pub fn run<'a>(
     machine: &'a Machine,
 ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
-        check_release(longhaul_backup::manifest::ROWS_FORMAT, config)?;
+        // A promotion must not fail, so it takes the formats of the backup even if these have become newer.
+        let first_level = FeatureLevel::of_protocol(Feature::ContinuousBackup.protocol());
+        check_release(Formats::at(first_level), config)?;
         let data = &config.node.data_dir;
         let restoring = Restoring::begin(data)?;
         let control = Control::of(data);

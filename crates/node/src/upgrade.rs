@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_backup::manifest::{EARLIER_ROWS_FORMAT, ROWS_FORMAT};
 use longhaul_cluster::catalog::Catalog;
 use longhaul_partition::WeakPartitions;
 use longhaul_replication::BlockingThread;
@@ -13,30 +12,21 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::data_dir::FormatRaiser;
+use crate::formats::Formats;
 
 /// Pause before the format is written again, for example on a full disk.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// Returns the format of the rows in a backup of a cluster.
-#[must_use]
-pub fn rows_format(catalog: &Catalog) -> u32 {
-    if catalog.level().has(Feature::DataFormat3) {
-        ROWS_FORMAT
-    } else {
-        EARLIER_ROWS_FORMAT
-    }
-}
-
 /// Starts the job. It ends when the cluster has all features of this build.
 pub(crate) fn finish_when_possible(
     mut catalog: watch::Receiver<Arc<Catalog>>,
-    format: FormatRaiser,
+    raiser: FormatRaiser,
     partitions: WeakPartitions,
     ping_only_neighbours: impl FnOnce() + Send + 'static,
     blocking: BlockingThread,
 ) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
-        let (mut limit_pings, mut format) = (Some(ping_only_neighbours), Some(format));
+        let mut limit_pings = Some(ping_only_neighbours);
         let mut level = FeatureLevel::default();
         while level < FeatureLevel::CURRENT {
             level = match catalog.wait_for(move |it| it.level() > level).await {
@@ -49,18 +39,16 @@ pub(crate) fn finish_when_possible(
             if let Some(limit_pings) = limit_pings.take_if(|_| level.has(Feature::NeighbourPings)) {
                 limit_pings();
             }
-            // Earlier releases cannot read the catalog any more, so the format only gives them a clear error.
-            if let Some(format) = format.take_if(|_| level.has(Feature::DataFormat3)) {
-                raise_format(format, blocking).await;
-            }
+            // Earlier releases refuse the level itself, so the format only gives them a clear error.
+            raise_format(&raiser, Formats::at(level).directory, blocking).await;
         }
     }))
 }
 
-async fn raise_format(format: FormatRaiser, blocking: BlockingThread) {
+async fn raise_format(raiser: &FormatRaiser, format: u32, blocking: BlockingThread) {
     loop {
-        let format = format.clone();
-        match blocking.run(move || format.raise()).await {
+        let raiser = raiser.clone();
+        match blocking.run(move || raiser.raise(format)).await {
             Ok(Err(error)) => {
                 tracing::warn!(%error, "cannot record the new format of the data directory; retrying in 5 s")
             }

@@ -17,6 +17,9 @@ impl FeatureLevel {
     /// The level of release 0.3, and the first that is recorded.
     pub const V0_3: Self = Self(Release::V0_3.protocol());
 
+    /// The level of release 0.4.
+    pub const V0_4: Self = Self(Feature::DataFormat4.protocol());
+
     /// The level with all features of this build.
     pub const CURRENT: Self = Self(Release::Current.protocol());
 
@@ -51,6 +54,7 @@ mod tests {
     fn versions_before_release_0_3_are_no_level_and_unknown_ones_count_as_the_newest() {
         assert_eq!(FeatureLevel::of_protocol(5), FeatureLevel::default());
         assert_eq!(FeatureLevel::of_protocol(6), FeatureLevel::V0_3);
+        assert_eq!(FeatureLevel::of_protocol(7), FeatureLevel::V0_4);
         assert_eq!(FeatureLevel::of_protocol(u32::MAX), FeatureLevel::CURRENT);
     }
 

@@ -116,6 +116,13 @@ features! {
         "A broken download of a long history can still fail an orchestration.";
     BlobPurge: 6, Catalog, "purge blobs",
         "Calls that [purge blobs](../develop/compatibility.md#large-payloads) fail with `FAILED_PRECONDITION`.";
+
+    DataFormat4: 7, Catalog, "write data format 4",
+        "Data directories and backups stay readable for 0.3.0.";
+    RewindKeepsCompletedChildren: 7, Catalog, "keep completed sub-orchestrations in a rewind",
+        "The rewind of a parent starts a sub-orchestration again that has completed after its own rewind.";
+    EntityFailures: 7, Catalog, "keep the failures of entities",
+        "An entity does not keep its last failure.";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.
@@ -174,6 +181,7 @@ mod tests {
             (Feature::AttentionFilter, unrecorded, 6, true),
             (Feature::BlobPurge, unrecorded, 6, false),
             (Feature::BlobPurge, recorded, 1, true),
+            (Feature::DataFormat4, recorded, 7, false),
         ] {
             let found = feature.is_available(level, || linked);
             assert_eq!(found, is_available, "{feature:?}, {level:?}, {linked}");

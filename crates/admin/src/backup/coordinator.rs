@@ -11,7 +11,7 @@ use longhaul_backup::manifest::{Exchanged, PartitionCopy};
 use longhaul_cluster::catalog::Catalog;
 use longhaul_node::backup::hubs;
 use longhaul_node::data_dir::hex;
-use longhaul_node::upgrade;
+use longhaul_node::formats::Formats;
 use longhaul_partition::Randomness;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
@@ -130,7 +130,7 @@ impl Coordinator {
             replicas: spec.replicas.into(),
             taken_at_ms: (self.clock_ms)(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            rows_format: upgrade::rows_format(after),
+            rows_format: Formats::at(after.level()).rows,
             partitions: views.copies.iter().map(|(_, copy)| copy.clone()).collect(),
             hubs: Some(hubs::between(&before.hubs, &after.hubs)),
             keys_and_settings: Some(longhaul_cluster::encode_commands(

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_backup::in_bucket::{Description, FORMAT, Record, catalog_object, names};
-use longhaul_backup::manifest::ROWS_FORMAT;
 use longhaul_bucket::BucketError;
 use longhaul_cluster::encode_commands;
 use longhaul_cluster::meta::Meta;
 use parking_lot::Mutex;
 
 use super::{Shared, hubs};
+use crate::formats::Formats;
 use crate::node::Node;
 
 /// How many versions wait while the bucket fails. Beyond that, a new one replaces the one before it.
@@ -27,13 +27,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Versions {
     shared: Arc<Shared>,
     meta: Meta,
-    description: Description,
     recorded: Arc<Mutex<Recorded>>,
 }
 
-/// Names and objects.
-#[derive(Default)]
+/// The description of the backup, and the names and objects of versions.
 struct Recorded {
+    description: Description,
     waiting: VecDeque<(String, Bytes)>,
     uploaded: Option<(String, Bytes)>,
 }
@@ -41,18 +40,22 @@ struct Recorded {
 impl Versions {
     pub(super) fn new(shared: &Arc<Shared>, node: &Node) -> Self {
         let spec = node.spec();
-        Self {
+        let recorded = Recorded {
             description: Description {
                 format: FORMAT,
                 release: env!("CARGO_PKG_VERSION").to_owned(),
-                rows_format: ROWS_FORMAT,
+                rows_format: Formats::OLDEST.rows,
                 partitions: spec.partitions.get().into(),
                 replicas: spec.replicas.into(),
                 interval_ms: shared.settings.interval.as_millis() as u64,
             },
+            waiting: VecDeque::new(),
+            uploaded: None,
+        };
+        Self {
             shared: shared.clone(),
             meta: node.meta.clone(),
-            recorded: Arc::default(),
+            recorded: Arc::new(Mutex::new(recorded)),
         }
     }
 
@@ -73,6 +76,11 @@ impl Versions {
         let commands = encode_commands(&catalog.keys_and_settings());
         let object = catalog_object(hubs::between(&catalog.hubs, &catalog.hubs), commands);
         let mut recorded = self.recorded.lock();
+        let rows_format = Formats::at(catalog.level()).rows;
+        if rows_format > recorded.description.rows_format {
+            recorded.description.rows_format = rows_format;
+            self.shared.must_describe.store(true, Ordering::Relaxed);
+        }
         let last = recorded.waiting.back().or(recorded.uploaded.as_ref());
         if last.is_none_or(|(_, last)| *last != object) {
             recorded.waiting.truncate(WAITING_MAX - 1);
@@ -86,16 +94,19 @@ impl Versions {
         drop(tokio::time::timeout(READ_TIMEOUT, self.meta.read()).await);
         self.record();
         let bucket = &self.shared.bucket;
-        if self.shared.must_describe.load(Ordering::Relaxed) {
-            let (description, last) = (
-                self.description.encode(),
-                self.recorded.lock().uploaded.clone(),
-            );
-            bucket.put(Description::NAME, description).await?;
+        while self.shared.must_describe.load(Ordering::Relaxed) {
+            let description = self.recorded.lock().description.clone();
+            let last = self.recorded.lock().uploaded.clone();
+            bucket.put(Description::NAME, description.encode()).await?;
             if let Some((name, object)) = last {
                 bucket.put(&name, object).await?;
             }
-            self.shared.must_describe.store(false, Ordering::Relaxed);
+            // The format can have been raised during the upload.
+            let recorded = self.recorded.lock();
+            let is_outdated = recorded.description != description;
+            self.shared
+                .must_describe
+                .store(is_outdated, Ordering::Relaxed);
         }
         let count = self.recorded.lock().waiting.len();
         for _ in 0..count {

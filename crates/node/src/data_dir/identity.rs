@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_cluster::durable_file::{DurableFile, FileError};
 
-/// Version of the layout of a data directory. It is incremented by changes that older releases cannot read.
-pub const FORMAT: u32 = 3;
+use crate::formats::Formats;
 
-/// The format of releases 0.1 and 0.2. A directory keeps it until its cluster has [`longhaul_types::Feature::DataFormat3`].
-const EARLIER_FORMAT: u32 = 2;
+/// The versions of the layout of a data directory that this build reads.
+const OLDEST_FORMAT: u32 = Formats::OLDEST.directory;
+const NEWEST_FORMAT: u32 = Formats::NEWEST.directory;
 
 pub(super) const FILE_NAME: &str = "identity.json";
 
@@ -50,7 +50,7 @@ pub enum IdentityError {
     File(#[from] FileError),
     /// The directory has the layout of another release.
     #[error(
-        "{path} has format {found}, this binary reads formats {EARLIER_FORMAT} and {FORMAT}; run the release that wrote it"
+        "{path} has format {found}, this binary reads formats {OLDEST_FORMAT} to {NEWEST_FORMAT}; run the release that wrote it"
     )]
     Format {
         /// The file.
@@ -93,7 +93,7 @@ impl Identity {
     /// Creates the identity of a new directory, which does not belong to a cluster yet.
     pub(super) fn create(directory: [u8; 16], now: SystemTime) -> Self {
         Self {
-            format: EARLIER_FORMAT,
+            format: OLDEST_FORMAT,
             directory,
             membership: None,
             incarnation: 0,
@@ -114,7 +114,7 @@ impl Identity {
         };
         let FormatOnly { format } =
             serde_json::from_slice(&content).map_err(|error| damaged(error.to_string()))?;
-        if !(EARLIER_FORMAT..=FORMAT).contains(&format) {
+        if !(OLDEST_FORMAT..=NEWEST_FORMAT).contains(&format) {
             return Err(IdentityError::Format {
                 path,
                 found: format,

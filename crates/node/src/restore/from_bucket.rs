@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Contents, NewCluster, RowsAt, check_release, open_store};
 use crate::data_dir::{Restoring, Scratch};
+use crate::formats::Formats;
 use crate::machine::Machine;
 
 /// The directory in the draft into which a backup is replayed.
@@ -48,7 +49,7 @@ impl Replayed {
         machine: &Machine,
         on_progress: impl FnMut(Progress) + Send + 'static,
     ) -> anyhow::Result<Self> {
-        check_release(source.description.rows_format, config)?;
+        check_release(Formats::with_rows(source.description.rows_format), config)?;
         let restoring = Restoring::begin(&config.node.data_dir)?;
         let draft = Scratch(restoring.draft());
         let cut = Cut::open(open_store(&draft.0.join(REPLAYED), config, machine)?)?;
@@ -79,6 +80,7 @@ impl Replayed {
         config: &Config,
         machine: &Machine,
     ) -> anyhow::Result<Contents> {
+        check_release(self.contents.formats(), config)?;
         let new = NewCluster {
             id: self.contents.new_cluster_id(machine),
             contents: &self.contents,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use longhaul_backup as backup;
-use longhaul_backup::manifest::{self, EARLIER_ROWS_FORMAT, Manifest, ROWS_FORMAT};
+use longhaul_backup::manifest::{self, Manifest, OLDEST_ROWS_FORMAT, ROWS_FORMAT};
 use longhaul_backup::rows::RowReader;
 use longhaul_config::Config;
 use longhaul_storage::records::decode_partition_row;
@@ -66,7 +66,7 @@ pub async fn restore(
     config: &Config,
     machine: &Machine,
 ) -> anyhow::Result<()> {
-    check_release(backup.contents.rows_format, config)?;
+    check_release(backup.contents.formats(), config)?;
     let new = NewCluster {
         id: backup.contents.new_cluster_id(machine),
         contents: &backup.contents,
@@ -81,7 +81,7 @@ pub async fn restore(
 fn check(dir: &Path, manifest: &Manifest) -> anyhow::Result<()> {
     let format = manifest.rows_format;
     ensure!(
-        (EARLIER_ROWS_FORMAT..=ROWS_FORMAT).contains(&format),
+        (OLDEST_ROWS_FORMAT..=ROWS_FORMAT).contains(&format),
         "the backup has rows of format {format}, but this binary reads formats up to {ROWS_FORMAT}; restore it with release {}",
         manifest.version
     );

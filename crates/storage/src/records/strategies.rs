@@ -204,7 +204,11 @@ fn queue_of<T: Debug>(entry: impl Strategy<Value = T>) -> impl Strategy<Value = 
 }
 
 fn any_level() -> impl Strategy<Value = FeatureLevel> {
-    select(vec![FeatureLevel::V0_2, FeatureLevel::V0_3])
+    select(vec![
+        FeatureLevel::V0_2,
+        FeatureLevel::V0_3,
+        FeatureLevel::V0_4,
+    ])
 }
 
 fn any_history() -> impl Strategy<Value = History> {

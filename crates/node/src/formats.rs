@@ -1,0 +1,76 @@
+//! The formats of data directories and backups, which follow the feature level of their cluster.
+
+use longhaul_backup::manifest::{OLDEST_ROWS_FORMAT, ROWS_FORMAT};
+use longhaul_types::FeatureLevel;
+
+/// The formats that a cluster writes from a feature level on. Releases without that level refuse them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Formats {
+    /// The lowest level that has them.
+    pub level: FeatureLevel,
+    /// The format of the data directory.
+    pub directory: u32,
+    /// The format of the rows in backups.
+    pub rows: u32,
+}
+
+impl Formats {
+    /// The formats of releases 0.1 and 0.2, with which a new directory begins.
+    pub(crate) const OLDEST: Self = Self::new(FeatureLevel::V0_2, 2, OLDEST_ROWS_FORMAT);
+
+    /// The formats of this build.
+    pub(crate) const NEWEST: Self = Self::new(FeatureLevel::V0_4, 4, ROWS_FORMAT);
+
+    const ALL: [Self; 3] = [
+        Self::OLDEST,
+        Self::new(FeatureLevel::V0_3, 3, 2),
+        Self::NEWEST,
+    ];
+
+    const fn new(level: FeatureLevel, directory: u32, rows: u32) -> Self {
+        Self {
+            level,
+            directory,
+            rows,
+        }
+    }
+
+    /// Returns the formats of a cluster at a level.
+    #[must_use]
+    pub fn at(level: FeatureLevel) -> Self {
+        Self::newest_that(|it| it.level <= level)
+    }
+
+    /// Returns the formats of a cluster whose backups have rows of this format.
+    pub(crate) fn with_rows(rows: u32) -> Self {
+        Self::newest_that(|it| it.rows <= rows)
+    }
+
+    fn newest_that(fits: impl Fn(&Self) -> bool) -> Self {
+        Self::ALL.into_iter().rfind(fits).unwrap_or(Self::OLDEST)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_level_keeps_its_formats() {
+        for (level, directory, rows) in [
+            (FeatureLevel::V0_2, 2, 1),
+            (FeatureLevel::V0_3, 3, 2),
+            (FeatureLevel::V0_4, 4, 3),
+        ] {
+            let formats = Formats::new(level, directory, rows);
+            assert_eq!(Formats::at(level), formats);
+            assert_eq!(Formats::with_rows(rows), formats);
+        }
+    }
+
+    /// Earlier releases take a level that they do not know for damage. A new format gives them a clear error instead.
+    #[test]
+    fn the_current_level_has_formats_of_its_own() {
+        assert_eq!(Formats::NEWEST.level, FeatureLevel::CURRENT);
+    }
+}
