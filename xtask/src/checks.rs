@@ -12,9 +12,9 @@ const MSRV: &str = env!("CARGO_PKG_RUST_VERSION");
 /// Runs the image in `LONGHAUL_IMAGE` as if it were the program.
 const IN_DOCKER: &str = "tests/install/in-docker.sh";
 
-/// A server to test.
+/// An installed server to test.
 #[derive(Clone, Copy)]
-pub(crate) enum Server<'a> {
+pub(crate) enum Installed<'a> {
     /// A path, or a name on `PATH`.
     Program(&'a str),
     /// The name of an image.
@@ -31,10 +31,10 @@ pub(crate) fn named(name: &str) -> Result<Vec<Step>> {
 }
 
 /// Returns steps that check the version of a server, and run the README's program with it.
-pub(crate) fn of_server(server: Server) -> [Step; 2] {
+pub(crate) fn of_server(server: Installed) -> [Step; 2] {
     let program = match server {
-        Server::Program(program) => program,
-        Server::Image(_) => IN_DOCKER,
+        Installed::Program(program) => program,
+        Installed::Image(_) => IN_DOCKER,
     };
     let steps = [
         Step::new(program, &["--version"]).expecting(&format!("longhaul {VERSION} ")),
@@ -44,8 +44,8 @@ pub(crate) fn of_server(server: Server) -> [Step; 2] {
             .expecting("1 passed, 0 failed\n"),
     ];
     match server {
-        Server::Program(_) => steps,
-        Server::Image(image) => steps.map(|step| step.variable("LONGHAUL_IMAGE", image)),
+        Installed::Program(_) => steps,
+        Installed::Image(image) => steps.map(|step| step.variable("LONGHAUL_IMAGE", image)),
     }
 }
 
@@ -64,7 +64,7 @@ fn msrv() -> Vec<Step> {
 fn dockerfile() -> Vec<Step> {
     let image = format!("longhaul:{VERSION}");
     let mut steps = vec![Step::new("docker", &["build", "--tag", &image, "."])];
-    steps.extend(of_server(Server::Image(&image)));
+    steps.extend(of_server(Installed::Image(&image)));
     steps
 }
 
@@ -108,7 +108,7 @@ mod tests {
     fn server_of_another_version_fails() {
         let mut tools = StandIns::new();
         tools.set("VERSION", &format!("{VERSION}1"));
-        let steps = of_server(Server::Program("longhaul"));
+        let steps = of_server(Installed::Program("longhaul"));
         tools.runner.run(&steps).expect_err("another version");
     }
 }

@@ -7,7 +7,7 @@
 //! ```
 
 mod check;
-mod names;
+pub(crate) mod names;
 mod pack;
 mod publish;
 #[cfg(test)]

@@ -9,14 +9,12 @@
 use std::{
     env,
     ffi::OsString,
-    fs::{self, File},
-    io,
+    fs,
     path::{self, Path, PathBuf},
     process::{Command, Stdio},
 };
 
 use anyhow::{Context, Result, ensure};
-use rustix::fs::{FlockOperation, flock};
 
 use crate::{
     build_env::{self, BuildEnv, SERVER_PACKAGE},
@@ -127,7 +125,7 @@ impl Store {
     /// Builds all in one target directory. It is deleted afterwards, and kept after a failure, for the next attempt.
     fn build_missing(&self, releases: &[Release]) -> Result<()> {
         let work = self.cache.join("work");
-        let _lock = self.lock()?;
+        let _lock = cache::claim(&self.cache)?;
         let missing = self.missing(releases);
         for release in &missing {
             self.require_commit(release)?;
@@ -141,15 +139,6 @@ impl Store {
                 .with_context(|| format!("cannot build release {version}"))?;
         }
         remove_dir(&work)
-    }
-
-    /// Waits until no other process builds releases in the cache.
-    fn lock(&self) -> Result<File> {
-        let cache = &self.cache;
-        fs::create_dir_all(cache).with_context(|| format!("cannot create {}", cache.display()))?;
-        let lock = File::create(cache.join("lock")).context("cannot create the lock file")?;
-        flock(&lock, FlockOperation::LockExclusive).map_err(io::Error::from)?;
-        Ok(lock)
     }
 
     fn require_commit(&self, release: &Release) -> Result<()> {

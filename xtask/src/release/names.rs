@@ -12,7 +12,7 @@ pub(super) const REGISTRY: &str = "ghcr.io";
 pub(super) const ARCHITECTURES: [Arch; 2] = [Arch::Amd64, Arch::Arm64];
 
 /// The published crates, each after those that it depends on.
-pub(super) const CRATES: [&str; 3] = ["longhaul-contract", "longhaul-client", "longhaul"];
+pub(crate) const CRATES: [&str; 3] = ["longhaul-contract", "longhaul-client", "longhaul"];
 
 pub(super) const NUGET_PACKAGES: [&str; 3] = [
     "Longhaul.DurableTask",

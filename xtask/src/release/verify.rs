@@ -8,7 +8,7 @@ use super::{
     scratch, write,
 };
 use crate::{
-    checks::{self, Server},
+    checks::{self, Installed},
     dist::{self, CHECKSUMS},
     elf::Arch,
     steps::{Runner, Step},
@@ -27,15 +27,15 @@ pub(super) fn server(runner: &Runner, arch: Arch) -> Result<()> {
         Step::new("sha256sum", &["--check", "--strict", "--quiet", CHECKSUMS]).in_dir(&dir),
         Step::new("tar", &["--extract", "--file", &files.tarball]).in_dir(&dir),
     ];
-    steps.extend(checks::of_server(Server::Program(
+    steps.extend(checks::of_server(Installed::Program(
         &unpacked.to_string_lossy(),
     )));
     steps.extend([
         Step::new("sudo", &["apt-get", "install", "--yes"]).path(&dir.join(&files.deb)),
         Step::new("longhaul", &["cluster", "wait"]),
     ]);
-    steps.extend(checks::of_server(Server::Program("longhaul")));
-    steps.extend(checks::of_server(Server::Image(&names::image())));
+    steps.extend(checks::of_server(Installed::Program("longhaul")));
+    steps.extend(checks::of_server(Installed::Image(&names::image())));
     runner.run(&steps)
 }
 

@@ -6,14 +6,13 @@
 
 use std::{
     fs::{self, File},
-    io,
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context, Result, ensure};
-use rustix::fs::{FlockOperation, flock, statvfs};
+use anyhow::{Result, ensure};
+use rustix::fs::statvfs;
 
-const LOCK: &str = "in-use.lock";
+use crate::cache;
 
 /// Free space that a test run needs if nothing is compiled yet, in GiB.
 const FIRST_RUN_GIB: u64 = 20;
@@ -30,12 +29,7 @@ pub(crate) struct SharedTarget {
 impl SharedTarget {
     /// Waits until no other run uses `dir`.
     pub(crate) fn claim(dir: PathBuf) -> Result<Self> {
-        fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        let lock = File::create(dir.join(LOCK)).context("cannot create the lock file")?;
-        if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
-            eprintln!("waiting for another run that uses {}", dir.display());
-            flock(&lock, FlockOperation::LockExclusive).map_err(io::Error::from)?;
-        }
+        let lock = cache::claim(&dir)?;
         Ok(Self { dir, _lock: lock })
     }
 
@@ -97,7 +91,7 @@ mod tests {
             fs::create_dir(&build).expect("create");
             let made = target.make_room_by(|| Ok(if build.exists() { before } else { after }));
             assert_eq!((build.exists(), made.is_ok()), (is_kept, has_room));
-            assert!(target.dir().join(LOCK).exists());
+            assert!(target.dir().join(cache::LOCK).exists());
         }
     }
 }

@@ -5,7 +5,7 @@ use std::env;
 use anyhow::Result;
 
 use super::{Run, counts::Counts, log::Log, rust_tests::Tests, source_copy};
-use crate::{chaos, dashboard, tidy};
+use crate::{chaos, dashboard, release::names::CRATES, tidy};
 
 /// Seeds of each simulation in the quick tier.
 const QUICK_SEEDS: &str = "2";
@@ -29,13 +29,6 @@ const SIMULATION_TESTS: Tests = Tests {
 
 /// Arguments of the chaos tool that kill a single node. Five rounds kill it six times.
 const KILLS: &str = "K2 --nodes 1 --sdk python --brief --plain";
-
-/// The crates that have documentation on docs.rs, and examples in it.
-const PUBLISHED: [&str; 3] = [
-    "--package=longhaul",
-    "--package=longhaul-client",
-    "--package=longhaul-contract",
-];
 
 pub(super) fn pages(run: &Run, log: &mut Log) -> Result<Counts> {
     log.check(dashboard::command(&run.root))
@@ -134,7 +127,8 @@ pub(super) fn faults(run: &Run, log: &mut Log, args: &str) -> Result<Counts> {
 pub(super) fn published_docs(run: &Run, log: &mut Log) -> Result<Counts> {
     let examples = ["test", "--workspace", "--doc", "--no-fail-fast"];
     let examples = run.copy.cargo(&examples);
-    Ok(rustdoc(run, log, &PUBLISHED)? + log.rust_tests(examples)?)
+    let published = CRATES.map(|name| ["--package", name]);
+    Ok(rustdoc(run, log, published.as_flattened())? + log.rust_tests(examples)?)
 }
 
 pub(super) fn rustdoc(run: &Run, log: &mut Log, packages: &[&str]) -> Result<Counts> {
