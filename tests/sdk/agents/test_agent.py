@@ -71,14 +71,22 @@ def test_a_new_program_continues_the_conversation_after_a_kill(own_server: Serve
 
 
 def test_a_message_counts_once_if_the_server_is_killed_before_the_answer(own_server: Server):
-    model = Model()
+    model, acknowledged = Model(), threading.Event()
     with closing(Hub(own_server.address)) as hub, ThreadPoolExecutor(1) as client:
+        signal = hub.client.signal_entity
+
+        def signal_and_note(*args: Any) -> None:
+            signal(*args)
+            acknowledged.set()
+        hub.client.signal_entity = signal_and_note
         host_agent(hub, model)
         session = DurableAIAgentClient(hub.client).get_agent("assistant").create_session()
         model.may_answer.clear()
         first = client.submit(ask, hub, session, "one")
         try:
             assert model.asked.wait(DEADLINE_S)
+            # The worker can have the message before the client has the response, and the client does not repeat a signal.
+            assert acknowledged.wait(DEADLINE_S)
             own_server.kill()
             own_server.start()
         finally:
