@@ -156,24 +156,26 @@ def test_a_call_that_was_sent_is_never_repeated(nodes: list[Node], kind: str):
 
 @pytest.mark.skipif("nginx" not in PROGRAMS, reason="nginx cannot be had")
 def test_a_node_reports_a_proxy_that_ends_waits(nodes: list[Node], key: str):
-    timeout_s, waits = 5, 5
+    timeout_s = 5
+    warning = f"a proxy or load balancer in front of this node probably has a timeout of {timeout_s} s"
     only_first = {f"server {node.host}:8080 {options};": "" for node in nodes[1:]
                   for options in ("fail_timeout=2s", "backup max_fails=0")}
     shorter = {"grpc_read_timeout 1d;": f"grpc_read_timeout {timeout_s}s;"}
     with Proxy(PROGRAMS["nginx"], CHANGED_AT, CHANGED, only_first | shorter), \
             closing(Program(f"https://{CHANGED}", "nginx", key, retries=False)) as program, \
-            ThreadPoolExecutor(waits) as waiting:
+            ThreadPoolExecutor(20) as waiting:
         # Connecting would delay the first wait, so that it begins together with the second.
         program.client.get_orchestration_state("long")
         ended = []
-        for _ in range(waits):
+
+        def has_warned_after_another_wait() -> bool:
             ended.append(waiting.submit(program.client.wait_for_orchestration_completion, "long"))
-            # Calls that begin together count once.
-            time.sleep(0.7)
+            return f"calls that wait for an instance keep ending after {timeout_s} s" in nodes[0].log.read_text()
+        # Calls that begin together count once. One that a busy machine has delayed does not count, so their number is open.
+        eventually(has_warned_after_another_wait, within=60, every=0.7, what=lambda: f"the warning in\n{nodes[0].log_tail()}")
         for wait in ended:
             assert isinstance(wait.exception(), grpc.RpcError)
-    warning = f"a proxy or load balancer in front of this node probably has a timeout of {timeout_s} s"
-    eventually(lambda: warning in nodes[0].log.read_text(), what=lambda: f"the warning in\n{nodes[0].log_tail()}")
+    assert warning in nodes[0].log.read_text()
 
 
 @each_proxy
