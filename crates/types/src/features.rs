@@ -123,6 +123,9 @@ features! {
         "The rewind of a parent starts a sub-orchestration again that has completed after its own rewind.";
     EntityFailures: 7, Catalog, "keep the failures of entities",
         "An entity does not keep its last failure.";
+    TaskAliases: 7, Catalog, "recognise the results of activities from workers without tokens",
+        "With [Go 0.6 and Java 1.5](../develop/compatibility.md#workers-without-tokens), the late result of an activity can count for \
+         an activity of a later instance with the same id.";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.
