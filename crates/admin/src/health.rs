@@ -5,8 +5,8 @@ mod replicas;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use longhaul_http_types::shell_word;
-use longhaul_node::findings::finding;
+use longhaul_http_types::{Phrase, phrase};
+use longhaul_node::findings::{finding, set_what, what};
 use longhaul_proto::admin::v1 as wire;
 use wire::{MovePhase, NodeState, Severity};
 
@@ -66,9 +66,9 @@ impl Observed<'_> {
             .filter(|node| node.state() != NodeState::Gone)
     }
 
-    fn name(&self, id: u64) -> &str {
+    fn name(&self, id: u64) -> Phrase {
         let node = self.cluster.nodes.iter().find(|node| node.id == id);
-        node.map_or("?", |node| &node.name)
+        Phrase::name(node.map_or("?", |node| &node.name))
     }
 
     fn is_down(&self, id: u64) -> bool {
@@ -79,7 +79,7 @@ impl Observed<'_> {
 
     /// Returns the findings that nodes have reported themselves, each once with the nodes that have it.
     fn of_nodes(&self) -> Vec<wire::Finding> {
-        let mut by_text: BTreeMap<&str, (&wire::Finding, Vec<&str>)> = BTreeMap::new();
+        let mut by_text: BTreeMap<&str, (&wire::Finding, Vec<Phrase>)> = BTreeMap::new();
         for (node, report) in self.reports {
             for finding in &report.message.findings {
                 let (_, nodes) = by_text
@@ -88,9 +88,11 @@ impl Observed<'_> {
                 nodes.push(self.name(*node));
             }
         }
-        let with_nodes = |(finding, nodes): (&wire::Finding, Vec<&str>)| wire::Finding {
-            what: format!("on {}, {}", nodes.join(", "), finding.what),
-            ..finding.clone()
+        let with_nodes = |(reported, nodes): (&wire::Finding, Vec<Phrase>)| {
+            let (nodes, what) = (Phrase::join(nodes, ", "), what(reported));
+            let mut finding = reported.clone();
+            set_what(&mut finding, &phrase!("on {nodes}, {what}", nodes, what));
+            finding
         };
         by_text.into_values().map(with_nodes).collect()
     }
@@ -101,9 +103,8 @@ impl Observed<'_> {
                 Severity::Critical,
                 "no-majority",
                 "the meta group has no majority: the cluster's members and task hubs cannot be changed, and this report \
-                 may be old"
-                    .to_owned(),
-                format!("start the nodes that are down, or repair the network between them; if their data is lost, {WAYS_OUT}"),
+                 may be old",
+                Phrase::from("start the nodes that are down, or repair the network between them; if their data is lost, ") + WAYS_OUT,
             )
         })
     }
@@ -131,9 +132,11 @@ impl Observed<'_> {
                 finding(
                     Severity::Critical,
                     "partition-lost",
-                    format!(
+                    phrase!(
                         "{partitions} {are} lost: a majority of the replicas has lost its data, and calls to its \
-                         instances fail with DATA_LOSS"
+                         instances fail with DATA_LOSS",
+                        partitions,
+                        are,
                     ),
                     WAYS_OUT,
                 )
@@ -142,12 +145,14 @@ impl Observed<'_> {
                 finding(
                     Severity::Critical,
                     "partition-without-majority",
-                    format!(
-                        "{partitions} {are} without a majority of the replicas: calls to its instances wait or fail"
+                    phrase!(
+                        "{partitions} {are} without a majority of the replicas: calls to its instances wait or fail",
+                        partitions,
+                        are,
                     ),
-                    format!(
-                        "start {}, which have the other replicas; if their data is lost, see docs/operate/recovery.md",
-                        self.missing(stalled)
+                    phrase!(
+                        "start {nodes}, which have the other replicas; if their data is lost, see docs/operate/recovery.md",
+                        nodes = self.missing(stalled)
                     ),
                 )
             }),
@@ -155,7 +160,11 @@ impl Observed<'_> {
                 finding(
                     Severity::Critical,
                     "partition-without-leader",
-                    format!("{partitions} {are} without a known leader: calls to its instances wait or fail"),
+                    phrase!(
+                        "{partitions} {are} without a known leader: calls to its instances wait or fail",
+                        partitions,
+                        are,
+                    ),
                     "start the nodes that are down; a majority of the replicas of a partition is needed",
                 )
             }),
@@ -163,7 +172,11 @@ impl Observed<'_> {
                 finding(
                     Severity::Warning,
                     "replica-down",
-                    format!("{partitions} {are} served, but with a replica on a node that is down"),
+                    phrase!(
+                        "{partitions} {are} served, but with a replica on a node that is down",
+                        partitions,
+                        are,
+                    ),
                     "start that node again; the findings about nodes say how to replace it",
                 )
             }),
@@ -171,7 +184,11 @@ impl Observed<'_> {
                 finding(
                     Severity::Warning,
                     "under-replicated",
-                    format!("{partitions} {are} served, but with fewer replicas than wanted"),
+                    phrase!(
+                        "{partitions} {are} served, but with fewer replicas than wanted",
+                        partitions,
+                        are,
+                    ),
                     "wait until the replicas are created; `longhaul partition list` shows their progress",
                 )
             }),
@@ -185,23 +202,25 @@ impl Observed<'_> {
     }
 
     /// Returns the names of the nodes that are down and have replicas of the partitions that `of` selects.
-    fn missing(&self, of: impl Fn(&wire::Partition) -> bool) -> String {
+    fn missing(&self, of: impl Fn(&wire::Partition) -> bool) -> Phrase {
         let partitions = self.cluster.partitions.iter().filter(|it| of(it));
         let voters = partitions.flat_map(|partition| &partition.voters);
         let down: BTreeSet<u64> = voters.copied().filter(|node| self.is_down(*node)).collect();
-        let names: Vec<&str> = down.into_iter().map(|node| self.name(node)).collect();
-        names.join(" and ")
+        Phrase::join(down.into_iter().map(|node| self.name(node)), " and ")
     }
 
     /// Returns the ids of the partitions that `of` selects as text, with the verb "is" or "are"; `None` if there are
     /// none.
-    fn numbers(&self, of: impl Fn(&wire::Partition) -> bool) -> Option<(String, &'static str)> {
+    fn numbers(&self, of: impl Fn(&wire::Partition) -> bool) -> Option<(Phrase, &'static str)> {
         let partitions = self.cluster.partitions.iter().filter(|it| of(it));
-        let numbers: Vec<String> = partitions.map(|it| it.id.to_string()).collect();
+        let numbers = Vec::from_iter(partitions.map(|it| it.id));
         match &numbers[..] {
             [] => None,
-            [one] => Some((format!("partition {one}"), "is")),
-            several => Some((format!("partitions {}", several.join(", ")), "are")),
+            [one] => Some((phrase!("partition {one}", one), "is")),
+            several => Some((
+                Phrase::from("partitions ") + Phrase::join(several, ", "),
+                "are",
+            )),
         }
     }
 
@@ -211,31 +230,26 @@ impl Observed<'_> {
             Some((node, Duration::from_secs(contact.milliseconds / 1_000)))
         });
         down.map(|(node, since)| {
+            let name = Phrase::name(&node.name);
+            let replace = phrase!("`longhaul node replace {name}`", name);
             let advice = match node.state() {
-                NodeState::Leaving => {
-                    "nothing to do: other nodes take over its replicas, and then it is removed"
-                        .to_owned()
-                }
-                _ if self.can_spare(node.id) => format!(
-                    "start it again, or run `longhaul node replace {}` if it will not come back",
-                    shell_word(&node.name)
+                NodeState::Leaving => "nothing to do: other nodes take over its replicas, and then it is removed".into(),
+                _ if self.can_spare(node.id) => phrase!(
+                    "start it again, or run {replace} if it will not come back",
+                    replace,
                 ),
-                _ => format!(
-                    "start it again; if it will not come back, start a new node, and then run `longhaul node replace {}`",
-                    shell_word(&node.name)
+                _ => phrase!(
+                    "start it again; if it will not come back, start a new node, and then run {replace}",
+                    replace,
                 ),
             };
-            finding(
-                Severity::Warning,
-                "node-down",
-                format!(
-                    "{}{} has been down for {}",
-                    if node.replaced_by.is_some() { "the earlier " } else { "" },
-                    node.name,
-                    humantime::format_duration(since)
-                ),
-                advice,
-            )
+            let what = phrase!(
+                "{earlier}{name} has been down for {time}",
+                earlier = node.replaced_by.is_some().then_some("the earlier "),
+                name,
+                time = Phrase::value(humantime::format_duration(since)),
+            );
+            finding(Severity::Warning, "node-down", what, advice)
         })
     }
 
@@ -255,8 +269,8 @@ impl Observed<'_> {
         moving.filter_map(|(partition, change)| {
             let add = change.add.filter(|node| self.is_down(*node));
             let waits_for = match (add, partition.leader) {
-                (Some(node), _) => format!("{}, which is down", self.name(node)),
-                (None, None) => "a leader".to_owned(),
+                (Some(node), _) => self.name(node) + ", which is down",
+                (None, None) => "a leader".into(),
                 (None, Some(_)) => return None,
             };
             let doing = match change.phase() {
@@ -266,9 +280,11 @@ impl Observed<'_> {
             Some(finding(
                 Severity::Warning,
                 "move-stuck",
-                format!(
-                    "{doing} of partition {} waits for {waits_for}",
-                    partition.id
+                phrase!(
+                    "{doing} of partition {id} waits for {waits_for}",
+                    doing,
+                    id = partition.id,
+                    waits_for
                 ),
                 "start the nodes that are down",
             ))
@@ -290,9 +306,11 @@ impl Observed<'_> {
                 Some(finding(
                     severity,
                     "disk-nearly-full",
-                    format!(
-                        "the disk of {} has {free} % ({mebibytes} MiB) left",
-                        self.name(*node)
+                    phrase!(
+                        "the disk of {node} has {free} % ({mebibytes} MiB) left",
+                        node = self.name(*node),
+                        free,
+                        mebibytes
                     ),
                     "use a larger disk, delete ended instances sooner (`retention`), or add nodes",
                 ))
@@ -312,10 +330,12 @@ impl Observed<'_> {
                 finding(
                     Severity::Warning,
                     "clocks-apart",
-                    format!(
-                        "the clock of {} is {} {way} that of {caller}",
-                        self.name(*node),
-                        humantime::format_duration(apart)
+                    phrase!(
+                        "the clock of {node} is {apart} {way} that of {caller}",
+                        node = self.name(*node),
+                        apart = Phrase::value(humantime::format_duration(apart)),
+                        way,
+                        caller
                     ),
                     "synchronise the clocks of all nodes (NTP)",
                 )
@@ -324,7 +344,7 @@ impl Observed<'_> {
     }
 
     fn releases(&self) -> Option<wire::Finding> {
-        let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut nodes: BTreeMap<&str, Vec<Phrase>> = BTreeMap::new();
         for (node, report) in self.reports {
             nodes
                 .entry(&report.message.version)
@@ -334,14 +354,11 @@ impl Observed<'_> {
         (nodes.len() > 1).then(|| {
             let releases = nodes
                 .iter()
-                .map(|(release, nodes)| format!("{release} on {}", nodes.join(", ")));
+                .map(|(release, nodes)| Phrase::name(release) + " on " + Phrase::join(nodes, ", "));
             finding(
                 Severity::Note,
                 "several-releases",
-                format!(
-                    "nodes run several releases: {}",
-                    Vec::from_iter(releases).join("; ")
-                ),
+                Phrase::from("nodes run several releases: ") + Phrase::join(releases, "; "),
                 "finish the upgrade",
             )
         })
@@ -355,7 +372,11 @@ impl Observed<'_> {
             finding(
                 Severity::Note,
                 "few-nodes",
-                format!("{count} nodes cannot hold {wanted} replicas of each partition"),
+                phrase!(
+                    "{count} nodes cannot hold {wanted} replicas of each partition",
+                    count,
+                    wanted
+                ),
                 "start more nodes; they join the cluster and get replicas automatically",
             )
         })
@@ -366,13 +387,14 @@ impl Observed<'_> {
             .members()
             .filter(|node| node.state() == NodeState::Draining);
         drained.map(|node| {
+            let name = Phrase::name(&node.name);
             finding(
                 Severity::Note,
                 "node-drained",
-                format!("{} is drained and leads no partitions", node.name),
-                format!(
-                    "after its maintenance, run `longhaul node resume {}`",
-                    shell_word(&node.name)
+                phrase!("{name} is drained and leads no partitions", name),
+                phrase!(
+                    "after its maintenance, run `longhaul node resume {name}`",
+                    name
                 ),
             )
         })

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_node::data_dir::hex;
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{finding, set_advice};
 use longhaul_node::strangers::Stranger;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
@@ -34,18 +35,20 @@ pub(crate) fn explain(
     else {
         return;
     };
+    let advice =
+        Phrase::from("waiting or restarting does not help; see ") + Phrase::value(&cause.kind);
     for other in findings
         .iter_mut()
         .filter(|it| CONSEQUENCES.contains(&&*it.kind))
     {
-        other.advice = format!("waiting or restarting does not help; see {}", cause.kind);
+        set_advice(other, &advice);
     }
     findings.insert(0, cause);
 }
 
-fn names(cluster: &wire::Cluster, is_named: impl Fn(NodeId) -> bool) -> String {
+fn names(cluster: &wire::Cluster, is_named: impl Fn(NodeId) -> bool) -> Phrase {
     let nodes = cluster.nodes.iter().filter(|it| is_named(NodeId(it.id)));
-    Vec::from_iter(BTreeSet::from_iter(nodes.map(|it| &*it.name))).join(" and ")
+    Phrase::names(BTreeSet::from_iter(nodes.map(|it| &*it.name)), " and ")
 }
 
 fn second_cluster(
@@ -59,10 +62,11 @@ fn second_cluster(
     let names = names(cluster, |node| {
         strangers.get(&node) == Some(&Stranger::OfCluster(other))
     });
-    let what = format!(
-        "another cluster, {}, runs on {names}; this one is {}",
-        hex(&other),
-        cluster.cluster_id
+    let what = phrase!(
+        "another cluster, {other}, runs on {names}; this one is {ours}",
+        other = Phrase::name(hex(&other)),
+        names,
+        ours = Phrase::name(&cluster.cluster_id)
     );
     let advice = "after a recovery or a restore, both may run the same orchestrations: stop the nodes of the old cluster now, and \
                   empty their data directories";
@@ -85,8 +89,11 @@ fn lost(cluster: &wire::Cluster, strangers: &BTreeMap<NodeId, Stranger>) -> Opti
     };
     groups.any(is_lost).then(|| {
         let names = names(cluster, |node| strangers.contains_key(&node));
-        let what = format!("a majority is lost: the data of {names} is gone, and they run with new data directories");
-        let advice = format!("if the old directories still exist, start them with those; otherwise {WAYS_OUT}");
+        let what = phrase!(
+            "a majority is lost: the data of {names} is gone, and they run with new data directories",
+            names,
+        );
+        let advice = Phrase::from("if the old directories still exist, start them with those; otherwise ") + WAYS_OUT;
         finding(Severity::Critical, "majority-lost", what, advice)
     })
 }
@@ -110,12 +117,7 @@ mod tests {
             }),
             ..wire::Cluster::default()
         };
-        let mut findings = vec![finding(
-            Severity::Critical,
-            "no-majority",
-            String::new(),
-            "start them",
-        )];
+        let mut findings = vec![finding(Severity::Critical, "no-majority", "", "start them")];
         let strangers = strangers.iter().map(|(id, it)| (NodeId(*id), *it));
         explain(&mut findings, &cluster, &strangers.collect());
         findings

@@ -1,6 +1,7 @@
 //! Finds the nodes of `cluster.peers` that have never joined the cluster, as after a restore on one node.
 
 use longhaul_cluster::catalog::Catalog;
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_node::findings;
 use longhaul_proto::admin::v1::{Finding, Severity};
 
@@ -35,10 +36,12 @@ pub(super) fn finding(first_nodes: &[String], catalog: &Catalog) -> Option<Findi
     Some(findings::finding(
         Severity::Warning,
         "node-missing",
-        format!(
-            "{} of cluster.peers {have} never joined the cluster; partitions have {copies} of {} replicas",
-            names.join(" and "),
-            catalog.spec.replicas
+        phrase!(
+            "{names} of cluster.peers {have} never joined the cluster; partitions have {copies} of {wanted} replicas",
+            names = Phrase::names(names, " and "),
+            have,
+            copies,
+            wanted = catalog.spec.replicas,
         ),
         "start each with an empty data directory; if it is not meant to run, remove it from cluster.peers",
     ))

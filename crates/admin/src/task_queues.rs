@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use longhaul_cluster::catalog::{Catalog, Hub};
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_limiter::{Pause, QUEUE_TAG, SILENCE_MAX, Status};
 use longhaul_node::findings::finding;
 use longhaul_partition::{LimiterFigures, TaskQueueFigures, limiter_hash};
@@ -158,7 +159,7 @@ fn limiter_finding(
     now_ms: u64,
 ) -> Option<wire::Finding> {
     let (name, limiter) = (
-        &hub.name,
+        Phrase::name(&hub.name),
         work.limiters.iter().find(|it| it.hub_id == hub.id.0),
     );
     let needs_it = |queue: &&wire::QueueWork| {
@@ -173,13 +174,17 @@ fn limiter_finding(
             && age > LIMITER_GAP_MAX
     };
     let unheard = limiter
-        .map(|it| Vec::from_iter(it.unheard.iter().map(u32::to_string)).join(", "))
+        .map(|it| Phrase::join(&it.unheard, ", "))
         .unwrap_or_default();
     let what = match limiter {
         Some(limiter) if limiter.is_ready && unheard.is_empty() => return None,
         Some(limiter) if limiter.is_ready => {
-            let what = format!(
-                "the limits of task hub {name} do not count the work of partitions {unheard}, which have been silent for {SILENCE_MAX:?}"
+            let time = Phrase::value(humantime::format_duration(SILENCE_MAX));
+            let what = phrase!(
+                "the limits of task hub {name} do not count the work of partitions {unheard}, which have been silent for {time}",
+                name,
+                unheard,
+                time
             );
             return Some(finding(
                 Severity::Warning,
@@ -188,14 +193,22 @@ fn limiter_finding(
                 "start the nodes that are down",
             ));
         }
-        Some(_) => format!("its limiter has not heard from partitions {unheard} yet"),
-        None => format!(
-            "its limiter does not run; it belongs to the leader of partition {}",
-            map.at(limiter_hash(hub.id))
+        Some(_) => phrase!(
+            "its limiter has not heard from partitions {unheard} yet",
+            unheard
+        ),
+        None => phrase!(
+            "its limiter does not run; it belongs to the leader of partition {id}",
+            id = Phrase::value(map.at(limiter_hash(hub.id)))
         ),
     };
-    let queue = &work.queues.iter().find(needs_it)?.name;
-    let what = format!("work of task queue {queue} in task hub {name} waits, because {what}");
+    let queue = Phrase::name(&work.queues.iter().find(needs_it)?.name);
+    let what = phrase!(
+        "work of task queue {queue} in task hub {name} waits, because {what}",
+        queue,
+        name,
+        what
+    );
     let advice =
         "it continues by itself after a change of leaders; otherwise start the nodes that are down";
     Some(finding(
@@ -207,20 +220,20 @@ fn limiter_finding(
 }
 
 fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
-    let name = &hub.name;
+    let name = Phrase::name(&hub.name);
     let of_hub = hub.queues.pause().map(|pause| {
         (
             pause,
-            format!("task hub {name}"),
-            format!("`longhaul hub resume {name}`"),
+            phrase!("task hub {name}", name),
+            phrase!("`longhaul hub resume {name}`", name),
         )
     });
     let of_queues = hub.queues.all().filter_map(move |it| {
-        let queue = &it.name;
+        let queue = Phrase::name(&it.name);
         Some((
             it.definition.pause.as_ref()?,
-            format!("task queue {queue} of task hub {name}"),
-            format!("`longhaul queue resume {queue} --hub {name}`"),
+            phrase!("task queue {queue} of task hub {name}", queue, name),
+            phrase!("`longhaul queue resume {queue} --hub {name}`", queue, name),
         ))
     });
     of_hub
@@ -228,8 +241,12 @@ fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
         .chain(of_queues)
         .filter_map(move |(Pause { since, .. }, what, command)| {
             let seconds = (now_ms / 1_000).saturating_sub(*since);
-            let what = format!("{what} has been paused for {} hours", seconds / 3_600);
-            let advice = format!("{command} lets its work continue");
+            let what = phrase!(
+                "{what} has been paused for {hours} hours",
+                what,
+                hours = seconds / 3_600
+            );
+            let advice = phrase!("{command} lets its work continue", command);
             (seconds > PAUSE_MAX.as_secs())
                 .then(|| finding(Severity::Warning, "paused-for-long", what, advice))
         })
@@ -240,15 +257,23 @@ fn unknown_queue(hub: &Hub, work: &wire::Work) -> Option<wire::Finding> {
         .unknown_queues
         .iter()
         .find(|it| it.hub_id == hub.id.0 && hub.queues.get(&it.name).is_none())?;
-    let (name, queue) = (&hub.name, &unknown.name);
-    let what = format!(
-        "work in task hub {name} has the tag {QUEUE_TAG}={queue:?}, which names no task queue and is ignored"
+    let name = Phrase::name(&hub.name);
+    let what = phrase!(
+        "work in task hub {name} has the tag {tag}={queue}, which names no task queue and is ignored",
+        name,
+        tag = QUEUE_TAG,
+        queue = Phrase::name(&unknown.name),
     );
-    let advice = match longhaul_limiter::queue_name(queue) {
-        Ok(queue) => format!(
-            "to limit that work, define the task queue, for example with `longhaul queue set {queue} --hub {name} --rate 100/s`"
+    let advice = match longhaul_limiter::queue_name(&unknown.name).map(Phrase::name) {
+        Ok(queue) => phrase!(
+            "to limit that work, define the task queue, for example with `longhaul queue set {queue} --hub {name} --rate 100/s`",
+            queue,
+            name
         ),
-        Err(reason) => format!("correct the tag: {reason}"),
+        Err(_) => {
+            "correct the tag: the name of a task queue has 3 to 64 letters, digits and hyphens"
+                .into()
+        }
     };
     Some(finding(Severity::Note, "unknown-task-queue", what, advice))
 }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_http_types::{AttentionGroup, AttentionReason, command_for, shell_word};
+use longhaul_http_types::{AttentionGroup, AttentionReason, Phrase, phrase};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::WorkKind;
 use longhaul_work_reports::streams;
@@ -108,26 +108,43 @@ fn age(work: &wire::WaitingWork, now_ms: u64) -> Duration {
 
 /// Returns a finding for each name that has waited for long although workers are connected, because none of them accepts it. Those
 /// with the most work come first.
-fn unaccepted(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding> {
+fn unaccepted(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding> {
+    let name = Phrase::name(hub_name);
     let mut old = hub.unaccepted.clone();
     old.retain(|it| age(it, now_ms) > UNATTENDED_MAX);
     old.sort_by_key(|it| Reverse(it.queued));
     let rest = (old.len() > NAMES_MAX).then(|| {
         let more = items(old[NAMES_MAX..].iter().map(|it| it.queued).sum());
-        let what = format!("no worker of task hub {name} accepts {more} with other names");
-        warning(
+        let what = phrase!(
+            "no worker of task hub {name} accepts {more} with other names",
             name,
+            more
+        );
+        warning(
+            hub_name,
             "work-not-accepted",
             what,
-            format!("`longhaul backlog --hub {name}` lists all that waits"),
+            phrase!("`longhaul backlog --hub {name}` lists all that waits", name),
         )
     });
     let found = old.iter().take(NAMES_MAX).map(|it| {
-        let work = it.version.as_ref().map_or_else(|| it.name.clone(), |version| format!("{} {version}", it.name));
-        let (items, shown) = (items(it.queued), humantime::format_duration(age(it, now_ms)));
-        warning(name, "work-not-accepted",
-            format!("no worker of task hub {name} accepts {work}: {items}, the oldest has waited for {shown}"),
-            format!("start a worker that has registered {work}, or correct the name; `longhaul backlog --hub {name}` lists all that waits"),
+        let work = Phrase::names([&it.name].into_iter().chain(&it.version), " ");
+        let (items, shown) = (items(it.queued), Phrase::value(humantime::format_duration(age(it, now_ms))));
+        warning(
+            hub_name,
+            "work-not-accepted",
+            phrase!(
+                "no worker of task hub {name} accepts {work}: {items}, the oldest has waited for {shown}",
+                name,
+                work,
+                items,
+                shown,
+            ),
+            phrase!(
+                "start a worker that has registered {work}, or correct the name; `longhaul backlog --hub {name}` lists all that waits",
+                work,
+                name,
+            ),
         )
     });
     found.chain(rest).collect()
@@ -151,14 +168,22 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
         let names = named.entry((hub, group.reason)).or_default();
         *names += 1;
         let instances = match group.count {
-            1 => "1 instance".to_owned(),
-            count => format!("{count} instances"),
+            1 => "1 instance".into(),
+            count => phrase!("{count} instances", count),
         };
-        let what = format!("in {instances} of task hub {hub}, {}", group.text);
-        let advice = format!(
-            "`longhaul instance list --hub {hub} -q {}` lists them, and `{}` explains one",
-            shell_word(&group.q),
-            command_for("instance why", &group.instance_id, hub)
+        let (name, problem) = (Phrase::name(hub), &group.text_parts);
+        let what = phrase!(
+            "in {instances} of task hub {name}, {problem}",
+            instances,
+            name,
+            problem
+        );
+        let (q, why) = (Phrase::name(&group.q), why(&group.instance_id, hub));
+        let advice = phrase!(
+            "`longhaul instance list --hub {name} -q {q}` lists them, and {why} explains one",
+            name,
+            q,
+            why
         );
         (*names <= NAMES_MAX).then(|| wire::Finding {
             severity: severity.into(),
@@ -177,79 +202,111 @@ pub(super) fn failing(
         .iter()
         .filter(|work| work.count >= FAILURES_MIN && 2 * work.count > work.runs && work.runs > 0);
     let found = often.filter_map(|work| {
-        let hub = names.get(&work.hub_id)?;
-        let (name, count, runs) = (&work.name, work.count, work.runs);
-        Some(warning(hub,
+        let hub_name = names.get(&work.hub_id)?;
+        let (hub, name) = (Phrase::name(hub_name), Phrase::name(&work.name));
+        let (count, runs) = (work.count, work.runs);
+        Some(warning(
+            hub_name,
             "activity-failing",
-            format!(
-                "activity {name} of task hub {hub} has failed {count} of {runs} times in the last minutes"
+            phrase!(
+                "activity {name} of task hub {hub} has failed {count} of {runs} times in the last minutes",
+                name,
+                hub,
+                count,
+                runs,
             ),
-            format!("`longhaul instance causes --hub {hub} -q 'ended>-1h'` counts the causes of instances that have failed; the filter attention:retrying finds those that keep trying"),
+            phrase!(
+                "`longhaul instance causes --hub {hub} -q 'ended>-1h'` counts the causes of instances that have failed; the filter attention:retrying finds those that keep trying",
+                hub,
+            ),
         ))
     });
     found.collect()
 }
 
-fn waiting(name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding> {
+fn waiting(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding> {
+    let name = Phrase::name(hub_name);
     let oldest = hub.oldest?;
     let age = age(oldest, now_ms);
-    let shown = humantime::format_duration(age);
+    let shown = Phrase::value(humantime::format_duration(age));
     if hub.workers.is_empty() && age > UNATTENDED_MAX {
         let items = items(hub.queued);
         return Some(warning(
-            name,
+            hub_name,
             "work-without-worker",
-            format!(
-                "{items} of task hub {name} wait, the oldest for {shown}, and no worker is connected to it"
+            phrase!(
+                "{items} of task hub {name} wait, the oldest for {shown}, and no worker is connected to it",
+                items,
+                name,
+                shown
             ),
-            format!("start a worker for task hub {name}"),
+            phrase!("start a worker for task hub {name}", name),
         ));
     }
     (!hub.workers.is_empty() && age > QUEUED_MAX).then(|| {
-        let (work, instance) = (&oldest.name, &oldest.oldest_instance);
-        warning(name,
+        let (work, instance) = (Phrase::name(&oldest.name), Phrase::name(&oldest.oldest_instance));
+        warning(
+            hub_name,
             "work-delayed",
-            format!(
-                "{work} of instance {instance} in task hub {name} has waited for a worker for {shown}"
+            phrase!(
+                "{work} of instance {instance} in task hub {name} has waited for a worker for {shown}",
+                work,
+                instance,
+                name,
+                shown,
             ),
-            format!("`{}` says what it waits for", command_for("instance why", instance, name)),
+            why(&oldest.oldest_instance, hub_name) + " says what it waits for",
         )
     })
 }
 
-fn parked(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+fn parked(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+    let name = Phrase::name(hub_name);
     (hub.parked > 0).then(|| {
         let items = items(hub.parked);
-        warning(name,
+        warning(
+            hub_name,
             "work-parked",
-            format!(
-                "{items} of task hub {name} came back from workers too often, or exceeded their message limit; further attempts are seldom"
+            phrase!(
+                "{items} of task hub {name} came back from workers too often, or exceeded their message limit; further attempts are seldom",
+                items,
+                name,
             ),
-            format!(
-                "`longhaul backlog --hub {name}` lists them, and `longhaul instance why` gives the cause for each"
+            phrase!(
+                "`longhaul backlog --hub {name}` lists them, and `longhaul instance why` gives the cause for each",
+                name,
             ),
         )
     })
 }
 
-fn repeated(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+fn repeated(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+    let name = Phrase::name(hub_name);
     (hub.repeated > 0).then(|| {
         let items = items(hub.repeated);
         warning(
-            name,
+            hub_name,
             "work-given-back",
-            format!("{items} of task hub {name} came back from workers several times in a row, without a result"),
-            format!("`{}` says why for one of them", command_for("instance why", hub.repeated_in, name)),
+            phrase!(
+                "{items} of task hub {name} came back from workers several times in a row, without a result",
+                items,
+                name,
+            ),
+            why(hub.repeated_in, hub_name) + " says why for one of them",
         )
     })
 }
 
-fn unresponsive(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+fn unresponsive(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
+    let name = Phrase::name(hub_name);
     let workers = match hub.unresponsive[..] {
         [] => return None,
-        [one] if one.worker_id.is_empty() => format!("the worker at {} answers", one.address),
-        [one] => format!("worker {} answers", one.worker_id),
-        ref several => format!("{} workers answer", several.len()),
+        [one] if one.worker_id.is_empty() => phrase!(
+            "the worker at {address} answers",
+            address = Phrase::name(&one.address)
+        ),
+        [one] => phrase!("worker {id} answers", id = Phrase::name(&one.worker_id)),
+        ref several => phrase!("{count} workers answer", count = several.len()),
     };
     let held = items(
         hub.unresponsive
@@ -259,24 +316,34 @@ fn unresponsive(name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
             .sum(),
     );
     Some(warning(
-        name,
+        hub_name,
         "worker-unresponsive",
-        format!("in task hub {name}, {workers} no pings, with {held} in progress"),
-        "if its process is frozen, end it, and other workers get its items at once; otherwise they do after grpc.busy_timeout"
-            .to_owned(),
+        phrase!(
+            "in task hub {name}, {workers} no pings, with {held} in progress",
+            name,
+            workers,
+            held
+        ),
+        "if its process is frozen, end it, and other workers get its items at once; otherwise they do after grpc.busy_timeout",
     ))
 }
 
-fn warning(hub: &str, kind: &str, what: String, advice: String) -> wire::Finding {
+/// Returns the command that explains an instance.
+fn why(id: &str, hub: &str) -> Phrase {
+    let (id, hub) = (Phrase::name(id), Phrase::name(hub));
+    phrase!("`longhaul instance why {id} --hub {hub}`", id, hub)
+}
+
+fn warning(hub: &str, kind: &str, what: Phrase, advice: impl Into<Phrase>) -> wire::Finding {
     wire::Finding {
         hub: hub.to_owned(),
         ..longhaul_node::findings::finding(Severity::Warning, kind, what, advice)
     }
 }
 
-fn items(count: u64) -> String {
+fn items(count: u64) -> Phrase {
     match count {
-        1 => "1 work item".to_owned(),
-        _ => format!("{count} work items"),
+        1 => "1 work item".into(),
+        _ => phrase!("{count} work items", count),
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use longhaul_config::Config;
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_node::findings::finding;
 use longhaul_node::peer_port;
 use longhaul_partition::Clock;
@@ -83,7 +84,11 @@ impl CertificateWatch {
                 finding(
                     Severity::Warning,
                     "certificate-not-reloaded",
-                    format!("the changed files of {key} cannot be used, so the old certificate is still in use: {reason}"),
+                    phrase!(
+                        "the changed files of {key} cannot be used, so the old certificate is still in use: {reason}",
+                        key,
+                        reason = Phrase::quote(reason),
+                    ),
                     "correct the files; until then, the node cannot start again",
                 )
             }));

@@ -54,7 +54,7 @@ fn of_row(flag: &Flag) -> RowAttention {
     RowAttention {
         reason,
         name: flag.name.to_string(),
-        text: reason.text(&flag.name),
+        text: reason.text(&flag.name).plain(),
         since: render::time(flag.since),
     }
 }

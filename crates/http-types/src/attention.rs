@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::Time;
+use crate::{Phrase, Time, phrase};
 
 /// The instances that need attention, in groups. Sub-orchestrations are included, and each instance is in one group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -33,8 +33,14 @@ pub struct AttentionGroup {
     pub name: String,
     /// The reason as text, such as `no worker accepts Charge`.
     pub text: String,
+    /// `text` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub text_parts: Phrase,
     /// How to make these instances continue.
     pub remedy: String,
+    /// `remedy` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub remedy_parts: Phrase,
     /// Number of instances.
     pub count: u64,
     /// Time since which the first of them has had this problem.
@@ -107,29 +113,43 @@ impl AttentionReason {
 
     /// Returns the reason as text. `name` is the orchestration, activity or event that it refers to.
     #[must_use]
-    pub fn text(self, name: &str) -> String {
+    pub fn text(self, name: &str) -> Phrase {
+        let name = Phrase::name(name);
         match self {
-            Self::Suspended => format!("{name} is suspended"),
-            Self::Parked => format!("{name} is parked"),
-            Self::Refused => format!("workers return or lose {name}"),
-            Self::Retrying => format!("{name} fails again and again"),
-            Self::Hanging => format!("{name} does not return"),
-            Self::IgnoredEvent => format!("event {name} led to no step"),
-            Self::NoWorker => format!("no worker accepts {name}"),
+            Self::Suspended => phrase!("{name} is suspended", name),
+            Self::Parked => phrase!("{name} is parked", name),
+            Self::Refused => phrase!("workers return or lose {name}", name),
+            Self::Retrying => phrase!("{name} fails again and again", name),
+            Self::Hanging => phrase!("{name} does not return", name),
+            Self::IgnoredEvent => phrase!("event {name} led to no step", name),
+            Self::NoWorker => phrase!("no worker accepts {name}", name),
         }
     }
 
     /// Returns how to make such instances continue.
     #[must_use]
-    pub fn remedy(self, name: &str) -> String {
+    pub fn remedy(self, name: &str) -> Phrase {
+        let name = Phrase::name(name);
         match self {
-            Self::Suspended => "resume them".to_owned(),
-            Self::Parked => format!("correct {name}, and they continue within work_items.park_retry; if a history is too long, start a worker that streams it; or terminate them"),
-            Self::Refused => "deploy corrected code or the previous version, and they continue; or terminate them".to_owned(),
-            Self::Retrying => format!("remove the cause of the error, and the next attempt of {name} succeeds; or terminate them"),
-            Self::Hanging => format!("restart the worker, and {name} runs again; if it needs this long, raise attention.hanging_after"),
-            Self::IgnoredEvent => "if the name is misspelt, raise the event again with the name that the code waits for".to_owned(),
-            Self::NoWorker => format!("start a worker that has registered {name}; if the name is misspelt, terminate them"),
+            Self::Suspended => "resume them".into(),
+            Self::Parked => phrase!(
+                "correct {name}, and they continue within work_items.park_retry; if a history is too long, start a worker that streams it; or terminate them",
+                name,
+            ),
+            Self::Refused => "deploy corrected code or the previous version, and they continue; or terminate them".into(),
+            Self::Retrying => phrase!(
+                "remove the cause of the error, and the next attempt of {name} succeeds; or terminate them",
+                name,
+            ),
+            Self::Hanging => phrase!(
+                "restart the worker, and {name} runs again; if it needs this long, raise attention.hanging_after",
+                name,
+            ),
+            Self::IgnoredEvent => "if the name is misspelt, raise the event again with the name that the code waits for".into(),
+            Self::NoWorker => phrase!(
+                "start a worker that has registered {name}; if the name is misspelt, terminate them",
+                name,
+            ),
         }
     }
 }

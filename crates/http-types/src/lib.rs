@@ -21,6 +21,7 @@ mod live;
 mod orchestrations;
 mod overview;
 mod path;
+mod phrase;
 mod queues;
 mod schedules;
 mod shell;
@@ -66,6 +67,7 @@ pub use overview::{
     Severity,
 };
 pub use path::encoded;
+pub use phrase::{PartKind, Phrase, PhrasePart, Piece};
 pub use queues::{
     Pause, PauseRequest, Queue, QueueSettings, Queues, QueuesChanged, QueuesRequest, Tenant,
     TenantSettings, Tenants,

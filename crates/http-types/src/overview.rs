@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Attention, Cause, HubSummary, Time, WorkKind};
+use crate::{Attention, Cause, HubSummary, Phrase, Time, WorkKind};
 
 /// Rates, latencies, queue lengths and problems.
 #[skip_serializing_none]
@@ -203,6 +203,7 @@ pub struct Health {
 
 /// A problem of the cluster, with advice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Finding {
     /// Severity of the problem.
     pub severity: Severity,
@@ -210,8 +211,14 @@ pub struct Finding {
     pub kind: String,
     /// Description of the problem.
     pub what: String,
+    /// `what` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub what_parts: Phrase,
     /// How to solve the problem.
     pub advice: String,
+    /// `advice` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub advice_parts: Phrase,
     /// Name of the task hub that has the problem; absent for a problem of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hub: Option<String>,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Time, WorkKind};
+use crate::{Phrase, Time, WorkKind};
 
 /// Explains why an instance or entity is waiting, or that it is not.
 #[skip_serializing_none]
@@ -15,6 +15,9 @@ pub struct Why {
     pub as_of: Time,
     /// The most important reason as text.
     pub summary: String,
+    /// `summary` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub summary_parts: Phrase,
     /// Whether it is waiting: it has not ended, and no worker is executing work for it.
     pub waiting: bool,
     /// Whether it needs an operator's attention.
@@ -39,6 +42,9 @@ pub struct ChainLink {
     pub kind: WorkKind,
     /// Why it is waiting.
     pub text: String,
+    /// `text` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub text_parts: Phrase,
     /// Kind of the work item, if it waits because no worker takes one.
     pub work: Option<WorkKind>,
 }
@@ -64,8 +70,14 @@ pub struct Reason {
     pub severity: Concern,
     /// The reason as text, for people.
     pub text: String,
+    /// `text` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub text_parts: Phrase,
     /// How to make it continue.
     pub advice: Option<String>,
+    /// `advice` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub advice_parts: Phrase,
     /// Kind of the work item that is waited for.
     pub work: Option<WorkKind>,
     /// Name of the orchestration, activity or entity of that work item.
@@ -88,6 +100,30 @@ pub struct Reason {
     pub error: Option<String>,
     /// Task queue that holds the work item back.
     pub queue: Option<String>,
+}
+
+impl Reason {
+    /// Replaces the text, both plain and in parts.
+    #[must_use]
+    pub fn with_text(self, text: impl Into<Phrase>) -> Self {
+        let text_parts = text.into();
+        Self {
+            text: text_parts.plain(),
+            text_parts,
+            ..self
+        }
+    }
+
+    /// Replaces the advice, both plain and in parts.
+    #[must_use]
+    pub fn with_advice(self, advice: impl Into<Phrase>) -> Self {
+        let advice_parts = advice.into();
+        Self {
+            advice: Some(advice_parts.plain()),
+            advice_parts,
+            ..self
+        }
+    }
 }
 
 /// Kind of a reason for waiting.

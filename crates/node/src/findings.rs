@@ -1,5 +1,6 @@
-//! Problems that only this node sees, for the health of the cluster.
+//! Creates the findings for the health of the cluster, each with its texts both plain and in parts.
 
+use longhaul_http_types::Phrase;
 use longhaul_proto::admin::v1 as wire;
 use wire::Severity;
 
@@ -7,14 +8,40 @@ use wire::Severity;
 pub fn finding(
     severity: Severity,
     kind: &str,
-    what: String,
-    advice: impl Into<String>,
+    what: impl Into<Phrase>,
+    advice: impl Into<Phrase>,
 ) -> wire::Finding {
-    wire::Finding {
+    let mut finding = wire::Finding {
         severity: severity.into(),
         kind: kind.to_owned(),
-        what,
-        advice: advice.into(),
-        hub: String::new(),
-    }
+        ..wire::Finding::default()
+    };
+    set_what(&mut finding, &what.into());
+    set_advice(&mut finding, &advice.into());
+    finding
+}
+
+/// Returns the description of a finding, also of one that a node of an earlier release has reported.
+#[must_use]
+pub fn what(finding: &wire::Finding) -> Phrase {
+    let parts = finding.what_parts.iter();
+    Phrase::received(parts.map(|it| (&*it.kind, &*it.text))).or_plain(&finding.what)
+}
+
+/// Replaces the description of a finding.
+pub fn set_what(finding: &mut wire::Finding, what: &Phrase) {
+    (finding.what, finding.what_parts) = (what.plain(), parts(what));
+}
+
+/// Replaces the advice of a finding.
+pub fn set_advice(finding: &mut wire::Finding, advice: &Phrase) {
+    (finding.advice, finding.advice_parts) = (advice.plain(), parts(advice));
+}
+
+fn parts(phrase: &Phrase) -> Vec<wire::PhrasePart> {
+    let parts = phrase.parts().iter().map(|part| wire::PhrasePart {
+        kind: part.kind.name().to_owned(),
+        text: part.text.clone(),
+    });
+    parts.collect()
 }

@@ -2,6 +2,7 @@
 
 use longhaul_cluster::catalog::ClusterSpec;
 use longhaul_config::{Loaded, Origin};
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_proto::admin::v1::{Finding, Severity};
 
 use crate::findings::finding;
@@ -26,11 +27,14 @@ pub fn check(loaded: &Loaded, spec: &ClusterSpec) -> anyhow::Result<Option<Findi
     let Some(by) = source_of("cluster.replicas").filter(|_| u32::from(formed) != asked) else {
         return Ok(None);
     };
-    let what = format!(
-        "{by} is {asked}, which is ignored: the cluster was formed with {formed}, and that never changes"
+    let what = phrase!(
+        "{by} is {asked}, which is ignored: the cluster was formed with {formed}, and that never changes",
+        by = Phrase::quote(by),
+        asked,
+        formed,
     );
-    tracing::warn!("{what}");
-    let advice = format!("set it to {formed}, or remove it");
+    tracing::warn!("{}", what.plain());
+    let advice = phrase!("set it to {formed}, or remove it", formed);
     Ok(Some(finding(
         Severity::Note,
         "setting-ignored",

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use longhaul_cluster::catalog::Catalog;
 use longhaul_cluster::formation::{FormationTransport, Peer};
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_peer::ClusterId;
 use longhaul_proto::admin::v1::{Finding, Severity};
 use parking_lot::Mutex;
@@ -57,10 +58,10 @@ impl SecondCluster {
 
 fn judge(ours: [u8; 16], answer: &Answer) -> Option<Finding> {
     let theirs = answer.cluster.clone().ok()?.filter(|it| *it != ours)?;
-    let what = format!(
-        "the peer {} runs, but belongs to another cluster, {}",
-        answer.name,
-        ClusterId(theirs)
+    let what = phrase!(
+        "the peer {name} runs, but belongs to another cluster, {id}",
+        name = Phrase::name(&answer.name),
+        id = Phrase::name(ClusterId(theirs))
     );
     Some(finding(Severity::Critical, "second-cluster", what, ADVICE))
 }

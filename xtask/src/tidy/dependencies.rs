@@ -274,6 +274,7 @@ const CLUSTER: &[Rule] = &[
             "longhaul-telemetry",
             "longhaul-backup",
             "longhaul-process",
+            "longhaul-http-types",
         ],
         &["axum", "rocksdb", "openraft"],
     ),

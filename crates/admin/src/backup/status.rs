@@ -85,7 +85,7 @@ pub(crate) fn findings(reports: &[&wire::NodeReport], expects_backup: bool) -> V
         ),
         SealState::Open => return Vec::new(),
     };
-    vec![finding(severity, kind, what.to_owned(), advice)]
+    vec![finding(severity, kind, what, advice)]
 }
 
 fn has_no_backup(report: &wire::NodeReport) -> bool {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_node::findings::finding;
 use longhaul_proto::admin::v1 as wire;
 use wire::{NodeState, Severity};
@@ -14,14 +15,18 @@ impl Observed<'_> {
         let up = self.members().filter(|node| !self.is_down(node.id));
         up.flat_map(|node| {
             let snapshots = |of: &wire::Partition| of.behind.iter().find(|it| it.node == node.id).map(|it| it.snapshots);
-            let name = &node.name;
+            let name = Phrase::name(&node.name);
             let repeating = self.numbers(|it| snapshots(it) > Some(1));
             let catching_up = self.numbers(|it| it.voters.contains(&node.id) && snapshots(it).is_some_and(|count| count <= 1));
             let repeating = repeating.map(|(partitions, _)| {
                 finding(
                     Severity::Warning,
                     "snapshots-repeat",
-                    format!("{name} needs another snapshot of {partitions}, because the log was purged while it got the last one"),
+                    phrase!(
+                        "{name} needs another snapshot of {partitions}, because the log was purged while it got the last one",
+                        name,
+                        partitions,
+                    ),
                     "raise cluster.snapshot_rate or wal.hold_max, or make room on the leader's disk",
                 )
             });
@@ -29,7 +34,11 @@ impl Observed<'_> {
                 finding(
                     Severity::Warning,
                     "replica-behind",
-                    format!("{name} is behind with {partitions}, and does not count towards their majority"),
+                    phrase!(
+                        "{name} is behind with {partitions}, and does not count towards their majority",
+                        name,
+                        partitions,
+                    ),
                     "wait until it has caught up before you restart another node",
                 )
             });
@@ -70,9 +79,14 @@ impl Observed<'_> {
                 let partitions = self
                     .numbers(|it| is_needed(&it.voters))
                     .map(|(text, _)| text);
-                let meta_group = is_needed(meta_voters).then(|| "the meta group".to_owned());
-                let groups = Vec::from_iter(meta_group.into_iter().chain(partitions)).join(" and ");
-                let what = format!("without zone {zone}, {groups} would have no majority");
+                let meta_group = is_needed(meta_voters).then(|| Phrase::from("the meta group"));
+                let groups = Phrase::join(meta_group.into_iter().chain(partitions), " and ");
+                let zone = Phrase::name(zone);
+                let what = phrase!(
+                    "without zone {zone}, {groups} would have no majority",
+                    zone,
+                    groups
+                );
                 (!groups.is_empty()).then(|| finding(severity, "zone-holds-majority", what, advice))
             });
         findings.collect()
@@ -82,8 +96,10 @@ impl Observed<'_> {
     pub(super) fn split(&self) -> Option<wire::Finding> {
         let mut partitions = self.cluster.partitions.iter();
         let (parent, child) = partitions.find_map(|it| Some((it.id, it.splitting_into?)))?;
-        let what = format!(
-            "partition {parent} is being split, and gives half of its instances to partition {child}"
+        let what = phrase!(
+            "partition {parent} is being split, and gives half of its instances to partition {child}",
+            parent,
+            child
         );
         Some(finding(
             Severity::Note,
@@ -116,7 +132,13 @@ impl Observed<'_> {
         } else {
             "partitions"
         };
-        let what = format!("{nodes} nodes share {partitions} {noun}, so {effect}");
+        let what = phrase!(
+            "{nodes} nodes share {partitions} {noun}, so {effect}",
+            nodes,
+            partitions,
+            noun,
+            effect
+        );
         Some(finding(severity, "few-partitions", what, advice))
     }
 }

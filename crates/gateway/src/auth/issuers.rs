@@ -14,6 +14,8 @@ use longhaul_auth::{IssuerKeys, UnverifiedToken};
 use longhaul_config as config;
 use longhaul_config::text_file;
 use longhaul_http_client::{HttpClient, Route, Trust};
+use longhaul_http_types::{Phrase, phrase};
+use longhaul_node::findings;
 use longhaul_proto::admin::v1::{Finding, Severity};
 use parking_lot::{Mutex, RwLock};
 use serde::Deserialize;
@@ -123,17 +125,19 @@ impl Issuers {
             } else {
                 "its tokens"
             };
-            Some(Finding {
-                severity: Severity::Warning.into(),
-                kind: "issuer-down".to_owned(),
-                what: format!(
-                    "the keys of issuer {} cannot be fetched, so {effect} cannot be checked: {reason}",
-                    issuer.name
-                ),
-                advice: "check the issuer, its settings in auth.issuers, and HTTPS_PROXY"
-                    .to_owned(),
-                hub: String::new(),
-            })
+            let what = phrase!(
+                "the keys of issuer {name} cannot be fetched, so {effect} cannot be checked: {reason}",
+                name = Phrase::name(&issuer.name),
+                effect,
+                reason = Phrase::quote(reason),
+            );
+            let advice = "check the issuer, its settings in auth.issuers, and HTTPS_PROXY";
+            Some(findings::finding(
+                Severity::Warning,
+                "issuer-down",
+                what,
+                advice,
+            ))
         };
         self.0.values().filter_map(finding).collect()
     }

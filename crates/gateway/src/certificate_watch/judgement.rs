@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use longhaul_http_types::Time;
+use longhaul_http_types::{Phrase, Time, phrase};
 use longhaul_node::findings::finding;
 use longhaul_proto::admin::v1::{Finding, Severity};
 
@@ -105,7 +105,7 @@ impl CertificateFile {
                 next,
                 Severity::Critical,
                 "certificate-expired",
-                format!("has expired at {expiry}"),
+                phrase!("has expired at {expiry}", expiry),
             )
         } else if let Some(reason) = &self.unfit {
             let own = self.certificates.first()?;
@@ -113,12 +113,12 @@ impl CertificateFile {
                 own,
                 Severity::Critical,
                 "certificate-unusable",
-                format!("is refused: {reason}"),
+                Phrase::from("is refused: ") + Phrase::quote(reason),
             )
         } else if let Some(early) = early {
-            let problem = format!(
-                "is not valid before {}, by the clock of this machine",
-                time(early.begins)
+            let problem = phrase!(
+                "is not valid before {begin}, by the clock of this machine",
+                begin = time(early.begins)
             );
             (early, Severity::Critical, "certificate-unusable", problem)
         } else if next.warning_from() <= now {
@@ -126,17 +126,23 @@ impl CertificateFile {
                 next,
                 Severity::Warning,
                 "certificate-expiring",
-                format!("expires at {expiry}"),
+                phrase!("expires at {expiry}", expiry),
             )
         } else {
             return None;
         };
         let (noun, subject, path) = (
             self.purpose.noun(),
-            &certificate.subject,
-            self.path.display(),
+            Phrase::name(&certificate.subject),
+            Phrase::name(self.path.display()),
         );
-        let what = format!("{noun} ({subject}, in {path}) {problem}");
+        let what = phrase!(
+            "{noun} ({subject}, in {path}) {problem}",
+            noun,
+            subject,
+            path,
+            problem
+        );
         Some(finding(
             severity,
             kind,
@@ -146,8 +152,8 @@ impl CertificateFile {
     }
 }
 
-fn time(seconds: i64) -> String {
-    Time::new(seconds, 0).to_string().replace(".000", "")
+fn time(seconds: i64) -> Phrase {
+    Phrase::value(Time::new(seconds, 0).to_string().replace(".000", ""))
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub(super) fn parse(word: &Word) -> Result<Parsed, BadFilter> {
         let reasons = Vec::from_iter(Reason::ALL.into_iter().filter(is_wanted));
         labels.push(match (&reasons[..], name) {
             ([], _) => return Err(bad(word, "there is no such reason", REASONS)),
-            ([one], Some(name)) => reason(*one).text(name),
+            ([one], Some(name)) => reason(*one).text(name).plain(),
             ([one], None) => format!("needs attention ({})", reason(*one).name()),
             (_, Some(name)) => format!("needs attention because of {name}"),
             (_, None) => "needs attention".to_owned(),

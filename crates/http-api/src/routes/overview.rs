@@ -8,7 +8,7 @@ use axum::extract::State;
 use futures::future::try_join_all;
 use longhaul_http_types::{
     FailingName, Finding, Health, HubSummary, NameSummary, OldestWork, Overview, OverviewPoint,
-    Series, Severity, StatusCounts, Time,
+    Phrase, Series, Severity, StatusCounts, Time,
 };
 use longhaul_partition::{DurationHistogram, LatencyHistogram};
 use longhaul_proto::admin::v1 as admin;
@@ -177,7 +177,9 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
             },
             kind: finding.kind,
             what: finding.what,
+            what_parts: phrase(&finding.what_parts),
             advice: finding.advice,
+            advice_parts: phrase(&finding.advice_parts),
             hub: Some(finding.hub).filter(|hub| !hub.is_empty()),
         })
         .collect();
@@ -189,6 +191,10 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
             .unwrap_or_default(),
         findings,
     }
+}
+
+fn phrase(parts: &[admin::PhrasePart]) -> Phrase {
+    Phrase::received(parts.iter().map(|it| (&*it.kind, &*it.text)))
 }
 
 /// Returns the newest figures of all task hubs.

@@ -2,25 +2,27 @@
 
 use std::time::Duration;
 
+use longhaul_http_types::{Phrase, phrase};
+
 /// Formats a duration, such as `12 s`, `3 min`, `2 h 5 min` or `4 days`.
-pub(super) fn duration(duration: Duration) -> String {
+pub(super) fn duration(duration: Duration) -> Phrase {
     let seconds = duration.as_secs();
     let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
     match seconds {
-        0 => "a moment".to_owned(),
-        1..120 => format!("{seconds} s"),
-        120..3_600 => format!("{minutes} min"),
-        3_600..86_400 if minutes % 60 == 0 => format!("{hours} h"),
-        3_600..86_400 => format!("{hours} h {} min", minutes % 60),
+        0 => "a moment".into(),
+        1..120 => phrase!("{seconds} s", seconds),
+        120..3_600 => phrase!("{minutes} min", minutes),
+        3_600..86_400 if minutes % 60 == 0 => phrase!("{hours} h", hours),
+        3_600..86_400 => phrase!("{hours} h {minutes} min", hours, minutes = minutes % 60),
         _ => count(days, "day", "days"),
     }
 }
 
 /// Formats a count with the matching noun, such as `1 worker` or `3 workers`.
-pub(super) fn count(count: u64, one: &str, many: &str) -> String {
+pub(super) fn count(count: u64, one: &'static str, many: &'static str) -> Phrase {
     match count {
-        1 => format!("1 {one}"),
-        _ => format!("{count} {many}"),
+        1 => phrase!("1 {one}", one),
+        _ => phrase!("{count} {many}", count, many),
     }
 }
 
@@ -40,7 +42,7 @@ mod tests {
             (86_400, "1 day"),
             (400_000, "4 days"),
         ] {
-            assert_eq!(duration(Duration::from_secs(seconds)), expected);
+            assert_eq!(duration(Duration::from_secs(seconds)).plain(), expected);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::join_all;
 use longhaul_engine::history::progress::Progress;
 use longhaul_engine::{InstanceKey, Status};
-use longhaul_http_types::{ChainLink, Concern, Reason, ReasonKind, Why, WorkKind};
+use longhaul_http_types::{ChainLink, Concern, Phrase, Reason, ReasonKind, Why, WorkKind, phrase};
 use longhaul_limiter::{Account, HubQueues};
 use longhaul_partition::{Awaited, Inspection, TenantFigures};
 use longhaul_proto::sidecar::HistoryEvent;
@@ -72,6 +72,7 @@ fn link(id: &InstanceId, why: &Why) -> ChainLink {
             false => WorkKind::Orchestration,
         },
         text: why.summary.clone(),
+        text_parts: why.summary_parts.clone(),
         work: why
             .reasons
             .first()
@@ -144,17 +145,19 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
 
 /// Creates the explanation for an instance whose partition leader cannot be reached.
 pub(crate) fn no_leader(dashboard: &Dashboard, why: &str) -> Why {
+    let text = phrase!(
+        "The leader of its partition cannot be reached: {why}.",
+        why = Phrase::quote(why)
+    );
+    let advice = "run `longhaul cluster health` to see which nodes are down";
     let reason = Reason {
         severity: Concern::Attention,
-        advice: Some("run `longhaul cluster health` to see which nodes are down".to_owned()),
-        ..reason(
-            ReasonKind::NoLeader,
-            format!("The leader of its partition cannot be reached: {why}."),
-        )
+        ..reason(ReasonKind::NoLeader, text).with_advice(advice)
     };
     Why {
         as_of: dashboard.now(),
         summary: reason.text.clone(),
+        summary_parts: reason.text_parts.clone(),
         waiting: true,
         severity: Concern::Attention,
         reasons: vec![reason],

@@ -1,7 +1,7 @@
 //! Explains the wait of a work item by a pause, or by a limit of its task queue.
 
-use longhaul_http_types::{Concern, Reason, ReasonKind, shell_word};
-use longhaul_limiter::{Hold, Limits, Need, Pause};
+use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
+use longhaul_limiter::{Hold, Limits, Need, Rate};
 use longhaul_partition::TenantFigures;
 
 use super::{Facts, format, reason};
@@ -9,116 +9,112 @@ use super::{Facts, format, reason};
 /// A limit that is reached.
 struct Reached {
     /// The limit as the end of a sentence, such as `20 at a time`.
-    allows: String,
+    allows: Phrase,
     /// The option that doubles it.
-    raised: String,
+    raised: Phrase,
 }
 
 impl Facts<'_> {
     /// Returns the pause that holds an item back. `waited` begins the sentence.
-    pub(super) fn paused(&self, waited: &str, hold: Option<&Hold>) -> Option<Reason> {
-        let (hub, queues) = (self.hub, self.queues.queues);
+    pub(super) fn paused(&self, waited: &Phrase, hold: Option<&Hold>) -> Option<Reason> {
+        let (hub, queues) = (Phrase::name(self.hub), self.queues.queues);
         let of_hub = queues.pause().map(|pause| {
             (
                 pause,
-                format!("task hub {hub}"),
-                format!("longhaul hub resume {hub}"),
+                phrase!("task hub {hub}", hub),
+                phrase!("`longhaul hub resume {hub}`", hub),
             )
         });
-        let (
-            Pause {
-                reason: because, ..
-            },
-            what,
-            command,
-        ) = of_hub.or_else(|| {
+        let (pause, what, command) = of_hub.or_else(|| {
             let queue = &hold?.account.queue;
-            Some((
-                queues.get(queue)?.definition.pause.as_ref()?,
-                format!("task queue {queue}"),
-                self.queue_command("resume", queue),
-            ))
+            let pause = queues.get(queue)?.definition.pause.as_ref()?;
+            let queue = Phrase::name(queue);
+            let command = phrase!("`longhaul queue resume {queue} --hub {hub}`", queue, hub);
+            Some((pause, phrase!("task queue {queue}", queue), command))
         })?;
-        let end = if because.is_empty() {
-            ".".to_owned()
-        } else {
-            format!(": {because}")
+        let end = match &*pause.reason {
+            "" => Phrase::from("."),
+            because => Phrase::from(": ") + Phrase::quote(because),
         };
+        let text = phrase!("{waited}, because {what} is paused{end}", waited, what, end);
         Some(Reason {
             severity: Concern::Attention,
-            advice: Some(format!("to continue: {command}")),
-            ..reason(
-                ReasonKind::Paused,
-                format!("{waited}, because {what} is paused{end}"),
-            )
+            ..reason(ReasonKind::Paused, text)
+                .with_advice(phrase!("to continue: {command}", command))
         })
     }
 
     /// Returns the limit that holds an item back, if it is not only the workers.
-    pub(super) fn limited(&self, waited: &str, Hold { account, need }: &Hold) -> Option<Reason> {
-        let (queue, tenant) = (&account.queue, &account.tenant);
-        let definition = &self.queues.queues.get(queue)?.definition;
+    pub(super) fn limited(&self, waited: &Phrase, Hold { account, need }: &Hold) -> Option<Reason> {
+        let definition = &self.queues.queues.get(&account.queue)?.definition;
+        let (hub, queue) = (Phrase::name(self.hub), Phrase::name(&account.queue));
         if self.queues.limiter().is_none() {
-            return Some(Reason {
-                advice: Some("if that lasts, `longhaul cluster health` says why".to_owned()),
-                ..reason(
-                    ReasonKind::Limited,
-                    format!("{waited} in task queue {queue}, whose limiter is not ready."),
-                )
-            });
+            let text = phrase!(
+                "{waited} in task queue {queue}, whose limiter is not ready.",
+                waited,
+                queue
+            );
+            let advice = "if that lasts, `longhaul cluster health` says why";
+            return Some(reason(ReasonKind::Limited, text).with_advice(advice));
         }
         let (figures, limit) = (
-            self.queues.figures(queue)?,
-            self.queues.limit_reached(queue, *need)?,
+            self.queues.figures(&account.queue)?,
+            self.queues.limit_reached(&account.queue, *need)?,
         );
         let waiting = format::count(figures.waiting, "item waits", "items wait");
         let own = self.tenants.get(account).copied().unwrap_or_default();
-        let (text, command) = match of_tenant(definition.limits_of(tenant), own, *need, limit) {
+        let limits = definition.limits_of(&account.tenant);
+        let (text, command) = match of_tenant(limits, own, *need, limit) {
             Some(Reached { allows, raised }) => {
-                let name = if tenant.is_empty() {
-                    "work without a tenant".to_owned()
-                } else {
-                    format!("tenant {tenant}")
+                let tenant = Phrase::name(&account.tenant);
+                let name = match account.tenant.is_empty() {
+                    true => "work without a tenant".into(),
+                    false => phrase!("tenant {tenant}", tenant),
                 };
-                let text = format!(
-                    "{waited} in task queue {queue}, which allows {name} {allows}. {waiting}."
+                let text = phrase!(
+                    "{waited} in task queue {queue}, which allows {name} {allows}. {waiting}.",
+                    waited,
+                    queue,
+                    name,
+                    allows,
+                    waiting
                 );
+                let arguments = phrase!("{queue} {tenant} {raised}", queue, tenant, raised);
                 (
                     text,
-                    self.queue_command(
-                        "tenant",
-                        &format!("{queue} {} {raised}", shell_word(tenant)),
+                    phrase!(
+                        "`longhaul queue tenant {arguments} --hub {hub}`",
+                        arguments,
+                        hub
                     ),
                 )
             }
             None => {
                 let Reached { allows, raised } = describe(definition.limits, limit)?;
-                let holders = match figures.holders.join(", ") {
-                    holders if limit == "instances" && !holders.is_empty() => {
-                        format!(" Among those that have begun: {holders}.")
-                    }
-                    _ => String::new(),
-                };
-                let text = format!(
-                    "{waited} in task queue {queue}, which allows {allows}. {waiting}.{holders}"
+                let names = Phrase::names(&figures.holders, ", ");
+                let holders = (limit == "instances" && !names.is_empty())
+                    .then(|| phrase!(" Among those that have begun: {names}.", names));
+                let text = phrase!(
+                    "{waited} in task queue {queue}, which allows {allows}. {waiting}.{holders}",
+                    waited,
+                    queue,
+                    allows,
+                    waiting,
+                    holders
                 );
+                let arguments = phrase!("{queue} {raised}", queue, raised);
                 (
                     text,
-                    self.queue_command("set", &format!("{queue} {raised}")),
+                    phrase!(
+                        "`longhaul queue set {arguments} --hub {hub}`",
+                        arguments,
+                        hub
+                    ),
                 )
             }
         };
-        Some(Reason {
-            advice: Some(format!("to raise the limit: {command}")),
-            ..reason(ReasonKind::Limited, text)
-        })
-    }
-
-    fn queue_command(&self, command: &str, arguments: &str) -> String {
-        match self.hub {
-            "default" => format!("longhaul queue {command} {arguments}"),
-            hub => format!("longhaul queue {command} {arguments} --hub {hub}"),
-        }
+        let advice = phrase!("to raise the limit: {command}", command);
+        Some(reason(ReasonKind::Limited, text).with_advice(advice))
     }
 }
 
@@ -137,32 +133,32 @@ fn of_tenant(limits: Limits, figures: TenantFigures, need: Need, reached: &str) 
 }
 
 fn describe(limits: Limits, limit: &str) -> Option<Reached> {
-    let (allows, doubled) = match limit {
-        "concurrency" => limits
-            .concurrency
-            .map(|it| (format!("{it} at a time"), it.saturating_mul(2).to_string()))?,
+    let (allows, raised) = match limit {
+        "concurrency" => {
+            let count = limits.concurrency?;
+            let doubled = count.saturating_mul(2);
+            (
+                phrase!("{count} at a time", count),
+                phrase!("--concurrency {doubled}", doubled),
+            )
+        }
         "instances" => {
-            let allows = |it: u32| {
-                format!(
-                    "{} at a time",
-                    format::count(it.into(), "instance", "instances")
-                )
-            };
-            limits
-                .instances
-                .map(|it| (allows(it), it.saturating_mul(2).to_string()))?
+            let count = format::count(limits.instances?.into(), "instance", "instances");
+            let doubled = limits.instances?.saturating_mul(2);
+            (
+                phrase!("{count} at a time", count),
+                phrase!("--instances {doubled}", doubled),
+            )
         }
         "rate" => {
             let (count, seconds) = limits.rate?.parts();
+            let doubled = Phrase::value(Rate::new(count.saturating_mul(2), seconds)?);
             (
-                limits.rate?.to_string(),
-                longhaul_limiter::Rate::new(count.saturating_mul(2), seconds)?.to_string(),
+                Phrase::value(limits.rate?),
+                phrase!("--rate {doubled}", doubled),
             )
         }
         _ => return None,
     };
-    Some(Reached {
-        allows,
-        raised: format!("--{limit} {doubled}"),
-    })
+    Some(Reached { allows, raised })
 }

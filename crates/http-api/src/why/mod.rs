@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use longhaul_engine::Status;
 use longhaul_engine::attention::Flag;
 use longhaul_engine::history::progress::Progress;
-use longhaul_http_types::{Concern, Reason, ReasonKind, Time, Why, WorkKind};
+use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, Time, Why, WorkKind, phrase};
 use longhaul_limiter::Account;
 use longhaul_partition::{Awaited, Inspection, TenantFigures};
 use longhaul_proto::admin::v1::WorkerStream;
@@ -90,8 +90,7 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
         let advice = "it goes on at the new site, or here after `longhaul cluster unseal`";
         let sealed = Reason {
             severity: Concern::Attention,
-            advice: Some(advice.to_owned()),
-            ..reason(ReasonKind::Sealed, text.to_owned())
+            ..reason(ReasonKind::Sealed, text).with_advice(advice)
         };
         reasons.insert(0, sealed);
     }
@@ -99,6 +98,7 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
     reasons.sort_by_key(|reason| std::cmp::Reverse(reason.severity));
     let more = reasons.len().saturating_sub(REASONS_MAX) as u64 + facts.inspection.more;
     reasons.truncate(REASONS_MAX);
+    debug_assert!(reasons.iter().all(agrees_with_its_parts), "{reasons:?}");
     let first = reasons.first();
     // A retry is explained by two reasons, and the second one says where its attempt is.
     let state = reasons
@@ -108,9 +108,11 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
         state.or(first).map(|reason| reason.kind),
         None | Some(ReasonKind::Ended | ReasonKind::AtWorker | ReasonKind::NothingPending)
     );
+    let summary = summary(&reasons);
     Why {
         as_of: facts.now(),
-        summary: summary(&reasons),
+        summary: summary.plain(),
+        summary_parts: summary,
         waiting: !rests,
         severity: first.map_or(Concern::Ok, |reason| reason.severity),
         reasons,
@@ -119,17 +121,22 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
     }
 }
 
+fn agrees_with_its_parts(reason: &Reason) -> bool {
+    let advice = reason.advice.as_deref().unwrap_or_default();
+    reason.text == reason.text_parts.plain() && advice == reason.advice_parts.plain()
+}
+
 /// Returns the most important reason as text.
-fn summary(reasons: &[Reason]) -> String {
+fn summary(reasons: &[Reason]) -> Phrase {
     match reasons {
         // A timer and an external event that form one wait with a timeout.
         [timer, event, ..]
             if (timer.kind, event.kind) == (ReasonKind::Timer, ReasonKind::ExternalEvent) =>
         {
-            format!("{} {}", timer.text, event.text)
+            Phrase::join([&timer.text_parts, &event.text_parts], " ")
         }
-        [first, ..] => first.text.clone(),
-        [] => String::new(),
+        [first, ..] => first.text_parts.clone(),
+        [] => Phrase::default(),
     }
 }
 
@@ -144,8 +151,8 @@ impl Facts<'_> {
             return vec![self.failed()];
         }
         if status.is_terminal() {
-            let name = render::status(status).name().to_lowercase();
-            let text = format!("It has ended: {name}.");
+            let name = Phrase::value(render::status(status).name().to_lowercase());
+            let text = phrase!("It has ended: {name}.", name);
             return vec![reason(ReasonKind::Ended, text)];
         }
         let mut reasons = Vec::new();
@@ -161,7 +168,7 @@ impl Facts<'_> {
                 until: Some(render::time(start)),
                 ..reason(
                     ReasonKind::ScheduledStart,
-                    format!("It is scheduled to start {}.", self.when(start)),
+                    phrase!("It is scheduled to start {when}.", when = self.when(start)),
                 )
             });
             return reasons;
@@ -185,7 +192,7 @@ impl Facts<'_> {
             reasons.insert(0, ignored);
         } else if status == Status::Running && all_timers && !reasons.is_empty() {
             let text = "If its code also waits for an external event, it continues when that event arrives.";
-            reasons.insert(1, reason(ReasonKind::ExternalEvent, text.to_owned()));
+            reasons.insert(1, reason(ReasonKind::ExternalEvent, text));
         }
         if reasons.is_empty() {
             reasons.push(match status {
@@ -193,15 +200,15 @@ impl Facts<'_> {
                     since: Some(render::time(record.changed_at)),
                     ..reason(
                         ReasonKind::ExternalEvent,
-                        format!(
-                            "It has waited {} for an external event: nothing else is pending.",
-                            self.ago(record.changed_at)
+                        phrase!(
+                            "It has waited {ago} for an external event: nothing else is pending.",
+                            ago = self.ago(record.changed_at)
                         ),
                     )
                 },
                 _ => reason(
                     ReasonKind::NothingPending,
-                    "Its first turn is being prepared.".to_owned(),
+                    "Its first turn is being prepared.",
                 ),
             });
         }
@@ -211,15 +218,14 @@ impl Facts<'_> {
 
     fn suspended(&self) -> Reason {
         let because = self.suspended_because.as_deref();
-        let because = because.filter(|reason| !reason.is_empty());
+        let because = because.filter(|it| !it.is_empty()).map(Phrase::quote);
         let text = match because {
-            Some(because) => format!("It is suspended: {because}"),
-            None => "It is suspended.".to_owned(),
+            Some(because) => phrase!("It is suspended: {because}", because),
+            None => "It is suspended.".into(),
         };
         Reason {
             severity: Concern::Attention,
-            advice: Some("resume it to continue".to_owned()),
-            ..reason(ReasonKind::Suspended, text)
+            ..reason(ReasonKind::Suspended, text).with_advice("resume it to continue")
         }
     }
 
@@ -232,14 +238,20 @@ impl Facts<'_> {
                 until: Some(render::time(*fire_at)),
                 ..reason(
                     ReasonKind::Timer,
-                    format!("It waits for a timer that is due {}.", self.when(*fire_at)),
+                    phrase!(
+                        "It waits for a timer that is due {when}.",
+                        when = self.when(*fire_at)
+                    ),
                 )
             }],
             Awaited::Child { instance, .. } => vec![Reason {
                 instance_id: Some(instance.as_str().to_owned()),
                 ..reason(
                     ReasonKind::Child,
-                    format!("It waits for the sub-orchestration {instance}."),
+                    phrase!(
+                        "It waits for the sub-orchestration {id}.",
+                        id = Phrase::name(instance)
+                    ),
                 )
             }],
             Awaited::Locks { entities } => self.locks(entities),
@@ -261,11 +273,16 @@ impl Facts<'_> {
 
     fn locked(&self, entity: &InstanceId) -> Reason {
         let holder = self.holders.get(entity);
-        let text = match holder {
+        let name = Phrase::name(entity);
+        let text = match holder.map(Phrase::name) {
             Some(holder) => {
-                format!("It waits for the lock of {entity}, held by {holder}.")
+                phrase!(
+                    "It waits for the lock of {name}, held by {holder}.",
+                    name,
+                    holder
+                )
             }
-            None => format!("It waits for the lock of {entity}."),
+            None => phrase!("It waits for the lock of {name}.", name),
         };
         Reason {
             instance_id: Some(holder.unwrap_or(entity).as_str().to_owned()),
@@ -275,17 +292,19 @@ impl Facts<'_> {
 
     fn called(&self, call: &Call) -> Reason {
         let waits = call.since.map_or_else(
-            || "waits".to_owned(),
-            |since| format!("has waited {}", self.ago(since)),
+            || "waits".into(),
+            |since| phrase!("has waited {ago}", ago = self.ago(since)),
         );
         Reason {
             instance_id: Some(call.entity.clone()),
             since: call.since.map(render::time),
             ..reason(
                 ReasonKind::EntityCall,
-                format!(
-                    "It {waits} for {} to return from `{}`.",
-                    call.entity, call.operation
+                phrase!(
+                    "It {waits} for {entity} to return from {operation}.",
+                    waits,
+                    entity = Phrase::name(&call.entity),
+                    operation = Phrase::name(&call.operation)
                 ),
             )
         }
@@ -301,8 +320,8 @@ impl Facts<'_> {
         );
         let pending = match (record.pending, record.lock_requests) {
             (_, 0) => operations,
-            (0, _) => format!("{locks} for the lock"),
-            _ => format!("{operations} and {locks} for the lock"),
+            (0, _) => phrase!("{locks} for the lock", locks),
+            _ => phrase!("{operations} and {locks} for the lock", operations, locks),
         };
         if let Some(item_status) = &self.inspection.work {
             let crew = WorkerPool::of(self);
@@ -313,15 +332,19 @@ impl Facts<'_> {
             .as_ref()
             .filter(|_| record.pending + record.lock_requests > 0)
         {
+            let name = Phrase::name(owner);
+            let text = phrase!(
+                "{pending}, because {name} holds the lock of the entity.",
+                pending,
+                name
+            );
+            let advice = phrase!(
+                "find out why {name} does not continue; it releases the lock when its critical section ends",
+                name
+            );
             return vec![Reason {
                 instance_id: Some(owner.as_str().to_owned()),
-                advice: Some(format!(
-                    "find out why {owner} does not continue; it releases the lock when its critical section ends"
-                )),
-                ..reason(
-                    ReasonKind::LockHeld,
-                    format!("{pending}, because {owner} holds the lock of the entity."),
-                )
+                ..reason(ReasonKind::LockHeld, text).with_advice(advice)
             }];
         }
         if let Some(due) = record.scheduled_start {
@@ -329,38 +352,44 @@ impl Facts<'_> {
                 until: Some(render::time(due)),
                 ..reason(
                     ReasonKind::Timer,
-                    format!("Its next operation is due {}.", self.when(due)),
+                    phrase!("Its next operation is due {when}.", when = self.when(due)),
                 )
             }];
         }
-        let text = match &record.locked_by {
+        let text = match record.locked_by.as_ref().map(Phrase::name) {
             Some(owner) => {
-                format!("No operation is pending. {owner} holds the lock of the entity.")
+                phrase!(
+                    "No operation is pending. {owner} holds the lock of the entity.",
+                    owner
+                )
             }
-            None => "No operation is pending.".to_owned(),
+            None => "No operation is pending.".into(),
         };
         vec![reason(ReasonKind::NothingPending, text)]
     }
 
-    fn ago(&self, then: Timestamp) -> String {
+    fn ago(&self, then: Timestamp) -> Phrase {
         format::duration(self.inspection.at.since(then))
     }
 
-    fn when(&self, then: Timestamp) -> String {
+    fn when(&self, then: Timestamp) -> Phrase {
         match then > self.inspection.at {
-            true => format!("in {}", format::duration(then.since(self.inspection.at))),
-            false => "now".to_owned(),
+            true => Phrase::from("in ") + format::duration(then.since(self.inspection.at)),
+            false => "now".into(),
         }
     }
 }
 
 /// Creates a reason that needs no attention.
-fn reason(kind: ReasonKind, text: String) -> Reason {
+fn reason(kind: ReasonKind, text: impl Into<Phrase>) -> Reason {
+    let text_parts = text.into();
     Reason {
         kind,
         severity: Concern::Ok,
-        text,
+        text: text_parts.plain(),
+        text_parts,
         advice: None,
+        advice_parts: Phrase::default(),
         work: None,
         name: None,
         version: None,

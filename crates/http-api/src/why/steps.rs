@@ -3,7 +3,7 @@
 use longhaul_engine::attention::Reason as Flagged;
 use longhaul_engine::cause::Cause;
 use longhaul_engine::history::progress::{NextAttempt, Step};
-use longhaul_http_types::{Concern, Reason, ReasonKind, WorkKind, command_for};
+use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, WorkKind, phrase};
 use longhaul_partition::Awaited;
 use longhaul_work_reports::attention;
 
@@ -16,27 +16,30 @@ impl Facts<'_> {
     pub(super) fn failed(&self) -> Reason {
         let error = self.failure.as_deref().and_then(error_text);
         let mut text = match &error {
-            Some(error) => format!("It has failed: {}", sentence(error)),
-            None => "It has ended: failed.".to_owned(),
+            Some(error) => Phrase::from("It has failed: ") + sentence(error),
+            None => "It has ended: failed.".into(),
         };
         let step = self.progress.given_up.as_ref();
         if let Some(step) = step {
             let attempts = format::count(step.failures.len() as u64, "attempt", "attempts");
-            text += &format!(
-                " The last step that failed is {} {}, after {attempts}.",
-                kind_of(step).to_lowercase(),
-                step.call.name
+            text += phrase!(
+                " The last step that failed is {kind} {name}, after {attempts}.",
+                kind = Phrase::value(kind_of(step).to_lowercase()),
+                name = Phrase::name(&step.call.name),
+                attempts
             );
         }
-        let rewind = command_for("instance rewind", self.id.as_str(), self.hub);
+        let advice = phrase!(
+            "remove the cause, then `longhaul instance rewind {id} --hub {hub}` runs the failed steps again",
+            id = Phrase::name(self.id),
+            hub = Phrase::name(self.hub),
+        );
         Reason {
             severity: Concern::Attention,
-            advice: Some(format!(
-                "remove the cause, then `{rewind}` runs the failed steps again"
-            )),
+
             name: step.map(|it| it.call.name.to_string()),
             error,
-            ..reason(ReasonKind::Ended, text)
+            ..reason(ReasonKind::Ended, text).with_advice(advice)
         }
     }
 
@@ -58,13 +61,14 @@ impl Facts<'_> {
     fn retry(&self, step: &Step, next: NextAttempt) -> Reason {
         let failures = u32::try_from(step.failures.len()).unwrap_or(u32::MAX);
         let error = step.error.as_deref().and_then(error_text);
-        let mut text = format!("{} {} has failed", kind_of(step), step.call.name);
+        let (kind, name) = (kind_of(step), Phrase::name(&step.call.name));
+        let mut text = phrase!("{kind} {name} has failed", kind, name);
         // Calls with other inputs may have failed, too, so this is not called the only failure.
-        text += &match (failures, &error) {
-            (1, Some(error)) => format!(" with {}", sentence(error)),
-            (1, None) => ".".to_owned(),
-            (_, Some(error)) => format!(" {failures} times, last with {}", sentence(error)),
-            (_, None) => format!(" {failures} times."),
+        text += match (failures, error.as_deref().map(sentence)) {
+            (1, Some(error)) => phrase!(" with {error}", error),
+            (1, None) => ".".into(),
+            (_, Some(error)) => phrase!(" {failures} times, last with {error}", failures, error),
+            (_, None) => phrase!(" {failures} times.", failures),
         };
         let until = self
             .inspection
@@ -78,17 +82,17 @@ impl Facts<'_> {
                 }
                 _ => None,
             });
-        text += &match (next, until) {
+        text += match (next, until.map(|due| self.when(due))) {
             (NextAttempt::Scheduled(_), _) => {
-                format!(" Attempt {} is scheduled.", failures.saturating_add(1))
+                let attempt = failures.saturating_add(1);
+                phrase!(" Attempt {attempt} is scheduled.", attempt)
             }
             // After one failure, the code may as well have handled it, and wait for something else.
-            (_, Some(due)) if failures == 1 => format!(
-                " A timer is due {}, probably for the next attempt.",
-                self.when(due)
-            ),
-            (_, Some(due)) => format!(" The next attempt is {}.", self.when(due)),
-            (_, None) => String::new(),
+            (_, Some(due)) if failures == 1 => {
+                phrase!(" A timer is due {due}, probably for the next attempt.", due)
+            }
+            (_, Some(due)) => phrase!(" The next attempt is {due}.", due),
+            (_, None) => Phrase::default(),
         };
         Reason {
             work: Some(if step.call.is_child {
@@ -116,15 +120,16 @@ impl Facts<'_> {
     /// Explains the wait of an instance whose last external event led to no step.
     pub(super) fn ignored_event(&self) -> Option<Reason> {
         let (name, at) = self.progress.ignored_event.as_ref()?;
-        let text = format!(
-            "The last external event, `{name}`, arrived {} ago and led to no step.",
-            self.ago(*at)
+        let text = phrase!(
+            "The last external event, {name}, arrived {ago} ago and led to no step.",
+            name = Phrase::name(name),
+            ago = self.ago(*at)
         );
+        let advice = attention::reason(Flagged::IgnoredEvent).remedy(name);
         Some(Reason {
-            advice: Some(attention::reason(Flagged::IgnoredEvent).remedy(name)),
             name: Some(name.to_string()),
             since: Some(render::time(*at)),
-            ..reason(ReasonKind::ExternalEvent, text)
+            ..reason(ReasonKind::ExternalEvent, text).with_advice(advice)
         })
     }
 
@@ -166,10 +171,8 @@ impl Facts<'_> {
             .map(|(place, _)| place);
         // The history was too long to be read, or the step is not among those that are listed.
         let place = place.unwrap_or_else(|| {
-            let text = format!(
-                "It needs attention: {}.",
-                attention::reason(flag.reason).text(&flag.name)
-            );
+            let problem = attention::reason(flag.reason).text(&flag.name);
+            let text = phrase!("It needs attention: {problem}.", problem);
             reasons.push(Reason {
                 name: Some(flag.name.to_string()),
                 since: Some(render::time(flag.since)),
@@ -178,8 +181,10 @@ impl Facts<'_> {
             reasons.len() - 1
         });
         if reasons[place].severity == Concern::Ok {
-            reasons[place].severity = Concern::Attention;
-            reasons[place].advice = Some(advice.to_owned());
+            reasons[place] = Reason {
+                severity: Concern::Attention,
+                ..reasons[place].clone().with_advice(advice)
+            };
         }
     }
 }
@@ -195,10 +200,8 @@ fn error_text(failure: &[u8]) -> Option<String> {
     Some(Cause::of(failure)?.in_short()).filter(|text| !text.is_empty())
 }
 
-/// Ends a text with a full stop, unless it has an end.
-fn sentence(text: &str) -> String {
-    match text.ends_with(['.', '!', '?', '…']) {
-        true => text.to_owned(),
-        false => format!("{text}."),
-    }
+/// Quotes an error at the end of a sentence, with a full stop unless it has an end.
+fn sentence(error: &str) -> Phrase {
+    let has_end = error.ends_with(['.', '!', '?', '…']);
+    Phrase::quote(error) + (!has_end).then_some(".")
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_http_types::{Concern, Reason, ReasonKind, WorkKind, WorkerRef};
+use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, WorkKind, WorkerRef, phrase};
 use longhaul_limiter::{Hold, PRIORITY_TAG};
 use longhaul_partition::{Awaited, Filters, ItemLocation, ItemStatus, StreamAddress};
 use longhaul_proto::admin::v1::WorkerStream;
@@ -107,70 +107,73 @@ impl<'a> WorkerPool<'a> {
             ItemLocation::Delayed(until) => self.came_back(group, *until),
             ItemLocation::Leased(holder) => self.at_worker(group, holder.as_ref()),
         };
-        let reason = match &group.abandon_reason {
-            Some(explanation) => Reason {
-                severity: Concern::Attention,
-                text: format!("{} A worker gave it back: {explanation}", reason.text),
-                advice: Some("deploy corrected code or the previous version, and the instance continues; or terminate it".to_owned()),
-                ..reason
-            },
+        let mut text = reason.text_parts.clone();
+        let reason = match group.abandon_reason.as_ref().map(Phrase::quote) {
+            Some(explanation) => {
+                text += phrase!(" A worker gave it back: {explanation}", explanation);
+                let advice = "deploy corrected code or the previous version, and the instance continues; or terminate it";
+                Reason {
+                    severity: Concern::Attention,
+                    ..reason.with_advice(advice)
+                }
+            }
             None => reason,
         };
-        let ignored = group.ignored_priority.as_ref().map(|it| {
-            format!(" Its tag {PRIORITY_TAG}={it:?} is ignored, because it is not 1 to 5.")
-        });
+        if let Some(value) = group.ignored_priority.as_ref().map(Phrase::name) {
+            text += phrase!(
+                " Its tag {tag}={value} is ignored, because it is not 1 to 5.",
+                tag = PRIORITY_TAG,
+                value
+            );
+        }
         Reason {
-            text: reason.text + &ignored.unwrap_or_default(),
             queue: group.hold.as_ref().map(|it| it.account.queue.to_string()),
             work: Some(group.kind),
             name: Some(group.class.0.to_owned()),
             version: group.class.1.map(str::to_owned),
             since: Some(render::time(group.since)),
             attempt: (group.setbacks > 0).then_some(group.setbacks + 1),
-            ..reason
+            ..reason.with_text(text)
         }
     }
 
     fn queued(&self, group: &Group<'_>) -> Reason {
         let subject = group.subject();
         let since = self.facts.ago(group.since);
-        let hub = self.facts.hub;
-        let waited = format!("{subject} {since}");
+        let (hub, unheard) = (Phrase::name(self.facts.hub), self.unheard());
+        let waited = phrase!("{subject} {since}", subject, since);
         if let Some(paused) = self.facts.paused(&waited, group.hold.as_ref()) {
             return paused;
         }
         let connected = self.members.len() as u64;
         let workers = format::count(connected, "worker is connected", "workers are connected");
         if connected == 0 {
+            let text = phrase!(
+                "{waited} for a worker: none is connected to task hub {hub}.{unheard}",
+                waited,
+                hub,
+                unheard
+            );
+            let advice = phrase!("start a worker for task hub {hub}", hub);
             return Reason {
                 severity: Concern::Attention,
-                advice: Some(format!("start a worker for task hub {hub}")),
                 workers: Some(0),
-                ..reason(
-                    ReasonKind::NoWorker,
-                    format!(
-                        "{subject} {since} for a worker: none is connected to task hub {hub}.{}",
-                        self.unheard()
-                    ),
-                )
+                ..reason(ReasonKind::NoWorker, text).with_advice(advice)
             };
         }
         let takers: Vec<&Member<'_>> = self.members.iter().filter(|it| it.takes(group)).collect();
         if takers.is_empty() {
+            let text = phrase!(
+                "{waited} for a worker: {workers}, but none accepts it.{unheard}",
+                waited,
+                workers,
+                unheard
+            );
+            let advice = "start a worker that has registered it, or add it to the work item filters of a connected worker";
             return Reason {
                 severity: Concern::Attention,
-                advice: Some(
-                    "start a worker that has registered it, or add it to the work item filters of a connected worker"
-                        .to_owned(),
-                ),
                 workers: Some(connected),
-                ..reason(
-                    ReasonKind::NotTaken,
-                    format!(
-                        "{subject} {since} for a worker: {workers}, but none accepts it.{}",
-                        self.unheard()
-                    ),
-                )
+                ..reason(ReasonKind::NotTaken, text).with_advice(advice)
             };
         }
         if let Some(limited) = group
@@ -185,32 +188,34 @@ impl<'a> WorkerPool<'a> {
             (used + u64::from(slots.0), total + u64::from(slots.1))
         });
         if used >= total {
+            let text = phrase!(
+                "{waited} for a worker: all {total} slots of the workers that accept it are in use.",
+                waited,
+                total
+            );
+            let advice = "add workers, or raise their number of concurrent work items";
             return Reason {
-                advice: Some(
-                    "add workers, or raise their number of concurrent work items".to_owned(),
-                ),
                 workers: Some(takers.len() as u64),
-                ..reason(
-                    ReasonKind::WorkersBusy,
-                    format!(
-                        "{subject} {since} for a worker: all {total} slots of the workers that accept it are in use."
-                    ),
-                )
+                ..reason(ReasonKind::WorkersBusy, text).with_advice(advice)
             };
         }
         // The numbers of the limiter may be older than the item.
         let (kind, place) = match &group.hold {
             Some(hold) => (
                 ReasonKind::Limited,
-                format!("for a permit of task queue {}", hold.account.queue),
+                Phrase::from("for a permit of task queue ") + Phrase::name(&hold.account.queue),
             ),
-            None => (ReasonKind::Queued, "in the queue".to_owned()),
+            None => (ReasonKind::Queued, "in the queue".into()),
         };
         Reason {
             workers: Some(takers.len() as u64),
             ..reason(
                 kind,
-                format!("{waited} {place}; a worker has a free slot for it."),
+                phrase!(
+                    "{waited} {place}; a worker has a free slot for it.",
+                    waited,
+                    place
+                ),
             )
         }
     }
@@ -226,21 +231,18 @@ impl<'a> WorkerPool<'a> {
     fn came_back(&self, group: &Group<'_>, until: Timestamp) -> Reason {
         let called = group.called();
         if let Some(bytes) = group.overlong_bytes {
+            let size = bytes.div_ceil(1 << 20);
+            let text = phrase!(
+                "{called} waits for a worker that can receive {size} MiB, its size with the history.",
+                called,
+                size
+            );
+            let advice = "start a worker that streams histories, such as one in .NET; or raise the message limit of the \
+                          workers and work_items.message_max; or terminate the instance, and use continue-as-new earlier \
+                          in its code";
             return Reason {
                 severity: Concern::Attention,
-                advice: Some(
-                    "start a worker that streams histories, such as one in .NET; or raise the message limit of the \
-                     workers and work_items.message_max; or terminate the instance, and use continue-as-new earlier \
-                     in its code"
-                        .to_owned(),
-                ),
-                ..reason(
-                    ReasonKind::Parked,
-                    format!(
-                        "{called} waits for a worker that can receive {} MiB, its size with the history.",
-                        bytes.div_ceil(1 << 20)
-                    ),
-                )
+                ..reason(ReasonKind::Parked, text).with_advice(advice)
             };
         }
         let times = format::count(group.setbacks.into(), "time", "times");
@@ -253,32 +255,43 @@ impl<'a> WorkerPool<'a> {
                 "if this repeats, check the logs of the workers",
             ),
         };
+        let text = phrase!(
+            "{called} was given to workers {times} without a result; the next attempt is {next}.",
+            called,
+            times,
+            next
+        );
         Reason {
             severity,
-            advice: Some(advice.to_owned()),
             until: Some(render::time(until)),
-            ..reason(
-                kind,
-                format!(
-                    "{called} was given to workers {times} without a result; the next attempt is {next}."
-                ),
-            )
+            ..reason(kind, text).with_advice(advice)
         }
     }
 
     fn at_worker(&self, group: &Group<'_>, holder: Option<&StreamAddress>) -> Reason {
         let since = match group.is_taken_over {
-            true => format!("at least {}", self.facts.ago(group.since)),
+            true => Phrase::from("at least ") + self.facts.ago(group.since),
             false => self.facts.ago(group.since),
         };
         let called = group.called();
         let worker = holder.map(|holder| worker_ref(self.facts.streams, holder));
-        let who = worker.as_ref().map_or("a worker", |worker| &worker.id);
+        let who = match &worker {
+            Some(worker) => Phrase::name(&worker.id),
+            None => "a worker".into(),
+        };
         let text = match group.setbacks {
-            0 => format!("{called} has been running on {who} for {since}."),
-            setbacks => format!(
-                "{called} has been running on {who} for {since}, attempt {}.",
-                setbacks + 1
+            0 => phrase!(
+                "{called} has been running on {who} for {since}.",
+                called,
+                who,
+                since
+            ),
+            setbacks => phrase!(
+                "{called} has been running on {who} for {since}, attempt {attempt}.",
+                called,
+                who,
+                since,
+                attempt = setbacks + 1
             ),
         };
         Reason {
@@ -343,22 +356,23 @@ impl<'a> Group<'a> {
     }
 
     /// Returns kind, name and version, such as `Activity Charge 2.0`.
-    fn called(&self) -> String {
+    fn called(&self) -> Phrase {
         let (name, version) = self.class;
-        let version = version.map_or_else(String::new, |version| format!(" {version}"));
+        let name = Phrase::names([name].into_iter().chain(version), " ");
         let kind = match self.kind {
             WorkKind::Orchestration => "The next turn of orchestration",
             WorkKind::Activity => "Activity",
             WorkKind::Entity => "The next batch of entity",
         };
-        format!("{kind} {name}{version}")
+        phrase!("{kind} {name}", kind, name)
     }
 
     /// Returns the beginning of a sentence about the wait, such as `Activity Charge 2.0 has waited`.
-    fn subject(&self) -> String {
+    fn subject(&self) -> Phrase {
+        let called = self.called();
         match self.count {
-            1 => format!("{} has waited", self.called()),
-            count => format!("{count} × {} have waited", self.called()),
+            1 => phrase!("{called} has waited", called),
+            count => phrase!("{count} × {called} have waited", count, called),
         }
     }
 }

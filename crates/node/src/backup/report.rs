@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use longhaul_backup::in_bucket::Millis;
 use longhaul_config::ByteCount;
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_proto::admin::v1::backup_report::Uploaded;
 use longhaul_proto::admin::v1::{BackupReport, BackupStatus, Finding, Severity};
 use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
@@ -87,7 +88,7 @@ impl ContinuousBackup {
     pub fn findings(&self) -> Vec<Finding> {
         let shared = &*self.0;
         let Some(began) = *shared.began.lock() else {
-            let what = NeedsUpgrade(Feature::ContinuousBackup).to_string();
+            let what = Phrase::value(NeedsUpgrade(Feature::ContinuousBackup));
             let advice = "keep taking single backups until then";
             return vec![finding(
                 Severity::Note,
@@ -96,21 +97,22 @@ impl ContinuousBackup {
                 advice,
             )];
         };
-        let (url, mut found) = (&shared.url, Vec::new());
+        let (url, mut found) = (Phrase::name(&shared.url), Vec::new());
         let mut warn =
             |kind, what, advice| found.push(finding(Severity::Warning, kind, what, advice));
-        if let Some(error) = shared.metered.error() {
+        if let Some(error) = shared.metered.error().map(Phrase::quote) {
             warn(
                 "backup-failing",
-                format!("requests to {url} fail: {error}"),
+                phrase!("requests to {url} fail: {error}", url, error),
                 "check the store, backup.credentials and backup.options; the cluster goes on, and uploads later",
             );
         }
         if shared.owes_promotion.load(Ordering::Relaxed) {
             warn(
                 "promotion-unrecorded",
-                format!(
-                    "promoted.json is not in {url} yet, so the old cluster would accept changes if it came back"
+                phrase!(
+                    "promoted.json is not in {url} yet, so the old cluster would accept changes if it came back",
+                    url
                 ),
                 "keep the old cluster stopped, and repair the bucket; this node then writes the file",
             );
@@ -120,9 +122,9 @@ impl ContinuousBackup {
             shared.settings.interval * BEHIND_INTERVALS,
         );
         if began.elapsed() > late && shared.now().since(safe) > late {
-            let what = match Millis::unless_zero(safe.0) {
-                Some(safe) => format!("changes since {safe} are not in {url}"),
-                None => format!("{url} has no restorable time yet"),
+            let what = match Millis::unless_zero(safe.0).map(Phrase::value) {
+                Some(safe) => phrase!("changes since {safe} are not in {url}", safe, url),
+                None => phrase!("{url} has no restorable time yet", url),
             };
             let advice = "wait until the bases are uploaded; if requests fail or are slow, check the store and the network";
             warn("backup-behind", what, advice);
@@ -130,19 +132,26 @@ impl ContinuousBackup {
         let gaps = shared.progress.lock();
         let gaps = gaps.values().filter(|it| it.is_in_gap());
         if let Some(from) = gaps.map(|it| Millis(it.mark.gap_from_ms)).min() {
+            let from = Phrase::value(from);
             warn(
                 "backup-gap",
-                format!("the backup has a gap: times after {from} cannot be restored"),
+                phrase!(
+                    "the backup has a gap: times after {from} cannot be restored",
+                    from
+                ),
                 "a new base ends it when the bucket works; raise backup.log_max to outlast longer failures",
             );
         }
         let [held, max] =
             [&shared.held_bytes, &shared.held_bytes_max].map(|it| it.load(Ordering::Relaxed));
         if held > max / 2 {
-            let max = ByteCount::mib(max >> 20);
+            let max = Phrase::value(ByteCount::mib(max >> 20));
             warn(
                 "backup-log-held",
-                format!("the log that waits for the bucket takes more than half of its {max}"),
+                phrase!(
+                    "the log that waits for the bucket takes more than half of its {max}",
+                    max
+                ),
                 "repair the bucket, or raise backup.log_max and the free disk space; otherwise the backup gets a gap",
             );
         }

@@ -110,7 +110,7 @@ fn an_ignored_event_is_named_and_needs_attention_once_it_is_flagged() {
         });
         assert_eq!(
             why.summary,
-            "The last external event, `Aproval`, arrived 60 s ago and led to no step."
+            "The last external event, Aproval, arrived 60 s ago and led to no step."
         );
         assert_eq!((why.severity, why.reasons.len()), (severity, 1));
     }
