@@ -121,6 +121,8 @@ features! {
         "Data directories and backups stay readable for 0.3.0.";
     RewindKeepsCompletedChildren: 7, Catalog, "keep completed sub-orchestrations in a rewind",
         "The rewind of a parent starts a sub-orchestration again that has completed after its own rewind.";
+    MaintainerKeys: 7, Catalog, "store keys with the role maintainer",
+        "Keys with the [role](../reference/rights.md) `maintainer` cannot be created in the cluster.";
     EntityFailures: 7, Catalog, "keep the failures of entities",
         "An entity does not keep its last failure.";
     TaskAliases: 7, Catalog, "recognise the results of activities from workers without tokens",
