@@ -5,7 +5,8 @@
 //! PENDING       ExecutionStarted empty     none           first committed turn, or terminate
 //! RUNNING       any              grows     none           committed turns
 //! SUSPENDED     any              grows     none           resume or terminate (other messages wait)
-//! terminal      empty            sealed    set            start again, rewind, purge
+//! FAILED        late results     sealed    set            start again, rewind, purge
+//! other ends    empty            sealed    set            start again, purge
 //! ```
 
 use std::collections::BTreeMap;

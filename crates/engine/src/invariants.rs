@@ -1,7 +1,8 @@
 //! Invariants of every instance and entity after every command. Each has an id and a row in `docs/internals/invariants.md`.
 
+use crate::commands::rewind::late;
 use crate::entity::{Entity, Queued};
-use crate::instance::{Hold, InboxKind, Instance, Status};
+use crate::instance::{Hold, InboxKind, InboxMessage, Instance, Status};
 use crate::lists::Queue;
 
 /// A broken invariant.
@@ -77,6 +78,8 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         instance.timers.inline.keys().next_back(),
         instance.children.inline.keys().next_back(),
     ];
+    let is_late_result =
+        |it: &InboxMessage| instance.status == Status::Failed && late::is_success(&it.event);
     let mut sections = instance.locks.values();
     let postpones = sections.any(|locks| locks.hold == Hold::Postponed);
     let tail_bytes: u64 = instance
@@ -93,9 +96,9 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-2",
-            "an ended instance has no messages, timers or children",
+            "an ended instance has no timers or children, and no messages but the late results of a failed one",
             !terminal
-                || (instance.inbox.is_empty()
+                || (instance.inbox.head.iter().all(is_late_result)
                     && instance.timers.is_empty()
                     && instance.children.is_empty()),
         ),

@@ -44,7 +44,8 @@ pub mod view;
 
 pub use apply::apply;
 pub use command::Command;
-pub use commands::rewind::{RewindPlan, plan as plan_rewind};
+pub use commands::rewind::late::activities as late_activities;
+pub use commands::rewind::{ChildFate, PlannedChild, Restart, RewindPlan, plan as plan_rewind};
 pub use effects::{Effect, Outcome, Reply};
 pub use entity::Entity;
 pub use instance::{Dialect, Instance, Status};

@@ -86,12 +86,13 @@ pub struct RewindChild {
     /// Properties of the child, to start it again if it does not exist any more. They name the parent's new execution,
     /// and the execution id that the child gets when it is started or rewound.
     pub creation: Creation,
-    /// The parent's execution that failed. An instance whose parent is another execution is not this child.
+    /// The parent's execution that failed.
     pub previous: ExecutionId,
     /// The action id that the child had in that execution, if the rewind has changed it.
     pub previous_task_id: Option<i32>,
-    /// Whether the parent's history has the child's failure. If not, and the child has ended in another way, the parent
-    /// is told so again.
+    /// Whether the parent's history has the child's failure. If not, only an instance that is linked to this action of
+    /// `previous` is the child. With [`longhaul_types::Feature::RewindKeepsCompletedChildren`], the refusal to start a child does
+    /// not count as its failure.
     pub failed: bool,
     /// Which failures are removed from its history.
     pub undo: Undo,

@@ -302,7 +302,8 @@ pub struct RewindPlan {
     pub as_of: Time,
     /// Activities that run again.
     pub activities: Vec<RewoundActivity>,
-    /// Sub-orchestrations that are rewound, or started again.
+    /// Sub-orchestrations that are rewound or started again, and those at any depth below that start again. Those that start
+    /// again come first.
     pub sub_orchestrations: Vec<RewoundChild>,
     /// Number of results of activities and sub-orchestrations that are kept.
     pub kept: u64,
@@ -311,6 +312,10 @@ pub struct RewindPlan {
     pub steps: Vec<String>,
     /// Number of further activities and sub-orchestrations that are not listed.
     pub more: Option<u64>,
+    /// Number of sub-orchestrations that were not looked up, because there are too many. They may start again.
+    pub unchecked: Option<u64>,
+    /// Id of the topmost orchestration that has failed with this one. Its rewind includes this one; otherwise it stays failed.
+    pub failed_ancestor: Option<String>,
 }
 
 /// An activity that runs again after a rewind.
@@ -339,8 +344,13 @@ pub struct RewoundChild {
     pub name: String,
     /// Id of the sub-orchestration.
     pub instance_id: String,
+    /// Id of its parent, unless that is the instance of the plan.
+    pub parent_id: Option<String>,
     /// Beginning of the error message, if it failed.
     pub failure: Option<String>,
+    /// Why it starts again from its beginning, such as `it was purged`. Then its steps that had succeeded run again. Absent if it
+    /// continues from its failure.
+    pub starts_again: Option<String>,
 }
 
 /// A request to purge an instance.

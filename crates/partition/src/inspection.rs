@@ -18,6 +18,8 @@ use crate::timers::Timers;
 
 /// Maximum number of entries in [`Inspection::awaited`].
 pub const AWAITED_MAX: usize = 200;
+/// Maximum number of entries in [`Inspection::late_activities`].
+const LATE_MAX: usize = 5_000;
 
 /// The leader's information about one instance or entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub struct Inspection {
     pub more: u64,
     /// Whether the partition hands out no work, because it is sealed or being sealed.
     pub is_sealed: bool,
+    /// Action ids of the activities that have succeeded too late for a failed instance. A rewind uses their results.
+    pub late_activities: Vec<i32>,
 }
 
 /// The relevant part of the stored record of an instance or entity.
@@ -178,6 +182,7 @@ struct FirstEntries {
     activities: Vec<(u64, Activity)>,
     timers: Vec<(u64, Timer)>,
     children: Vec<(u64, Child)>,
+    late_activities: Vec<i32>,
 }
 
 impl FirstEntries {
@@ -191,6 +196,7 @@ impl FirstEntries {
             activities: map::first(tables, key, AWAITED_MAX)?,
             timers: map::first(tables, key, AWAITED_MAX)?,
             children: map::first(tables, key, AWAITED_MAX)?,
+            late_activities: longhaul_engine::late_activities(tables, key, LATE_MAX)?,
         })
     }
 }
@@ -288,6 +294,7 @@ impl Here<'_> {
             awaited,
             more,
             is_sealed: self.is_sealed,
+            late_activities: lists.late_activities.clone(),
         }
     }
 
@@ -316,6 +323,7 @@ impl Here<'_> {
             awaited: Vec::new(),
             more: 0,
             is_sealed: self.is_sealed,
+            late_activities: Vec::new(),
         }
     }
 }

@@ -30,6 +30,7 @@ mod outbox_transport;
 mod partition_client;
 mod request_handler;
 mod retry;
+mod rewinds;
 mod router;
 mod shares;
 #[cfg(test)]
@@ -43,5 +44,6 @@ pub use completions::{CompletionHandler, CompletionKind, CompletionResult, Forwa
 pub use errors::{ProposeError, ReadError};
 pub use leader_cache::{Placement, Replicas};
 pub use partition_client::PartitionClient;
+pub use rewinds::{Descendant, Descendants};
 pub use router::{ClusterSetup, Router, RouterSetup};
 pub use shares::share_of;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use longhaul_types::{ExecutionId, Feature, Timestamp};
 
 use super::delivery;
+use super::rewind::late;
 use crate::dispatch;
 use crate::effects::{Effect, Outcome, Reply};
 use crate::instance::{InboxKind, InboxMessage};
@@ -118,7 +119,8 @@ impl<'a> Context<'a> {
         Ok(Reply::Done)
     }
 
-    /// Puts a message into the inbox if the instance is live and still runs `execution`. Otherwise drops the message.
+    /// Puts a message into the inbox if the instance is live and still runs `execution`, or if it has failed and keeps
+    /// the message for a rewind. Otherwise drops the message.
     pub(crate) fn push_result(
         &mut self,
         key: &InstanceKey,
@@ -129,12 +131,17 @@ impl<'a> Context<'a> {
         let target = self
             .tables
             .instance_mut(key)?
-            .filter(|it| !it.status.is_terminal() && it.execution == *execution);
+            .filter(|it| it.execution == *execution);
         let Some(instance) = target else {
             return Ok(());
         };
+        let status = instance.status;
+        if !status.is_terminal() {
+            instance.touch(real);
+        } else if !late::are_kept(self, status) || !late::is_success(&event) {
+            return Ok(());
+        }
         let result = InboxMessage::result(execution.clone(), event);
-        instance.touch(real);
         queue::push_back(self.tables, key, result)?;
         self.offer_turn(key)
     }

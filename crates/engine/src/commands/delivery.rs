@@ -1,6 +1,6 @@
 //! Receives messages from other partitions, and delivers messages to their targets.
 
-use longhaul_types::{ExecutionId, PartitionId};
+use longhaul_types::{ExecutionId, Feature, InstanceId, PartitionId};
 
 use super::context::Context;
 use super::{create, entity, locks, purge, rewind, terminate};
@@ -58,7 +58,7 @@ pub(crate) fn deliver(context: &mut Context<'_>, message: Message) -> Result<(),
             Some(parent) => start_child(context, target, *creation, &parent),
             None => start_detached(context, target, *creation),
         },
-        MessageBody::Rewind(child) => rewind::child(context, &target, *child),
+        MessageBody::Rewind(child) => rewind::children::follow_parent(context, &target, *child),
         MessageBody::Operation {
             operation,
             sender,
@@ -121,14 +121,18 @@ pub(crate) fn start_child(
                 == (&parent.instance, &parent.execution, parent.task_id)
         }) {
             // The parent has started this child before, with the same action id. Its worker has one task of that id and
-            // needs one result.
+            // needs one result. If this is a retry of a child that was rewound by itself, only the new number still counts.
+            if context.has(Feature::RewindKeepsCompletedChildren) {
+                context
+                    .tables
+                    .instance_mut(&key)?
+                    .expect("just seen")
+                    .parent = creation.parent;
+            }
             return Ok(());
         } else {
-            let message = format!(
-                "an orchestration with the instance id '{}' already exists and has not ended",
-                key.id
-            );
-            let failure = event::failure_details("OrchestrationAlreadyExists", &message);
+            let failure =
+                event::failure_details("OrchestrationAlreadyExists", &id_is_taken(&key.id));
             let end = ChildEnd::Failed(failure);
             let body = MessageBody::ChildEnded {
                 execution: parent.execution.clone(),
@@ -140,6 +144,11 @@ pub(crate) fn start_child(
         }
     }
     create::insert(context, key, creation)
+}
+
+/// Returns the message with which the start of a child is refused. Rewinds look for it in stored histories.
+pub(crate) fn id_is_taken(id: &InstanceId) -> String {
+    format!("an orchestration with the instance id '{id}' already exists and has not ended")
 }
 
 /// Starts an orchestration for an entity. If a live instance has the id, nothing happens, because no parent waits for a

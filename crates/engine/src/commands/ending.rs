@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::context::Context;
+use super::rewind::late;
 use super::{blobs, locks};
 use crate::effects::Effect;
 use crate::history::event;
@@ -36,7 +37,8 @@ pub(crate) struct Recursion {
 }
 
 /// Makes the instance terminal: stores the result, clears its inbox and timers, releases its locks, and notifies its
-/// parent and children. The caller has already appended the last events to the history.
+/// parent and children. A failed instance keeps its [`late`] results. The caller has already appended the last events to
+/// the history.
 pub(crate) fn end(
     context: &mut Context<'_>,
     key: &InstanceKey,
@@ -57,8 +59,15 @@ pub(crate) fn end(
     let execution = instance.execution.clone();
     // No execution waits for these activities, and a termination is meant to stop the instance's work.
     let drops_activities = end.status == Status::Terminated && !instance.activities.is_empty();
+    let kept = match late::are_kept(context, end.status) {
+        true => late::take(context, key)?,
+        false => Vec::new(),
+    };
     blobs::bury_inbox(context, key)?;
     queue::clear::<InboxMessage>(context.tables, key)?;
+    for result in kept {
+        queue::push_back(context.tables, key, result)?;
+    }
     map::clear::<Timer>(context.tables, key)?;
     if drops_activities {
         map::clear::<Activity>(context.tables, key)?;

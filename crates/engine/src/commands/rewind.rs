@@ -10,19 +10,21 @@
 //! A failure that the orchestrator has handled stays, because the decisions after it depend on it: see [`failures`].
 //!
 //! The new execution waits for everything that the failed one was waiting for: timers are armed again, calls and lock
-//! requests without a result are sent again, and failed children are rewound, too.
+//! requests without a result are sent again, and children follow their parent: see [`children`].
 //!
 //! An activity that is still running continues, and is completed under the execution that scheduled it. Its result goes
 //! to the new execution only if the remaining history has the activity without a result; otherwise it is dropped.
-//! Activities whose results arrived after the end of the failed execution are scheduled again.
+//! Activities and calls that have succeeded after the end of the failed execution keep their results: see [`late`].
 //!
 //! The failed execution released its locks when it ended, but in the replay of its history the orchestrator is still
 //! inside its critical sections. The entities are therefore locked again before the first turn. SDKs also unlock
 //! entities in the turn that ends an orchestration. These unlocks are removed together with the end, because the replay
 //! does not get that far.
 
+pub(crate) mod children;
 mod failures;
 mod from_step;
+pub(crate) mod late;
 mod past;
 mod plan;
 mod renumber;
@@ -34,10 +36,9 @@ use bytes::{Bytes, BytesMut};
 use failures::Undone;
 use longhaul_types::{ExecutionId, limits};
 use past::Past;
-pub use plan::{RewindPlan, plan};
+pub use plan::{ChildFate, PlannedChild, Restart, RewindPlan, plan};
 
 use super::context::Context;
-use super::{delivery, ending};
 use crate::FeatureLevel;
 use crate::command::Undo;
 use crate::dispatch::committed_history;
@@ -46,7 +47,7 @@ use crate::history::{Frames, History, event, frame};
 use crate::instance::{Activity, InboxMessage, ParentLink, Status};
 use crate::key::InstanceKey;
 use crate::lists::{self, map, queue};
-use crate::message::{Creation, RewindChild};
+use crate::message::Creation;
 use crate::tables::TableFault;
 
 /// The part of a history that a rewind removes.
@@ -97,57 +98,6 @@ pub(crate) fn from_client(
     rewind(context, key, execution, parent, reason, extent)
 }
 
-/// Handles a rewind of the parent, which waits for this child again. Rewinds the child if it failed, links it to the
-/// new execution of the parent if it is live, repeats its end if the parent missed that, and starts it otherwise.
-pub(crate) fn child(
-    context: &mut Context<'_>,
-    key: &InstanceKey,
-    child: RewindChild,
-) -> Result<(), TableFault> {
-    let RewindChild {
-        reason,
-        creation,
-        previous,
-        previous_task_id,
-        failed,
-        undo,
-    } = child;
-    let parent = creation.parent.clone().expect("a child has a parent");
-    let Some(existing) = context.tables.instance(key)? else {
-        return super::create::insert(context, key.clone(), creation);
-    };
-    let task_id = previous_task_id.unwrap_or(parent.task_id);
-    let is_same = existing.parent.as_ref().is_some_and(|it| {
-        (&it.instance, &it.execution, it.task_id) == (&parent.instance, &previous, task_id)
-    });
-    match existing.status {
-        Status::Failed if is_same => {
-            let extent = Extent::Failures(undo);
-            rewind(
-                context,
-                key,
-                creation.execution,
-                Some(parent),
-                reason,
-                extent,
-            )
-            .map(drop)
-        }
-        status if is_same && !status.is_terminal() => {
-            let instance = context.tables.instance_mut(key)?.expect("just seen");
-            instance.parent = Some(parent);
-            Ok(())
-        }
-        // The parent had failed before it received this end.
-        status if is_same && !failed => {
-            let (output, failure) = (existing.output.clone(), existing.failure.clone());
-            context.tables.instance_mut(key)?.expect("just seen").parent = Some(parent);
-            ending::notify_parent(context, key, status, output.as_ref(), failure.as_ref())
-        }
-        _ => delivery::start_child(context, key.clone(), creation, &parent),
-    }
-}
-
 fn rewind(
     context: &mut Context<'_>,
     key: &InstanceKey,
@@ -165,7 +115,8 @@ fn rewind(
     let events = undone.renumbering.apply(events);
     let mut past = Past::of(&events, undone.places);
     past.renumbering = undone.renumbering;
-    // The inbox and all other lists of a failed instance are empty. They are filled in the record, and spill at the end.
+    let late_results = late::take(context, key)?;
+    // Now the inbox is empty, as are the timers and children. The lists are filled in the record, and spill at the end.
     map::load::<Activity>(context.tables, key)?;
 
     let instance = context.tables.instance_mut(key)?.expect("just read");
@@ -205,10 +156,21 @@ fn rewind(
     let rewound = event::execution_rewound(at, reason.as_deref());
     write_history(context, key, &execution, kept.chain([rewound]))?;
 
+    let results = late::close(&mut past, late_results, &execution);
+    let instance = context.tables.instance_mut(key)?.expect("being rewound");
+    instance.inbox.head.extend(results);
     waiting::for_activities(context, key, &old_execution, &events, &mut past)?;
     waiting::for_timers(context, key, &past)?;
     let undo = extent.in_children();
-    waiting::for_children(context, key, &old_execution, &past, reason.as_ref(), undo)?;
+    waiting::for_children(
+        context,
+        key,
+        &old_execution,
+        &events,
+        &past,
+        reason.as_ref(),
+        undo,
+    )?;
     let sections = std::mem::take(&mut past.sections);
     let is_inside = !sections.is_empty();
     waiting::for_answers(context, key, past, is_inside)?;

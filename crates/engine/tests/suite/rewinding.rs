@@ -1,5 +1,7 @@
 //! Rewinds, with checks of the rows that transcripts do not show.
 
+mod children;
+
 use bytes::Bytes;
 use longhaul_engine::command::Undo;
 use longhaul_engine::history::event;

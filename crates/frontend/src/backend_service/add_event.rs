@@ -19,7 +19,7 @@ use tonic::{Request, Status};
 use crate::caller::{Audit, Rights};
 use crate::from_proto::{self, Signal};
 use crate::status::{self, Repeat};
-use crate::task_hub_service::{TaskHubService, start_instance};
+use crate::task_hub_service::{TaskHubService, rewind_instance, start_instance};
 use crate::validation::fields::{ADD_EVENT, ADD_ID};
 
 pub(super) async fn one(
@@ -97,6 +97,9 @@ async fn add(
             Right::Manage,
             "suspending, resuming or terminating an instance",
         )?;
+        if matches!(steer, Command::Rewind { .. }) {
+            rewind_instance::check_children(service, &key, None).await?;
+        }
         return propose(service, &key, steer, Repeat::Doubles).await;
     }
     rights.need(Right::Start, "raising an event")?;

@@ -22,7 +22,7 @@ pub(crate) mod query_entities;
 pub(crate) mod query_instances;
 mod raise_event;
 pub(crate) mod restart_instance;
-mod rewind_instance;
+pub(crate) mod rewind_instance;
 mod signal_entity;
 pub(crate) mod skip_graceful;
 pub(crate) mod start_instance;

@@ -1,10 +1,10 @@
 //! RewindInstance: removes the failures of a failed instance, so that it continues.
 
 use longhaul_engine::command::Undo;
-use longhaul_engine::{Command, Reply};
+use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
-use longhaul_types::Feature;
+use longhaul_types::{Feature, NeedsUpgrade};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
@@ -48,6 +48,7 @@ pub(super) async fn call(
             }
         }
     };
+    check_children(service, &key, from.as_deref()).await?;
     let reply = dependencies
         .router
         .client(&key)
@@ -62,6 +63,24 @@ pub(super) async fn call(
     }
     status::of_reply(reply, &key.id)?;
     Ok(RewindInstanceResponse {})
+}
+
+/// Refuses a rewind that would repeat the steps of a child only because the cluster is not upgraded yet.
+pub(crate) async fn check_children(
+    service: &TaskHubService,
+    key: &InstanceKey,
+    from: Option<&str>,
+) -> Result<(), Status> {
+    let router = &service.dependencies.router;
+    let lost = router.child_lost_before_upgrade(key, from).await;
+    match lost.map_err(|error| status::of_read_error(&error))? {
+        None => Ok(()),
+        Some(child) => Err(Status::failed_precondition(format!(
+            "sub-orchestration '{child}' would start again from its beginning, and repeat steps that have succeeded, because \
+             {}; or purge the sub-orchestration to let it start again",
+            NeedsUpgrade(Feature::RewindKeepsCompletedChildren)
+        ))),
+    }
 }
 
 /// Returns the step from which the caller wants to rewind.

@@ -4,10 +4,12 @@ use std::collections::HashMap;
 
 use axum::extract::{Path, State};
 use bytes::Bytes;
-use longhaul_engine::plan_rewind;
+use longhaul_engine::{ChildFate, Restart};
 use longhaul_http_types::{Comparison, RewindPlan, RewoundActivity, RewoundChild};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
+use longhaul_routing::Descendant;
+use longhaul_types::InstanceId;
 use prost::Message;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -48,7 +50,11 @@ pub(super) async fn rewind_plan(
     allowed_actions::check(&allowed_actions::of(render::status(view.status)).rewind)?;
     let (_permit, history) = read(&dashboard, &hub, &key).await?;
     let events: Vec<Bytes> = history::encoded(history.runs).collect();
-    let plan = plan_rewind(&events, from.as_deref()).ok_or_else(|| {
+    let router = dashboard.router();
+    let inspection = router.client(&key).inspect(&key).await?;
+    let late = inspection.map(|it| it.late_activities).unwrap_or_default();
+    let plan = router.plan_rewind(&events, from.as_deref(), &late);
+    let plan = plan.ok_or_else(|| {
         Refusal::invalid(
             "the instance has not called an activity or sub-orchestration with this name",
         )
@@ -77,30 +83,23 @@ pub(super) async fn rewind_plan(
             });
         }
     }
-    let mut sub_orchestrations = Vec::new();
-    for event in events
-        .iter()
-        .rev()
-        .filter(|event| plan.children.contains(&event.event_id))
-    {
-        if let Some(EventType::SubOrchestrationInstanceCreated(child)) = &event.event_type {
-            sub_orchestrations.push(RewoundChild {
-                task_id: event.event_id,
-                name: child.name.clone(),
-                instance_id: child.instance_id.clone(),
-                failure: failures.remove(&event.event_id),
-            });
-        }
-    }
-    sub_orchestrations.truncate(plan.children.len().min(PLANNED_MAX));
-    sub_orchestrations.reverse();
-    let all = plan.activities.len() + plan.children.len();
+    let descendants = router.rewound_descendants(&key, plan.children).await?;
+    let gives_result = |it: &&Descendant| it.parent == key.id && it.fate == ChildFate::GivesResult;
+    let kept = plan.kept + descendants.found.iter().filter(gives_result).count();
+    let found = descendants.found.into_iter();
+    let mut sub_orchestrations: Vec<_> = found
+        .filter_map(|it| running_again(it, &key.id, &mut failures))
+        .collect();
+    sub_orchestrations.sort_by_key(|it| it.starts_again.is_none());
+    let all = plan.activities.len() + sub_orchestrations.len();
+    sub_orchestrations.truncate(PLANNED_MAX);
+    let failed_ancestor = router.topmost_failed_ancestor(&key).await?;
     let more = all - activities.len() - sub_orchestrations.len();
     answer(RewindPlan {
         as_of: dashboard.now(),
         activities,
         sub_orchestrations,
-        kept: plan.kept as u64,
+        kept: kept as u64,
         steps: plan
             .steps
             .iter()
@@ -108,6 +107,51 @@ pub(super) async fn rewind_plan(
             .map(ToString::to_string)
             .collect(),
         more: (more > 0).then_some(more as u64),
+        unchecked: (descendants.unchecked > 0).then_some(descendants.unchecked as u64),
+        failed_ancestor: failed_ancestor.map(|id| id.as_str().to_owned()),
+    })
+}
+
+/// Describes a child of `root` that runs again, or a deeper one that starts again. `failures` are those of `root`.
+fn running_again(
+    descendant: Descendant,
+    root: &InstanceId,
+    failures: &mut HashMap<i32, String>,
+) -> Option<RewoundChild> {
+    let Descendant {
+        parent,
+        child,
+        fate,
+    } = descendant;
+    let is_direct = parent == *root;
+    let starts_again = match fate {
+        ChildFate::Rewound if is_direct => None,
+        ChildFate::StartsAgain(Restart::Purged) => Some("it was purged"),
+        ChildFate::StartsAgain(Restart::Terminated) => Some("it was terminated"),
+        ChildFate::StartsAgain(Restart::Replaced) => {
+            Some("another instance has its id, and is replaced")
+        }
+        ChildFate::StartsAgain(Restart::CalledAgain) => {
+            Some("the rewind goes back to before its call")
+        }
+        ChildFate::StartsAgain(Restart::NeedsUpgrade) => {
+            Some("the upgrade of the cluster is not finished, so this rewind is refused")
+        }
+        ChildFate::Blocked => {
+            Some("another instance has its id, so the call fails unless that one ends first")
+        }
+        ChildFate::Rewound
+        | ChildFate::Continues
+        | ChildFate::GivesResult
+        | ChildFate::GivesFailure => return None,
+    };
+    Some(RewoundChild {
+        task_id: child.task_id,
+        name: child.name.to_string(),
+        instance_id: child.instance.as_str().to_owned(),
+        parent_id: (!is_direct).then(|| parent.as_str().to_owned()),
+        failure: is_direct.then(|| failures.remove(&child.task_id)).flatten(),
+        starts_again: starts_again.map(str::to_owned),
     })
 }
 

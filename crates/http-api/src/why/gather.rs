@@ -112,13 +112,14 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
         Err(error @ (ReadError::Outdated | ReadError::Fault(_))) => return Err(error.into()),
     };
     let queues = dashboard.queues(hub.id);
-    let (tenants, work, past, holders, mut flags, failure) = tokio::join!(
+    let (tenants, work, past, holders, mut flags, failure, failed_ancestor) = tokio::join!(
         tenants(dashboard, (hub.id, &queues), &inspection),
         dashboard.work(Some(hub.id)),
         past(dashboard, &key, &inspection),
         holders(dashboard, &key, &inspection),
         dashboard.router().flags(std::slice::from_ref(&key)),
         failure(dashboard, &key, &inspection),
+        failed_ancestor(dashboard, &key, &inspection),
     );
     let work = work?;
     let facts = Facts {
@@ -131,6 +132,7 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
         flag: flags.remove(&key),
         progress: past.progress,
         failure,
+        failed_ancestor,
         calls: past.calls,
         holders,
         queues: QueueFacts {
@@ -185,6 +187,19 @@ async fn failure(
         .status
         .filter(|it| *it == Status::Failed)?;
     dashboard.look_up(key).await.ok()??.failure
+}
+
+/// Finds the topmost ancestor that has failed with an instance. Without it, the advice is only less precise, so an error is ignored.
+async fn failed_ancestor(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    inspection: &Inspection,
+) -> Option<InstanceId> {
+    inspection
+        .record
+        .status
+        .filter(|it| *it == Status::Failed)?;
+    dashboard.router().topmost_failed_ancestor(key).await.ok()?
 }
 
 async fn past(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspection) -> Past {

@@ -55,6 +55,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) progress: Progress,
     /// Encoded `TaskFailureDetails` with which it has failed.
     pub(crate) failure: Option<bytes::Bytes>,
+    /// The topmost ancestor that has failed with it.
+    pub(crate) failed_ancestor: Option<InstanceId>,
     /// Calls of entities without a result.
     pub(crate) calls: Vec<Call>,
     /// Holders of locks, by entity, as far as they were looked up.

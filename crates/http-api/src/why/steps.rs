@@ -29,11 +29,17 @@ impl Facts<'_> {
                 attempts
             );
         }
-        let advice = phrase!(
+        let mut advice = phrase!(
             "remove the cause, then `longhaul instance rewind {id} --hub {hub}` runs the failed steps again",
-            id = Phrase::name(self.id),
+            id = Phrase::name(self.failed_ancestor.as_ref().unwrap_or(self.id)),
             hub = Phrase::name(self.hub),
         );
+        if let Some(ancestor) = &self.failed_ancestor {
+            advice += phrase!(
+                "; {ancestor} has failed with this sub-orchestration, and its rewind includes it",
+                ancestor = Phrase::name(ancestor)
+            );
+        }
         Reason {
             severity: Concern::Attention,
 

@@ -53,6 +53,7 @@ fn running() -> Inspection {
         awaited: Vec::new(),
         more: 0,
         is_sealed: false,
+        late_activities: Vec::new(),
     }
 }
 
@@ -147,6 +148,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
         flag: None,
         progress: Progress::default(),
         failure: None,
+        failed_ancestor: None,
         calls: Vec::new(),
         holders: BTreeMap::new(),
         queues: QueueFacts {

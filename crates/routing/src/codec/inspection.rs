@@ -34,6 +34,7 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
             .collect(),
         more: inspection.more,
         sealed: inspection.is_sealed,
+        late_activities: inspection.late_activities,
         execution_id: record.execution.as_ref().map(execution_to_wire),
     }
 }
@@ -65,6 +66,7 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
         awaited: awaited.collect::<Result<_, _>>()?,
         more: inspection.more,
         is_sealed: inspection.sealed,
+        late_activities: inspection.late_activities,
     })
 }
 

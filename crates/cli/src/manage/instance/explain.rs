@@ -11,7 +11,7 @@ use crate::clock::Clock;
 use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
-use crate::text::or_dash;
+use crate::text::{one_line, or_dash};
 
 pub(super) async fn causes(
     args: CausesArgs,
@@ -149,12 +149,30 @@ fn planned(plan: &RewindPlan) -> Document {
     if let Some(more) = plan.more {
         document.push(format!("and {more} more\n"));
     }
+    for child in &plan.sub_orchestrations {
+        if let Some(because) = &child.starts_again {
+            let parent = child.parent_id.as_ref().map(|id| format!(", below {id},"));
+            let (id, parent) = (&child.instance_id, parent.unwrap_or_default());
+            let line = one_line(&format!(
+                "{id}{parent} starts again from its beginning: {because}."
+            ));
+            document.push(format!("{line}\n"));
+        }
+    }
+    if let Some(unchecked) = plan.unchecked {
+        document.push(format!(
+            "Further sub-orchestrations were not checked, and may start again: {unchecked}.\n"
+        ));
+    }
+    if let Some(ancestor) = plan.failed_ancestor.as_deref().map(one_line) {
+        document.push(format!("{ancestor} has failed with it, and stays failed. A rewind of that one includes this one.\n"));
+    }
     document.push(match plan.kept {
         1 => "1 result is kept.\n".to_owned(),
         kept => format!("{kept} results are kept.\n"),
     });
     if !plan.steps.is_empty() {
-        let steps = crate::text::one_line(&plan.steps.join(", "));
+        let steps = one_line(&plan.steps.join(", "));
         document.push(format!("Steps for --from: {steps}\n"));
     }
     document

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, InstanceId, Timestamp};
+use longhaul_types::{ExecutionId, Feature, InstanceId, Timestamp};
 
 use super::super::context::Context;
 use super::super::{locks, timers};
+use super::children::Calls;
 use super::past::{Past, Request, Scheduled};
 use crate::command::Undo;
 use crate::effects::Effect;
@@ -20,7 +21,7 @@ use crate::message::{Creation, MessageBody, RewindChild};
 use crate::tables::TableFault;
 use crate::turn::{called_no_entity, impossible_child, nameless_activity};
 
-/// Assigns activities that are still running to the new execution, and schedules those again whose result was dropped.
+/// Assigns activities that are still running to the new execution, and schedules the other open ones again.
 pub(super) fn for_activities(
     context: &mut Context<'_>,
     key: &InstanceKey,
@@ -238,17 +239,20 @@ pub(super) fn for_locks(
     Ok(())
 }
 
-/// Asks for the results of children again. Failed children are rewound, missing ones are started, and live ones are
-/// linked to the new execution.
+/// Asks for the results of children again: see [`super::children`].
 pub(super) fn for_children(
     context: &mut Context<'_>,
     key: &InstanceKey,
     old_execution: &ExecutionId,
+    events: &[Bytes],
     past: &Past,
     reason: Option<&Bytes>,
     undo: Undo,
 ) -> Result<(), TableFault> {
     let at = context.real;
+    let calls = context
+        .has(Feature::RewindKeepsCompletedChildren)
+        .then(|| Calls::of(events));
     for (task_id, (child, failed)) in &past.children {
         let instance = context.tables.instance_mut(key)?.expect("being rewound");
         if let Some(failed) = impossible_child(at, *task_id, child.instance.as_str(), &child.name) {
@@ -296,7 +300,7 @@ pub(super) fn for_children(
             creation,
             previous: old_execution.clone(),
             previous_task_id: Some(past.renumbering.old_id(*task_id)).filter(|old| old != task_id),
-            failed: *failed,
+            failed: *failed && calls.as_ref().is_none_or(|it| it.has_failure_of(child)),
             undo,
         }));
         context.send(InstanceKey::new(key.hub, child.instance.clone()), body);

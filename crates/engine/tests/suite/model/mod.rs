@@ -42,7 +42,11 @@ use crate::steps::{Step, mixes};
 /// The file in which proptest stores failed cases.
 const REGRESSIONS: &str = "tests/suite/model/regressions.txt";
 
-const LEVELS: [FeatureLevel; 2] = [FeatureLevel::V0_3, FeatureLevel::V0_2];
+const LEVELS: [FeatureLevel; 3] = [
+    FeatureLevel::CURRENT,
+    FeatureLevel::V0_3,
+    FeatureLevel::V0_2,
+];
 
 /// Maximum number of runs in which a slip must be noticed.
 const RUNS: usize = 500;

@@ -37,6 +37,8 @@ pub(crate) enum Failure {
     ByWorker(String),
     /// Never worth a retry.
     ByServer,
+    /// A child was not started, because a live instance has its id.
+    IdTaken,
 }
 
 /// One event of a history or an inbox.

@@ -131,6 +131,34 @@ pub(crate) fn of_branches() -> impl Strategy<Value = Step> {
     reporting(steps)
 }
 
+/// Programs that consist mostly of children, and neither handle nor retry failures. With [`Manner::FirstFailure`], only tasks are
+/// concurrent.
+pub(crate) fn of_trees(manner: Manner) -> impl Strategy<Value = Step> {
+    let once = |kind, failing| {
+        Step::Task(Task {
+            kind,
+            attempts: 1,
+            failing,
+        })
+    };
+    let activity = prop_oneof![2 => Just(0), 1 => 1..3usize]
+        .prop_map(move |failing| once(Kind::Activity, failing));
+    let body = move |task: BoxedStrategy<Step>| {
+        let branch = match manner {
+            Manner::FirstFailure => task.clone(),
+            Manner::WaitForAll => vec(task.clone(), 1..3).prop_map(Step::Sequence).boxed(),
+        };
+        let part = prop_oneof![task, vec(branch, 2..4).prop_map(Step::All)];
+        vec(part, 1..3).prop_map(Step::Sequence)
+    };
+    let mut program = body(activity.clone().boxed()).boxed();
+    for _ in 0..2 {
+        let child = program.prop_map(move |program| once(Kind::Child(Rc::new(program)), 0));
+        program = body(prop_oneof![activity.clone(), child].boxed()).boxed();
+    }
+    program
+}
+
 fn reporting(steps: impl Strategy<Value = Step>) -> impl Strategy<Value = Step> {
     (steps, any::<bool>()).prop_map(|(step, reports)| match reports {
         true => Step::Reporting(step.into()),

@@ -69,8 +69,8 @@ fn refusal_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply)
     }
 }
 
-/// SYS-6: the instance has ended, its last event is ExecutionCompleted, it has a completion time, and nothing waits.
-/// Either all of this is true or none.
+/// SYS-6: the instance has ended, its last event is ExecutionCompleted, it has a completion time, and nothing waits
+/// but late results. Either all of this is true or none.
 fn end_is_final(instance: &Instance, history: &[HistoryEvent]) {
     let ends = history
         .iter()
@@ -87,7 +87,12 @@ fn end_is_final(instance: &Instance, history: &[HistoryEvent]) {
     );
     assert_eq!(ends, usize::from(instance.status.is_terminal()));
     if instance.status.is_terminal() {
-        assert!(instance.inbox.is_empty() && instance.timers.is_empty());
+        assert!(instance.timers.is_empty());
+        for message in &instance.inbox.head {
+            let kind = kind_name(&decode(&message.event));
+            assert_eq!(instance.status, Status::Failed);
+            assert!(matches!(kind, "TaskCompleted" | "EntityOperationCompleted"));
+        }
     }
 }
 

@@ -54,7 +54,7 @@ fn live_and_heal(level: FeatureLevel, steps: &[Step]) {
 }
 
 fn any_level() -> impl Strategy<Value = FeatureLevel> {
-    prop_oneof![1 => Just(FeatureLevel::V0_2), 2 => Just(FeatureLevel::V0_3)]
+    prop_oneof![1 => Just(FeatureLevel::V0_2), 1 => Just(FeatureLevel::V0_3), 2 => Just(FeatureLevel::CURRENT)]
 }
 
 fn anything() -> BoxedStrategy<Step> {
@@ -134,14 +134,14 @@ proptest! {
         entries in 1_usize..3,
     ) {
         let mut world = World::new();
-        world.cluster.set_level(FeatureLevel::V0_3);
+        world.cluster.set_level(FeatureLevel::CURRENT);
         for step in &steps {
             world.take(step);
         }
         world.heal();
         let (mut spilling, mut whole) = (Cluster::new(2), Cluster::new(2));
-        spilling.set_level(FeatureLevel::V0_3);
-        whole.set_level(FeatureLevel::V0_3);
+        spilling.set_level(FeatureLevel::CURRENT);
+        whole.set_level(FeatureLevel::CURRENT);
         for (partition, log) in world.cluster.log.iter().enumerate() {
             let (spilling, whole) = (&mut spilling.partitions[partition], &mut whole.partitions[partition]);
             spilling.inline_limit = InlineLimit { entries, ..InlineLimit::DEFAULT };

@@ -93,6 +93,20 @@ fn a_failure_has_its_cause_its_step_and_the_command_to_retry() {
 }
 
 #[test]
+fn a_child_advises_the_rewind_of_the_topmost_instance_that_has_failed_with_it() {
+    let inspection = with_status(Status::Failed);
+    let why = explain(&Facts {
+        failed_ancestor: Some(longhaul_types::InstanceId::trusted("import")),
+        ..facts(&inspection, &[])
+    });
+    let advice = why.reasons[0].advice.as_ref().expect("it has advice");
+    assert!(
+        advice.contains("`longhaul instance rewind import --hub default`"),
+        "{why:?}"
+    );
+}
+
+#[test]
 fn an_ignored_event_is_named_and_needs_attention_once_it_is_flagged() {
     let inspection = running();
     for (flag, severity) in [

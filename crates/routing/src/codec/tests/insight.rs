@@ -203,15 +203,17 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
         option::of(any_standing()),
         vec(any_awaited(), 0..3),
         any::<(u64, bool)>(),
+        vec(any::<i32>(), 0..3),
     );
     parts.prop_map(
-        |(at, record, work, awaited, (more, is_sealed))| Inspection {
+        |(at, record, work, awaited, (more, is_sealed), late_activities)| Inspection {
             at,
             record,
             work,
             awaited,
             more,
             is_sealed,
+            late_activities,
         },
     )
 }

@@ -3,7 +3,7 @@
 use longhaul_types::{ExecutionId, InstanceId};
 
 use super::super::failures::undone;
-use super::super::{RewindPlan, plan};
+use super::super::plan;
 use super::*;
 use crate::command::Undo;
 use crate::history::entity_event::{self, OperationText};
@@ -311,18 +311,20 @@ fn a_plan_names_what_runs_again() {
         failed(2),
         event::execution_completed(9, NOW, Status::Failed, None, None),
     ];
-    let expected = RewindPlan {
-        steps: ["Reserve", "Pay", "Mail", "Child"].map(Into::into).to_vec(),
-        activities: vec![4, 5],
-        children: vec![4],
-        kept: 1,
+    let planned = |from, late: &[i32]| {
+        let plan = plan(&events, from, late, crate::FeatureLevel::CURRENT)?;
+        assert_eq!(
+            plan.steps,
+            ["Reserve", "Pay", "Mail", "Child"].map(Arc::<str>::from)
+        );
+        let children: Vec<i32> = plan.children.iter().map(|it| it.task_id).collect();
+        Some((plan.activities, children, plan.kept))
     };
-    assert_eq!(plan(&events, None).as_ref(), Some(&expected));
-    let from_the_first = RewindPlan {
-        activities: vec![1, 4, 5],
-        kept: 0,
-        ..expected
-    };
-    assert_eq!(plan(&events, Some("Reserve")), Some(from_the_first));
-    assert_eq!(plan(&events, Some("Refund")), None);
+    assert_eq!(planned(None, &[]), Some((vec![4, 5], vec![4], 1)));
+    assert_eq!(planned(None, &[3]), Some((vec![4], vec![4], 2)));
+    assert_eq!(
+        planned(Some("Reserve"), &[3]),
+        Some((vec![1, 4, 5], vec![4], 0))
+    );
+    assert_eq!(planned(Some("Refund"), &[]), None);
 }

@@ -253,7 +253,10 @@ fn failure(details: TaskFailureDetails) -> Failure {
         return Failure::ByWorker(details.error_message);
     }
     assert!(details.is_non_retriable && !details.error_message.is_empty());
-    Failure::ByServer
+    match details.error_type.as_str() {
+        "OrchestrationAlreadyExists" => Failure::IdTaken,
+        _ => Failure::ByServer,
+    }
 }
 
 fn time(at: prost_types::Timestamp) -> Timestamp {

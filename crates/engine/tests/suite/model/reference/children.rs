@@ -64,7 +64,7 @@ pub(super) fn may_be_an_instance(id: &str) -> bool {
 impl Model {
     /// Starts a child. An ended instance with the id is replaced, so that a child can be retried under one id. If a
     /// live instance has the id, there are two cases. If it was started before by the same action of the same
-    /// execution, nothing happens. Otherwise, the parent's task fails, because it would wait forever.
+    /// execution, it reports under the new number. Otherwise, the parent's task fails, because it would wait forever.
     pub(super) fn start_child(&mut self, id: &str, child: NewChild) {
         let NewChild {
             mut beginning,
@@ -83,12 +83,15 @@ impl Model {
                 && it.parent.task == parent.task
         });
         if started_before {
+            if self.keeps_children() {
+                self.instance(id).parent = Some(link);
+            }
             return;
         }
         let says = Says::ChildEnded {
             execution: parent.execution,
             number: link.number,
-            end: ChildEnd::Failed(Failure::ByServer),
+            end: ChildEnd::Failed(Failure::IdTaken),
         };
         self.send(id, &parent.instance, says);
     }

@@ -3,7 +3,9 @@
 //! The failures that ended the orchestration are removed from its history. Results and handled failures stay. The
 //! orchestrator schedules failed activities again, and failed children are rewound, too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use longhaul_engine::FeatureLevel;
 
 use super::Model;
 use super::children::{ChildEnd, ParentLink, Waiting, may_be_an_instance};
@@ -47,7 +49,9 @@ impl Model {
     fn go_back(&mut self, id: &str, reason: Text) {
         let (now, execution, episode) = (self.now, self.made_up(), self.number());
         let undone = self.undone(&self.instances[id].history);
+        let keeps_children = self.keeps_children();
         let instance = self.instance(id);
+        let old_history = instance.history.clone();
         let failed_children = failed_children(&instance.history, &undone.places);
         let children = waited_for(&undone.without(&instance.history));
         let old_execution = std::mem::replace(&mut instance.execution, execution);
@@ -76,10 +80,16 @@ impl Model {
         }
         self.fire_if_due(id, made_after);
         for (action, created) in children {
-            let failed = failed_children.contains(&action);
+            let failed = failed_children.contains(&action)
+                && (!keeps_children || has_failed_itself(&old_history, &created));
             let ids = (action, undone.new_id(action));
             self.wait_again(id, ids, created, &old_execution, &reason, failed);
         }
+    }
+
+    /// Returns whether the rules of release 0.4 for the children of a rewound parent hold.
+    pub(super) fn keeps_children(&self) -> bool {
+        self.level >= FeatureLevel::V0_4
     }
 
     fn undone(&self, history: &[Event]) -> Undone {
@@ -161,20 +171,27 @@ impl Model {
 
     /// Handles the rewind of the parent. A failed child is rewound, too, even if the parent had not received its
     /// failure. A live child is linked to the parent's new execution. A child that has ended without the parent's
-    /// knowledge reports its end again. Otherwise, a child is started as usual.
+    /// knowledge, or has completed, reports its end again. Otherwise, a child is started as usual.
     pub(super) fn rewind_child(&mut self, id: &str, child: RewoundChild) {
+        let keeps_children = self.keeps_children();
         let Some(record) = self.instances.get_mut(id) else {
             self.replace(id, child.beginning);
             return;
         };
         let parent = &child.link.parent;
         let is_ours = record.parent.as_ref().is_some_and(|it| {
+            let is_linked =
+                it.parent.execution == child.old_execution && it.parent.task == child.old_task;
+            let is_free =
+                record.name == child.beginning.name && it.parent.execution != parent.execution;
             it.parent.instance == parent.instance
-                && it.parent.execution == child.old_execution
-                && it.parent.task == child.old_task
+                && (is_linked || keeps_children && child.failed && is_free)
         });
         let (live, status) = (record.is_live(), record.status);
-        let is_known = live || status == Status::Failed || !child.failed;
+        let is_known = live
+            || status == Status::Failed
+            || !child.failed
+            || keeps_children && status == Status::Completed;
         if is_ours && is_known {
             record.parent = Some(child.link);
             match status {
@@ -186,7 +203,7 @@ impl Model {
             let says = Says::ChildEnded {
                 execution: parent.execution.clone(),
                 number: child.link.number,
-                end: ChildEnd::Failed(Failure::ByServer),
+                end: ChildEnd::Failed(Failure::IdTaken),
             };
             let parent = parent.instance.clone();
             self.send(id, &parent, says);
@@ -251,6 +268,37 @@ fn failed_children(history: &[Event], undone: &BTreeSet<usize>) -> Vec<i32> {
         _ => None,
     });
     failed.collect()
+}
+
+/// Returns whether the last call that has started an instance with the child's id is equal to this one, and has failed.
+fn has_failed_itself(history: &[Event], created: &What) -> bool {
+    let call = |what: &What| match what {
+        What::ChildCreated {
+            instance,
+            name,
+            version,
+            input,
+            ..
+        } => Some((
+            instance.clone(),
+            (name.clone(), version.clone(), input.clone()),
+        )),
+        _ => None,
+    };
+    let (id, wanted) = call(created).expect("only children are waited for");
+    // The failures whose calls are further up, by action id.
+    let mut failures = BTreeMap::new();
+    for event in history.iter().rev() {
+        if let What::ChildFailed { of, failure } = &event.what {
+            failures.entry(*of).or_insert(failure);
+        } else if let Some((instance, called)) = call(&event.what) {
+            let failure = failures.remove(&event.id);
+            if instance == id && failure != Some(&Failure::IdTaken) {
+                return failure.is_some() && called == wanted;
+            }
+        }
+    }
+    false
 }
 
 /// Returns the children that were created and have no result, with the ids of their actions.

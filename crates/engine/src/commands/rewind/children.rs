@@ -1,0 +1,194 @@
+//! Decides what becomes of a child for which a rewound parent waits again.
+//!
+//! | the instance with the child's id | then |
+//! |---|---|
+//! | is the child, and has failed | it is rewound, too |
+//! | is the child, and is live | it reports to the parent's new execution |
+//! | is the child, and has completed, such as after its own rewind | it gives its result, and runs nothing |
+//! | is the child, and was terminated | it reports that if the parent has missed it, and else starts again |
+//! | is another one, or none | the child is started as usual |
+//!
+//! A child is recognised by its link, which names an execution of the parent and an action. The link is out of date if the
+//! child's failure has stayed in the history through an earlier rewind, or if the child was rewound by itself and so has blocked
+//! the parent's next attempt. The parent's history then shows whose instance it is: see [`Calls`].
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use longhaul_types::{Feature, InstanceId};
+
+use super::super::context::Context;
+use super::super::{create, delivery, ending};
+use super::Extent;
+use crate::FeatureLevel;
+use crate::history::read::{ChildCreated, Stored, read};
+use crate::instance::{Instance, ParentLink, Status};
+use crate::key::InstanceKey;
+use crate::message::RewindChild;
+use crate::tables::TableFault;
+
+/// The reaction of a child to the rewind of its parent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reaction {
+    Rewind,
+    Continue,
+    ReportEnd,
+    StartAgain,
+}
+
+impl Reaction {
+    /// Returns the reaction of a child with this status. `failed` is [`RewindChild::failed`].
+    pub(super) fn of(status: Status, failed: bool, level: FeatureLevel) -> Self {
+        match status {
+            Status::Failed => Self::Rewind,
+            Status::Pending | Status::Running | Status::Suspended => Self::Continue,
+            Status::Completed if level.has(Feature::RewindKeepsCompletedChildren) => {
+                Self::ReportEnd
+            }
+            Status::Completed | Status::Terminated | Status::Canceled => match failed {
+                true => Self::StartAgain,
+                false => Self::ReportEnd,
+            },
+        }
+    }
+}
+
+/// Handles the message of a rewound parent to the instance with the id of its child.
+pub(crate) fn follow_parent(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    child: RewindChild,
+) -> Result<(), TableFault> {
+    let level = context.tables.partition().level;
+    let parent = child.creation.parent.clone().expect("a child has a parent");
+    let Some(existing) = context.tables.instance(key)? else {
+        return create::insert(context, key.clone(), child.creation);
+    };
+    let status = existing.status;
+    let reaction = match is_meant(existing, &child, &parent, level) {
+        true => Reaction::of(status, child.failed, level),
+        false => Reaction::StartAgain,
+    };
+    match reaction {
+        Reaction::Rewind => {
+            let (execution, extent) = (child.creation.execution, Extent::Failures(child.undo));
+            super::rewind(context, key, execution, Some(parent), child.reason, extent).map(drop)
+        }
+        Reaction::Continue => {
+            context.tables.instance_mut(key)?.expect("just seen").parent = Some(parent);
+            Ok(())
+        }
+        Reaction::ReportEnd => {
+            let (output, failure) = (existing.output.clone(), existing.failure.clone());
+            context.tables.instance_mut(key)?.expect("just seen").parent = Some(parent);
+            ending::notify_parent(context, key, status, output.as_ref(), failure.as_ref())
+        }
+        Reaction::StartAgain => {
+            delivery::start_child(context, key.clone(), child.creation, &parent)
+        }
+    }
+}
+
+/// Returns whether the instance is the child that the message is for.
+fn is_meant(
+    existing: &Instance,
+    child: &RewindChild,
+    parent: &ParentLink,
+    level: FeatureLevel,
+) -> bool {
+    let Some(link) = existing
+        .parent
+        .as_ref()
+        .filter(|it| it.instance == parent.instance)
+    else {
+        return false;
+    };
+    let task_id = child.previous_task_id.unwrap_or(parent.task_id);
+    let is_linked = link.execution == child.previous && link.task_id == task_id;
+    let is_owned = level.has(Feature::RewindKeepsCompletedChildren)
+        && child.failed
+        && existing.name == child.creation.name
+        // Otherwise another action of the same rewind has taken it.
+        && link.execution != parent.execution;
+    is_linked || is_owned
+}
+
+/// The calls of children in a history.
+#[derive(Default)]
+pub(super) struct Calls {
+    calls: Vec<Call>,
+    /// The last call with each action id, as an index into `calls`.
+    by_action: BTreeMap<i32, usize>,
+    /// For each instance id, the last call that was not refused. The instance stems from that call.
+    by_instance: BTreeMap<InstanceId, usize>,
+    /// Place of the last ExecutionRewound.
+    rewound: Option<usize>,
+}
+
+struct Call {
+    child: ChildCreated,
+    failure: Option<Failure>,
+}
+
+#[derive(Clone, Copy)]
+enum Failure {
+    /// The child has failed, with the event at this place.
+    OfChild(usize),
+    /// No child was started, because a live instance had the id.
+    Refusal,
+}
+
+impl Calls {
+    pub(super) fn of(events: &[Bytes]) -> Self {
+        let mut all = Self::default();
+        for (place, event) in events.iter().enumerate() {
+            match read(event) {
+                Stored::ChildCreated(child) => {
+                    all.by_action.insert(child.id, all.calls.len());
+                    all.calls.push(Call {
+                        child,
+                        failure: None,
+                    });
+                }
+                Stored::ChildFailed(id) => {
+                    if let Some(call) = all.by_action.get(&id).map(|at| &mut all.calls[*at]) {
+                        // Clients that write histories encode the failure anew, but keep its message.
+                        let refusal = delivery::id_is_taken(&call.child.instance);
+                        call.failure =
+                            Some(match String::from_utf8_lossy(event).contains(&refusal) {
+                                true => Failure::Refusal,
+                                false => Failure::OfChild(place),
+                            });
+                    }
+                }
+                Stored::Rewound => all.rewound = Some(place),
+                _ => {}
+            }
+        }
+        let started = all.calls.iter().enumerate();
+        let started = started.filter(|(_, call)| !matches!(call.failure, Some(Failure::Refusal)));
+        all.by_instance = started
+            .map(|(at, call)| (call.child.instance.clone(), at))
+            .collect();
+        all
+    }
+
+    /// Returns whether the instance with the child's id stems from this call or an equal one, and the history has its failure.
+    pub(super) fn has_failure_of(&self, child: &ChildCreated) -> bool {
+        let origin = self.by_instance.get(&child.instance);
+        origin.map(|at| &self.calls[*at]).is_some_and(|origin| {
+            let it = &origin.child;
+            origin.failure.is_some()
+                && (&it.name, &it.version, &it.input) == (&child.name, &child.version, &child.input)
+        })
+    }
+
+    /// Returns whether the call has failed, and the link of its child names this action of the current execution.
+    pub(super) fn is_linked(&self, child: &ChildCreated) -> bool {
+        let failure = self
+            .by_action
+            .get(&child.id)
+            .and_then(|at| self.calls[*at].failure);
+        matches!(failure, Some(Failure::OfChild(place)) if Some(place) > self.rewound)
+    }
+}

@@ -1,0 +1,379 @@
+//! What becomes of children and of late results when a parent is rewound, and that its plan says so beforehand.
+
+use bytes::Bytes;
+use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
+use longhaul_engine::command::{PurgeTarget, Undo};
+use longhaul_engine::dispatch::committed_history;
+use longhaul_engine::history::{Frames, event};
+use longhaul_engine::lists::InlineLimit;
+use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
+use longhaul_engine::{
+    ChildFate, Command, FeatureLevel, InstanceView, Reply, Restart, Status, late_activities,
+    plan_rewind,
+};
+
+use crate::support::{Cluster, decode, kind_name};
+
+const PARENT: &str = "parent";
+const CHILD: &str = "child";
+
+fn end(status: Status) -> Action {
+    Action::Complete {
+        status,
+        result: None,
+        failure: None,
+    }
+}
+
+fn call_child(input: &'static str) -> Action {
+    Action::CreateChild {
+        instance: CHILD.to_owned(),
+        name: "Child".to_owned(),
+        version: None,
+        input: Some(input.into()),
+        tags: Default::default(),
+        trace: None,
+    }
+}
+
+fn activity(name: &str) -> Action {
+    Action::ScheduleTask {
+        name: name.to_owned(),
+        version: None,
+        input: None,
+        tags: Default::default(),
+        trace: None,
+    }
+}
+
+fn apply(cluster: &mut Cluster, command: Command) {
+    assert!(matches!(
+        cluster.apply(0, command).reply,
+        Reply::Done | Reply::Purged { .. }
+    ));
+}
+
+fn rewind(cluster: &mut Cluster, id: &str) {
+    let rewind = Command::Rewind {
+        key: Cluster::key(id),
+        execution: cluster.fresh(),
+        reason: None,
+        undo: Undo::UnhandledFailures,
+    };
+    apply(cluster, rewind);
+}
+
+fn wake(cluster: &mut Cluster, id: &str) {
+    let (key, event) = (
+        Cluster::key(id),
+        event::event_raised(cluster.now, "Go", None),
+    );
+    apply(cluster, Command::RaiseEvent { key, event });
+}
+
+fn finish(cluster: &mut Cluster, name: &str, result: impl Fn(i32) -> Bytes) {
+    let mut activities = cluster.live(PARENT).activities.inline.iter();
+    let (seq, activity) = activities
+        .find(|(_, it)| &*it.name == name)
+        .expect("it runs");
+    let complete = Command::CompleteActivity {
+        key: Cluster::key(PARENT),
+        execution: activity.execution.clone(),
+        seq: *seq,
+        event: result(activity.task_id),
+    };
+    apply(cluster, complete);
+}
+
+fn succeed(cluster: &mut Cluster, name: &str) {
+    let now = cluster.now;
+    finish(cluster, name, |id| event::task_completed(now, id, None));
+}
+
+fn fail(cluster: &mut Cluster, name: &str) {
+    let now = cluster.now;
+    finish(cluster, name, |id| {
+        event::task_failed(now, id, &event::failure_details("Error", "no luck"))
+    });
+}
+
+fn inbox(cluster: &Cluster) -> Vec<&'static str> {
+    cluster.inbox(PARENT).iter().map(kind_name).collect()
+}
+
+fn parent_that_has_decided(level: FeatureLevel, actions: Vec<Action>) -> Cluster {
+    let mut cluster = Cluster::new(1);
+    cluster.set_level(level);
+    cluster.create(PARENT, "Parent");
+    cluster.turn(PARENT, (1..).zip(actions).collect());
+    cluster
+}
+
+/// The parent fails in its next turn.
+fn parent_fails(cluster: &mut Cluster) {
+    cluster.turn(PARENT, vec![(9, end(Status::Failed))]);
+}
+
+fn child_ends(cluster: &mut Cluster, status: Status) {
+    cluster.turn(CHILD, vec![(9, end(status))]);
+}
+
+fn both_fail(cluster: &mut Cluster) {
+    child_ends(cluster, Status::Failed);
+    parent_fails(cluster);
+}
+
+/// The child fails and is rewound by itself. Its parent calls it again meanwhile, with this action and input.
+fn retried_beside_its_rewind(cluster: &mut Cluster, action: i32, input: &'static str) {
+    child_ends(cluster, Status::Failed);
+    rewind(cluster, CHILD);
+    cluster.turn(PARENT, vec![(action, call_child(input))]);
+}
+
+/// Rewinds the parent, and checks that the plan has foretold what becomes of the child. Returns that.
+fn fate(cluster: &mut Cluster) -> ChildFate {
+    let (parent, child) = (Cluster::key(PARENT), Cluster::key(CHILD));
+    let tables = &mut cluster.partitions[0];
+    let runs = committed_history(tables, &parent)
+        .expect("readable")
+        .expect("exists");
+    let events: Result<Vec<Bytes>, _> = runs.into_iter().flat_map(Frames::new).collect();
+    let plan = plan_rewind(&events.expect("whole"), None, &[], tables.partition.level);
+    let before = cluster
+        .instance(CHILD)
+        .map(|it| InstanceView::of(&child, it));
+    let [planned] = &plan.expect("no step is named").children[..] else {
+        panic!("the parent waits for one child");
+    };
+    let fate = planned.fate(&parent.id, before.as_ref());
+
+    rewind(cluster, PARENT);
+    let after = cluster.live(CHILD);
+    let is_untouched = before.is_some_and(|it| it.execution == after.execution);
+    let is_awaited = after
+        .parent
+        .as_ref()
+        .is_some_and(|it| it.execution == cluster.live(PARENT).execution);
+    let told = inbox(cluster);
+    let (completed, failed) = (
+        ["SubOrchestrationInstanceCompleted"],
+        ["SubOrchestrationInstanceFailed"],
+    );
+    let is_true = match fate {
+        ChildFate::Rewound => !is_untouched && after.replay_pending && is_awaited,
+        ChildFate::StartsAgain(_) => !is_untouched && after.status == Status::Pending && is_awaited,
+        ChildFate::Continues => is_untouched && is_awaited && told.is_empty(),
+        ChildFate::GivesResult => is_untouched && told == completed,
+        ChildFate::GivesFailure => is_untouched && is_awaited && told == failed,
+        ChildFate::Blocked => is_untouched && !is_awaited && told == failed,
+    };
+    assert!(
+        is_true,
+        "{fate:?} was planned; the parent has {told:?}, and the child is {after:?}"
+    );
+    fate
+}
+
+/// Checks the fate of a child after a story, by the current rules and by those of release 0.3.
+#[track_caller]
+fn check(story: impl Fn(&mut Cluster), now: ChildFate, before_upgrade: ChildFate) {
+    let fates = [FeatureLevel::CURRENT, FeatureLevel::V0_3].map(|level| {
+        let mut cluster = parent_that_has_decided(level, vec![call_child("a")]);
+        story(&mut cluster);
+        fate(&mut cluster)
+    });
+    assert_eq!(fates, [now, before_upgrade]);
+}
+
+const LOST: ChildFate = ChildFate::StartsAgain(Restart::NeedsUpgrade);
+
+#[test]
+fn a_child_that_was_rewound_by_itself_keeps_its_results() {
+    let rewound = |cluster: &mut Cluster| {
+        both_fail(cluster);
+        rewind(cluster, CHILD);
+    };
+    let ended = |status| {
+        move |cluster: &mut Cluster| {
+            rewound(cluster);
+            child_ends(cluster, status);
+        }
+    };
+    check(rewound, ChildFate::Continues, ChildFate::Continues);
+    check(ended(Status::Completed), ChildFate::GivesResult, LOST);
+    check(
+        ended(Status::Failed),
+        ChildFate::Rewound,
+        ChildFate::Rewound,
+    );
+    let terminated = ChildFate::StartsAgain(Restart::Terminated);
+    check(ended(Status::Terminated), terminated, terminated);
+}
+
+#[test]
+fn a_child_that_has_ended_after_its_parent_reports_that() {
+    for (status, fate) in [
+        (Status::Completed, ChildFate::GivesResult),
+        (Status::Terminated, ChildFate::GivesFailure),
+        (Status::Failed, ChildFate::Rewound),
+    ] {
+        let story = |cluster: &mut Cluster| {
+            wake(cluster, PARENT);
+            parent_fails(cluster);
+            child_ends(cluster, status);
+        };
+        check(story, fate, fate);
+    }
+}
+
+#[test]
+fn a_child_that_is_gone_starts_again() {
+    let purged = |cluster: &mut Cluster| {
+        both_fail(cluster);
+        let (key, completed_at) = (Cluster::key(CHILD), None);
+        let targets = vec![PurgeTarget { key, completed_at }];
+        apply(cluster, Command::Purge { targets });
+    };
+    let fate = ChildFate::StartsAgain(Restart::Purged);
+    check(purged, fate, fate);
+
+    let displaced = |cluster: &mut Cluster| {
+        both_fail(cluster);
+        cluster.create(CHILD, "Child");
+    };
+    check(displaced, ChildFate::Blocked, ChildFate::Blocked);
+    let ended = |cluster: &mut Cluster| {
+        displaced(cluster);
+        child_ends(cluster, Status::Completed);
+    };
+    let fate = ChildFate::StartsAgain(Restart::Replaced);
+    check(ended, fate, fate);
+}
+
+#[test]
+fn a_child_whose_failure_has_stayed_through_a_rewind_is_rewound_by_the_next() {
+    let story = |cluster: &mut Cluster| {
+        child_ends(cluster, Status::Failed);
+        // Another branch continues in the same turn, and then fails.
+        wake(cluster, PARENT);
+        cluster.turn(PARENT, vec![(2, activity("Ship"))]);
+        fail(cluster, "Ship");
+        parent_fails(cluster);
+        rewind(cluster, PARENT);
+        assert_eq!(cluster.live(CHILD).status, Status::Failed);
+        cluster.turn(PARENT, vec![(2, activity("Ship"))]);
+        succeed(cluster, "Ship");
+        let failure = event::failure_details("Error", "Task 'Child' (#1) failed");
+        let end = Action::Complete {
+            status: Status::Failed,
+            result: None,
+            failure: Some(failure),
+        };
+        cluster.turn(PARENT, vec![(3, end)]);
+    };
+    check(story, ChildFate::Rewound, LOST);
+}
+
+#[test]
+fn a_child_that_has_blocked_a_call_gives_its_result_only_to_an_equal_one() {
+    let story = |input| {
+        move |cluster: &mut Cluster| {
+            retried_beside_its_rewind(cluster, 2, input);
+            parent_fails(cluster);
+            child_ends(cluster, Status::Completed);
+        }
+    };
+    check(story("a"), ChildFate::GivesResult, LOST);
+    let fate = ChildFate::StartsAgain(Restart::Replaced);
+    check(story("b"), fate, fate);
+}
+
+#[test]
+fn a_child_of_an_earlier_generation_gives_no_result() {
+    let story = |cluster: &mut Cluster| {
+        wake(cluster, PARENT);
+        let next = Action::ContinueAsNew {
+            input: None,
+            version: None,
+            carryover: Vec::new(),
+        };
+        cluster.turn(PARENT, vec![(2, next)]);
+        cluster.turn(PARENT, vec![(1, call_child("a"))]);
+        parent_fails(cluster);
+        child_ends(cluster, Status::Completed);
+    };
+    let fate = ChildFate::StartsAgain(Restart::Replaced);
+    check(story, fate, fate);
+}
+
+/// Source: Python retries a child under its action id.
+#[test]
+fn a_retry_gets_the_result_of_a_child_that_runs_after_its_own_rewind() {
+    let mut cluster = parent_that_has_decided(FeatureLevel::CURRENT, vec![call_child("a")]);
+    retried_beside_its_rewind(&mut cluster, 1, "a");
+    child_ends(&mut cluster, Status::Completed);
+    assert_eq!(inbox(&cluster), ["SubOrchestrationInstanceCompleted"]);
+}
+
+#[test]
+fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
+    const ENTITY: &str = "@stock@mug";
+    let call = Action::EntityOperation(OperationRequest {
+        call: true,
+        target: ENTITY.into(),
+        request_id: "request".to_owned(),
+        operation: "take".into(),
+        input: None,
+        scheduled: None,
+    });
+    let activities = ["Ship", "Charge", "Mail", "Print"].map(activity);
+    let mut cluster = parent_that_has_decided(
+        FeatureLevel::CURRENT,
+        activities.into_iter().chain([call]).collect(),
+    );
+    fail(&mut cluster, "Ship");
+    // One result arrives while the last turn is leased, and the others after it.
+    let turn = cluster.take(PARENT).expect("ready");
+    succeed(&mut cluster, "Charge");
+    wake(&mut cluster, PARENT);
+    let answer = Answer {
+        actions: vec![Decided {
+            id: 6,
+            action: end(Status::Failed),
+        }],
+        ..Default::default()
+    };
+    cluster.answer(&turn, answer);
+    succeed(&mut cluster, "Mail");
+    fail(&mut cluster, "Print");
+    cluster.partitions[0].inline_limit = InlineLimit {
+        entries: 1,
+        ..InlineLimit::DEFAULT
+    };
+    let batch = cluster.take_batch(ENTITY).expect("ready");
+    let answer = BatchAnswer {
+        results: vec![OperationResult::Completed(None)],
+        ..BatchAnswer::default()
+    };
+    let Verdict::Commit(complete) = cluster.judge(&batch.context, answer) else {
+        panic!("everything was done");
+    };
+    apply(&mut cluster, Command::CompleteBatch(complete));
+    assert!(cluster.take(PARENT).is_none() && cluster.live(PARENT).inbox.spilled.is_some());
+    let late = late_activities(&mut cluster.partitions[0], &Cluster::key(PARENT), 10);
+    assert_eq!(late.expect("readable"), [2, 3]);
+
+    rewind(&mut cluster, PARENT);
+    assert!(cluster.take_batch(ENTITY).is_none());
+    assert_eq!(
+        cluster.live(PARENT).activities.len(),
+        1,
+        "only Print is scheduled again"
+    );
+    let turn = cluster.take(PARENT).expect("ready");
+    let new: Vec<_> = turn.new.iter().map(|it| kind_name(&decode(it))).collect();
+    assert_eq!(
+        new,
+        ["TaskCompleted", "TaskCompleted", "EntityOperationCompleted"]
+    );
+}
