@@ -36,10 +36,17 @@ sealed class LonghaulDurabilityProvider(LonghaulOrchestrationService service, st
     /// </summary>
     public override bool AllowsExternalActivityScheduling => service.RunsOnly != null;
 
-    /// <summary>Timers can be as long as an app wants.</summary>
+    /// <summary>
+    /// Timers can be as long as an app wants. The extension and the libraries for Python and Node.js divide a longer timer than this into
+    /// steps, also when they replay it, so a lower value would fail running instances that have such a timer.
+    /// </summary>
     public override TimeSpan MaximumDelayTime { get; set; } = TimeSpan.MaxValue;
 
-    public override TimeSpan LongRunningTimerIntervalLength { get; set; } = TimeSpan.MaxValue;
+    /// <summary>
+    /// Zero tells the library for Python that timers have no steps. With any other value, it adds <see cref="MaximumDelayTime"/> to the
+    /// current time for each timer, which overflows.
+    /// </summary>
+    public override TimeSpan LongRunningTimerIntervalLength { get; set; } = TimeSpan.Zero;
 
     public override async Task<IList<OrchestrationState>> GetAllOrchestrationStates(CancellationToken cancellationToken)
     {

@@ -82,6 +82,15 @@ for project in "${projects[@]}"; do
         skipped=$((skipped + 1))
         continue
     fi
+    if [ "$project" = Functions ]; then
+        for language in python node java; do
+            if library="$(Functions/Languages/library.sh "$language")"; then
+                export "LONGHAUL_LIBRARY_${language^^}=$library"
+            else
+                echo "SKIPPED: the library of Durable Functions for $language could not be installed"
+            fi
+        done
+    fi
     copy="$scratch/tests/dotnet/$project"
     mkdir "$copy"
     tar --exclude=./bin --exclude=./obj -C "$project" -c . | tar -C "$copy" -x

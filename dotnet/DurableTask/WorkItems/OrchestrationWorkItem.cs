@@ -16,7 +16,7 @@ sealed class OrchestrationWorkItem : TurnWorkItem
     {
         InstanceId = request.InstanceId;
         executionId = request.ExecutionId;
-        OrchestrationRuntimeState = new OrchestrationRuntimeState(past.Select(EventsFromWire.ForTurn).ToList());
+        OrchestrationRuntimeState = new OrchestrationRuntimeState(past.Select(Played).ToList());
         NewMessages = Messages(InstanceId, request.NewEvents);
         RestoreSpan(request.OrchestrationTraceContext);
     }
@@ -34,6 +34,16 @@ sealed class OrchestrationWorkItem : TurnWorkItem
             ? new ExtendedSession(idle, events => Messages(request.InstanceId, events), stopping)
             : null;
         return loaded;
+    }
+
+    /// <summary>
+    /// Returns an event of an earlier turn. Libraries of Durable Functions in other languages tell from its mark that they are replaying.
+    /// </summary>
+    static HistoryEvent Played(P.HistoryEvent wire)
+    {
+        var past = wire.ForTurn();
+        past.IsPlayed = true;
+        return past;
     }
 
     /// <summary>

@@ -108,6 +108,19 @@ public static class OrchestrationFunctions
         await context.CreateTimer(context.CurrentUtcDateTime.AddYears(10), CancellationToken.None);
     }
 
+    /// <summary>Waits for a timer that is due, and then for the event <c>approved</c>. A timer for the year 9999 runs meanwhile.</summary>
+    [FunctionName("TwoTimers")]
+    public static async Task<string> TwoTimers([OrchestrationTrigger] IDurableOrchestrationContext context)
+    {
+        using var enough = new CancellationTokenSource();
+        var never = context.CreateTimer(DateTime.MaxValue, enough.Token);
+        await Task.WhenAny(never, context.CreateTimer(context.CurrentUtcDateTime, CancellationToken.None));
+        context.SetCustomStatus("waiting");
+        var approver = await context.WaitForExternalEvent<string>("approved");
+        enough.Cancel();
+        return $"approved by {approver}";
+    }
+
     /// <summary>Adds numbers until a zero comes, with a new execution for each.</summary>
     [FunctionName("Sum")]
     public static async Task<int> Sum([OrchestrationTrigger] IDurableOrchestrationContext context)

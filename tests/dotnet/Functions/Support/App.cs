@@ -55,6 +55,11 @@ public sealed class App : IAsyncDisposable
             ["AzureWebJobs:extensions:durableTask:hubName"] = hub,
             ["AzureWebJobs:extensions:durableTask:extendedSessionsEnabled"] = $"{extendedSessions}",
         };
+        if (runtime is "python" or "node")
+        {
+            // The scenarios do not use the clients of these languages, and apps that start together would take the same port for them.
+            settings["AzureWebJobs:extensions:durableTask:localRpcEndpointEnabled"] = "false";
+        }
         foreach (var (name, value) in others)
         {
             settings[name] = value;

@@ -41,3 +41,19 @@ public abstract class IsolatedScenarios(Server server, Apps apps)
         return state.ReadOutputAs<T>()!;
     }
 }
+
+/// <summary>Scenarios of functions in Python, Node.js or Java, which run on the library of their language.</summary>
+public abstract class LanguageScenarios(Server server, Apps apps)
+{
+    protected Server Server => server;
+
+    /// <summary>Returns the app in a language, which all scenarios share.</summary>
+    protected Task<App> App(string language)
+    {
+        NeedsLibrary(language);
+        return apps.Get(server, language, "Longhaul.Languages", extendedSessions: false);
+    }
+
+    protected static void NeedsLibrary(string language) =>
+        Assert.SkipWhen(LanguageWorker.Library(language) == null, $"the library for {language} is missing; run.sh installs it");
+}
