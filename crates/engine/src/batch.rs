@@ -2,6 +2,7 @@
 
 mod computed;
 
+use std::fmt::Display;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -10,10 +11,10 @@ pub use computed::{ComputedBatch, TooManyDone, from_computed};
 use longhaul_types::{ExecutionId, InstanceId, Timestamp, limits};
 
 use crate::command::{CompleteBatch, StateChange};
-use crate::entity::Operation;
-use crate::entity::Queued;
+use crate::entity::{FailureCount, Failures, Operation, Queued};
 use crate::history::entity_event::{self, OperationText};
 use crate::history::event::{self, INBOUND};
+use crate::history::read::operation_name;
 use crate::instance::Tags;
 use crate::key::InstanceKey;
 use crate::lists::queue;
@@ -43,6 +44,16 @@ pub struct BatchContext {
     pub execution: ExecutionId,
     /// For each operation, the id of the request and whether a caller waits for the result.
     pub operations: Vec<(Arc<str>, bool)>,
+    /// For each operation, its name.
+    pub names: Vec<String>,
+}
+
+impl BatchContext {
+    /// Returns the name of each operation, and whether a caller waits for its result.
+    fn named(&self) -> impl Iterator<Item = (&str, bool)> {
+        let operations = self.names.iter().zip(&self.operations);
+        operations.map(|(name, (_, waits))| (name.as_str(), *waits))
+    }
 }
 
 /// Reads the next batch of an entity, or returns `None` if it has no operations ready. The operations stay queued until
@@ -51,6 +62,18 @@ pub struct BatchContext {
 /// # Errors
 /// [`TableFault`] if the entity cannot be read.
 pub fn take_batch(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Option<Batch>, TableFault> {
+    take_batch_up_to(tables, key, limits::ENTITY_BATCH_OPERATIONS_MAX)
+}
+
+/// Does the same for a batch of at most `operations_max` operations, and at least one.
+///
+/// # Errors
+/// [`TableFault`] if the entity cannot be read.
+pub fn take_batch_up_to(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    operations_max: usize,
+) -> Result<Option<Batch>, TableFault> {
     let Some(entity) = tables.entity(key)? else {
         return Ok(None);
     };
@@ -66,7 +89,7 @@ pub fn take_batch(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Option<B
             return ControlFlow::Break(());
         }
         taken.push(operation.clone());
-        match taken.len() < limits::ENTITY_BATCH_OPERATIONS_MAX {
+        match taken.len() < operations_max {
             true => ControlFlow::Continue(()),
             false => ControlFlow::Break(()),
         }
@@ -80,6 +103,7 @@ pub fn take_batch(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Option<B
                 .iter()
                 .map(|it| (it.request_id.clone(), it.caller.is_some()))
                 .collect(),
+            names: taken.iter().map(|it| operation_name(&it.event)).collect(),
         },
         state,
         events: taken.into_iter().map(|it| it.event).collect(),
@@ -127,6 +151,8 @@ pub enum OperationResult {
     Completed(Option<Bytes>),
     /// With encoded `TaskFailureDetails`.
     Failed(Bytes),
+    /// With a result that is too large. A call fails with these encoded `TaskFailureDetails`; a signal needs no result.
+    TooLarge(Bytes),
 }
 
 /// A signal or an orchestration start that an operation requests.
@@ -196,12 +222,25 @@ pub fn decide(
         OperationResult::Completed(output) => {
             entity_event::operation_completed(at, request_id, output.as_deref())
         }
-        OperationResult::Failed(failure) => entity_event::operation_failed(at, request_id, failure),
+        OperationResult::Failed(failure) | OperationResult::TooLarge(failure) => {
+            entity_event::operation_failed(at, request_id, failure)
+        }
     });
-    let mut messages = Vec::with_capacity(answer.actions.len());
     let answers = answers.collect();
+    let results = context.named().zip(&answer.results);
+    let failed = results.filter_map(|((name, waits), result)| match result {
+        OperationResult::Failed(failure) => Some((name, failure)),
+        OperationResult::TooLarge(failure) if waits => Some((name, failure)),
+        OperationResult::TooLarge(_) | OperationResult::Completed(_) => None,
+    });
+    let failed = FailureCount::of(at, failed);
+    let mut messages = Vec::with_capacity(answer.actions.len());
+    let mut dropped = Vec::new();
     for action in answer.actions {
-        messages.extend(message(context, action, at, fresh));
+        match message(context, action, at, fresh) {
+            Ok(message) => messages.push(message),
+            Err(undeliverable) => dropped.push(undeliverable),
+        }
     }
     Verdict::Commit(Box::new(CompleteBatch {
         key: context.key.clone(),
@@ -210,11 +249,15 @@ pub fn decide(
         answers,
         messages,
         answer: 0,
+        failures: Failures {
+            failed,
+            dropped: FailureCount::of(at, dropped),
+        },
     }))
 }
 
-/// Returns the command that gives up on a batch that no worker can run: callers get `failure`, signals are dropped, and
-/// the entity's state stays as it is.
+/// Returns the command that gives up on a batch that no worker can run, or whose outcome cannot be committed: callers get
+/// `failure`, signals are dropped, and the entity's state stays as it is.
 #[must_use]
 pub fn give_up(context: &BatchContext, failure: &[u8], at: Timestamp) -> CompleteBatch {
     let answers = context.operations.iter().map(|(request_id, waits)| {
@@ -224,6 +267,10 @@ pub fn give_up(context: &BatchContext, failure: &[u8], at: Timestamp) -> Complet
             Bytes::new()
         }
     });
+    let count = |are_calls: bool| {
+        let operations = context.named().filter(|(_, waits)| *waits == are_calls);
+        FailureCount::of(at, operations.map(|(name, _)| (name, failure)))
+    };
     CompleteBatch {
         key: context.key.clone(),
         batch: context.batch,
@@ -231,16 +278,44 @@ pub fn give_up(context: &BatchContext, failure: &[u8], at: Timestamp) -> Complet
         answers: answers.collect(),
         messages: Vec::new(),
         answer: 0,
+        failures: Failures {
+            failed: count(true),
+            dropped: count(false),
+        },
     }
 }
 
-/// Converts an action into a message. Returns `None` if the target's id is invalid or the orchestration has no name.
+/// The name in a message that cannot be sent, and encoded `TaskFailureDetails` that say why.
+type Undeliverable = (String, Bytes);
+
+fn undeliverable(name: &str, why: impl Display) -> Undeliverable {
+    let message = format!("the entity has sent a signal or started an orchestration, but {why}");
+    (
+        name.to_owned(),
+        event::failure_details("InvalidTarget", &message),
+    )
+}
+
+/// Checks that an entity can signal this target.
+fn signal_target(target: &str, operation: &str) -> Result<InstanceId, Undeliverable> {
+    InstanceId::parse_entity(target).map_err(|invalid| undeliverable(operation, invalid))
+}
+
+/// Checks that an entity can start an orchestration with this id and name.
+fn start_target(instance: &str, name: &str) -> Result<InstanceId, Undeliverable> {
+    if name.is_empty() {
+        return Err(undeliverable(name, "the orchestration has no name"));
+    }
+    InstanceId::parse(instance).map_err(|invalid| undeliverable(name, invalid))
+}
+
+/// Converts an action into a message.
 fn message(
     context: &BatchContext,
     action: EntityAction,
     at: Timestamp,
     fresh: &mut dyn FnMut() -> ExecutionId,
-) -> Option<Message> {
+) -> Result<Message, Undeliverable> {
     let (target, body) = match action {
         EntityAction::Signal {
             target,
@@ -248,7 +323,7 @@ fn message(
             input,
             scheduled,
         } => {
-            let target = InstanceId::parse_entity(&target).ok()?;
+            let target = signal_target(&target, &operation)?;
             let request_id = fresh();
             let text = OperationText {
                 request_id: request_id.as_str(),
@@ -278,14 +353,10 @@ fn message(
             tags,
             trace,
         } => {
-            if name.is_empty() {
-                return None;
-            }
-            let execution = fresh();
-            let target = if instance.is_empty() {
-                InstanceId::trusted(execution.as_str())
-            } else {
-                InstanceId::parse(&instance).ok()?
+            let generated = fresh();
+            let target = match instance.is_empty() {
+                true => start_target(generated.as_str(), &name)?,
+                false => start_target(&instance, &name)?,
             };
             let creation = Creation {
                 execution: fresh(),
@@ -302,7 +373,7 @@ fn message(
         }
     };
     let target = InstanceKey::new(context.key.hub, target);
-    Some(Message { target, body })
+    Ok(Message { target, body })
 }
 
 /// Returns the failure details for a batch that no worker could run, if the workers reported no reason.

@@ -260,6 +260,8 @@ pub struct CompleteBatch {
     pub messages: Vec<Message>,
     /// Identifies the answer: see [`crate::Entity::answered`].
     pub answer: u64,
+    /// The failures in this batch. Without [`longhaul_types::Feature::EntityFailures`], they change no state.
+    pub failures: crate::entity::Failures,
 }
 
 /// Change of an entity's state.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use longhaul_types::{ExecutionId, PartitionId, Timestamp};
 
+use crate::entity::Failures;
 use crate::instance::{Dialect, Status};
 use crate::key::InstanceKey;
 
@@ -127,6 +128,13 @@ pub enum Effect {
     BatchVoided {
         /// The entity.
         key: InstanceKey,
+    },
+    /// Operations of a batch have failed, or were dropped. The leader counts and logs them.
+    OperationsFailed {
+        /// The entity.
+        key: InstanceKey,
+        /// The failures in the batch.
+        failures: Failures,
     },
     /// An operation of the entity is to be released at `due`.
     OperationArmed {

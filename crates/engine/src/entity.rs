@@ -9,7 +9,9 @@
 //!
 //! An entity is not an instance: it has no status and no history, and it exists for clients while it has a state. Its
 //! record is deleted when it is empty, but not before [`RECENT_WINDOW`] has passed since the last batch. Until then,
-//! its count of batches is needed to recognise late answers of workers.
+//! its count of batches is needed to recognise late answers of workers. Failures keep it for longer.
+
+mod failures;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,6 +22,7 @@ use longhaul_types::{ExecutionId, InstanceId, Timestamp, limits};
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+pub use self::failures::{DROPPED_WINDOW, FAILED_WINDOW, FailureCount, Failures};
 use crate::key::InstanceKey;
 use crate::lists::{Map, Queue};
 use crate::query::EntityView;
@@ -50,6 +53,8 @@ pub struct Entity {
     pub scheduled: Map<Scheduled>,
     /// Recently accepted requests of clients, oldest first, to recognise their repetition.
     pub recent: VecDeque<RecentRequest>,
+    /// Its failures since it was created or deleted. Needs [`longhaul_types::Feature::EntityFailures`].
+    pub failures: Failures,
 }
 
 /// An entry in the queue of an entity.
@@ -206,6 +211,7 @@ impl Entity {
             queue: Queue::default(),
             scheduled: Map::default(),
             recent: VecDeque::new(),
+            failures: Failures::default(),
         }
     }
 
@@ -218,7 +224,7 @@ impl Entity {
             || self.state.is_none()
     }
 
-    /// Returns whether nothing but remembered requests is left of it.
+    /// Returns whether nothing but remembered requests and failures is left of it.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.state.is_none()
@@ -236,8 +242,11 @@ impl Entity {
     pub fn expires_at(&self) -> Option<Timestamp> {
         let last_request = self.recent.back().map(|last| last.at);
         let last = last_request.max(self.modified_at);
-        let expiry = || last.map_or(self.created_at, |last| next_minute(last + RECENT_WINDOW));
-        self.state.is_none().then(expiry)
+        self.state.is_none().then(|| {
+            let needed_until = last.map(|last| last + RECENT_WINDOW);
+            let until = needed_until.max(self.failures.kept_until());
+            until.map_or(self.created_at, next_minute)
+        })
     }
 
     /// Returns whether the record can be deleted at `at`.

@@ -279,7 +279,8 @@ fn of_worker(rpc: Rpc, message: &[u8], around: &Surroundings) -> Result<Asked, S
         Rpc::CompleteEntityTask => {
             let result: EntityBatchResult = decode(message)?;
             BATCH_TOKEN.required(&result.completion_token)?;
-            Asked::Batch(from_proto::batch_answer(result, limits))
+            // Nothing of a refused completion is committed.
+            Asked::Batch(from_proto::batch_answer(result, limits).unwrap_or_default())
         }
         Rpc::GetWorkItems => Asked::Work(Box::new(from_proto::session_spec(
             decode(message)?,

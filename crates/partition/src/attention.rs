@@ -8,6 +8,7 @@
 //!
 //! All work that grows with the number of instances is done in pages, between which commands get the partition's lock.
 
+mod entity_waits;
 mod search;
 mod signs;
 mod survey;
@@ -25,6 +26,7 @@ use tokio::time::Instant;
 pub(crate) use self::signs::Signs;
 use self::survey::Survey;
 use crate::core::Shared;
+use crate::dispatch::{Class, WorkKind};
 use crate::errors::ReadError;
 use crate::leader::Leader;
 use crate::partition::Partition;
@@ -186,13 +188,26 @@ impl Shared {
         leader.surveys.knows_workers = knows_workers;
         let streams = self.worker_streams.upgrade().filter(|_| knows_workers);
         let lacks_workers_for =
-            |hub, kind, class: &_| streams.as_ref()?.lacks_native_for(hub, kind, class);
+            |hub, kind, class: &Class| streams.as_ref()?.lacks_native_for(hub, kind, class);
         let now = self.now();
         // The instances of such a recheck have waited long enough under an earlier leader.
         let waiting = match selector.unknown_since(leader.surveys.elected_at(now.real())) {
             Some(_) => Duration::ZERO,
             None => patience.waiting,
         };
+        let unaccepted =
+            leader
+                .signs
+                .entity_waits
+                .unaccepted(now.real(), waiting, |(hub, name)| {
+                    // The work of a paused hub waits on purpose.
+                    let is_paused = leader
+                        .definitions
+                        .get(hub)
+                        .is_some_and(|it| it.pause().is_some());
+                    let class = Class::new(name.clone(), None, None);
+                    lacks_workers_for(*hub, WorkKind::Entity, &class).filter(|_| !is_paused)
+                });
         let stuck = leader.dispatcher.stuck_work(
             now,
             Patience {
@@ -204,6 +219,7 @@ impl Shared {
         Ok(Survey::new(
             leader,
             stuck,
+            unaccepted,
             patience,
             now.real(),
             hub,

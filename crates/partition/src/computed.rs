@@ -190,8 +190,8 @@ impl Partition {
         self.commit_answer(answering, call, command, guard).await
     }
 
-    /// Abandons a batch whose completion cannot be committed. If that has happened too often in a row, fails its
-    /// operations with `failure`: see [`Partition::complete_batch`].
+    /// Refuses a completion of a batch as [`Partition::refuse_batch`] does. The lease ends even if the client wants to keep it,
+    /// because the state in its memory is not the stored one.
     ///
     /// # Errors
     /// [`ProposeError`]: the client may send the same completion again.
@@ -200,19 +200,23 @@ impl Partition {
         answering: &Answering,
         failure: Bytes,
     ) -> Result<ComputedOutcome, ProposeError> {
+        let answering = &Answering {
+            keep: false,
+            ..answering.clone()
+        };
         let begun = self.begin(answering, Dispatcher::begin_batch).await?;
         let (call, context, guard) = match begun {
             Begun::Leased(call, context, guard) => (call, context, guard),
             Begun::Over(outcome) => return Ok(outcome),
         };
-        if !self.is_hopeless(&context.key) {
+        let Some(batch) = self.fail_or_isolate(&context, &failure) else {
             drop(guard);
-            self.abandon(answering.lease, AbandonDelay::Backoff);
+            self.abandon(answering.lease, AbandonDelay::None);
             return Ok(ComputedOutcome::Committed { call });
-        }
+        };
         let batch = CompleteBatch {
             answer: answering.number(),
-            ..batch::give_up(&context, &failure, self.shared.now().real())
+            ..batch
         };
         let command = Command::CompleteBatch(Box::new(batch));
         self.commit_answer(answering, call, command, guard).await

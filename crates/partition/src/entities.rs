@@ -1,7 +1,13 @@
 //! Completions of batches of entity operations.
 
-use longhaul_engine::batch::{BatchAnswer, Verdict, decide, give_up, unexplained_failure};
+use bytes::Bytes;
+use longhaul_engine::batch::{
+    BatchAnswer, BatchContext, Verdict, decide, give_up, unexplained_failure,
+};
+use longhaul_engine::command::CompleteBatch;
+use longhaul_engine::turn::{Action, Answer};
 use longhaul_engine::{Command, InstanceKey};
+use longhaul_types::InstanceId;
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
@@ -50,6 +56,49 @@ impl Partition {
                 Box::new(give_up(&lease.context, &failure, at))
             }
         };
+        self.commit_batch(lease, batch).await
+    }
+
+    /// Refuses a worker's completion whose content cannot be committed. A single operation fails with these encoded
+    /// `TaskFailureDetails`, and is not tried again. Several are offered again one by one, because the completion does not show
+    /// which of them is at fault.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: the lease stays, and the worker may send the same completion again.
+    pub async fn refuse_batch(
+        &self,
+        lease: BatchLease,
+        failure: Bytes,
+    ) -> Result<(), ProposeError> {
+        match self.fail_or_isolate(&lease.context, &failure) {
+            Some(batch) => self.commit_batch(lease, Box::new(batch)).await,
+            None => self.give_back(lease, AbandonDelay::None),
+        }
+    }
+
+    /// Returns the command that fails the only operation of a refused batch; `None` if it has several. In both cases, the next
+    /// operations are handed out singly.
+    pub(crate) fn fail_or_isolate(
+        &self,
+        context: &BatchContext,
+        failure: &[u8],
+    ) -> Option<CompleteBatch> {
+        let operations = context.operations.len();
+        self.shared.with_leader(|leader, _, _| {
+            leader
+                .dispatcher
+                .batch_limits
+                .isolate(&context.key, operations);
+            Ok(())
+        });
+        (operations == 1).then(|| give_up(context, failure, self.shared.now().real()))
+    }
+
+    async fn commit_batch(
+        &self,
+        lease: BatchLease,
+        batch: Box<CompleteBatch>,
+    ) -> Result<(), ProposeError> {
         let (hub, command) = (batch.key.hub, Command::CompleteBatch(batch));
         self.commit_completion(hub, WorkKind::Entity, command, lease.guard)
             .await?;
@@ -64,10 +113,32 @@ impl Partition {
     }
 
     /// Counts a failure of the entity's batch. Returns whether there were too many in a row.
-    pub(crate) fn is_hopeless(&self, key: &InstanceKey) -> bool {
+    fn is_hopeless(&self, key: &InstanceKey) -> bool {
         let failures = self
             .shared
             .with_leader(|leader, _, _| Ok(leader.dispatcher.count_failure(key)));
         failures.is_some_and(|failures| failures >= self.shared.config.batch_failures_max)
+    }
+}
+
+/// Logs the signals of a turn whose target is no valid id of an entity. They are dropped, and no entity can keep that.
+pub(crate) fn warn_of_invalid_targets(sender: &InstanceKey, answer: &Answer) {
+    let mut invalid = answer.actions.iter().filter_map(|it| match &it.action {
+        Action::EntityOperation(signal) if !signal.call => Some((
+            &signal.operation,
+            InstanceId::parse_entity(&signal.target).err()?,
+        )),
+        _ => None,
+    });
+    if let Some((operation, reason)) = invalid.next() {
+        let signals = 1 + invalid.count();
+        tracing::warn!(
+            hub = sender.hub.0,
+            instance = %sender.id,
+            operation,
+            signals,
+            %reason,
+            "an orchestration has signalled an invalid id, so the signal is dropped",
+        );
     }
 }

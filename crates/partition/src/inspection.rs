@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use longhaul_engine::entity::Failures;
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
 use longhaul_engine::seal::Seal;
@@ -66,6 +67,10 @@ pub struct Recorded {
     pub history_events: u64,
     /// The current execution; `None` for an entity.
     pub execution: Option<ExecutionId>,
+    /// Size of the entity's state.
+    pub state_bytes: u64,
+    /// The failures that the entity keeps.
+    pub failures: Failures,
 }
 
 /// An activity, timer, child or lock that an instance waits for.
@@ -235,6 +240,8 @@ impl Here<'_> {
             locked_by: None,
             history_events: instance.history.events,
             execution: Some(instance.execution.clone()),
+            state_bytes: 0,
+            failures: Failures::default(),
         };
         let activities = lists
             .activities
@@ -315,6 +322,8 @@ impl Here<'_> {
             locked_by: entity.lock.as_ref().map(|lock| lock.owner.clone()),
             history_events: 0,
             execution: None,
+            state_bytes: entity.state.as_ref().map_or(0, Bytes::len) as u64,
+            failures: entity.failures.clone(),
         };
         Inspection {
             at: self.now.real(),

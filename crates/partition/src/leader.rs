@@ -194,6 +194,12 @@ impl Leader {
         if matches!(reply, Reply::Done | Reply::Replaced) {
             let delayed = target.end(&mut self.dispatcher);
             self.delay(delayed, notifications);
+            if let CommandTarget::Batch(key) = target {
+                match tables.entity(key)?.is_some_and(Entity::batch_ready) {
+                    true => self.dispatcher.batch_limits.grow(key),
+                    false => self.dispatcher.batch_limits.remove(key),
+                }
+            }
         }
         for effect in effects {
             if !self.read_early(tables, &effect, now, notifications)? {
@@ -273,7 +279,13 @@ impl Leader {
                 self.dispatcher.void_turn(&key);
                 self.signs.follow(&key, tables.instance(&key)?);
             }
-            Effect::BatchVoided { key } => self.dispatcher.void_turn(&key),
+            Effect::BatchVoided { key } => {
+                self.dispatcher.void_turn(&key);
+                self.dispatcher.batch_limits.remove(&key);
+            }
+            Effect::OperationsFailed { key, failures } => {
+                self.dispatcher.operations_failed(&key, &failures);
+            }
             Effect::BatchReady { key } => self.dispatcher.offer_batch(key),
             Effect::OperationArmed { key, seq, due } => {
                 self.arm(

@@ -380,6 +380,7 @@ impl Partition {
             self.abandon(lease.id, AbandonDelay::Backoff);
             return Ok(false);
         }
+        crate::entities::warn_of_invalid_targets(&lease.context.key, &answer);
         let randomness = self.shared.randomness.clone();
         let now = self.shared.now();
         let turn = decide(&lease.context, answer, now, &mut || {

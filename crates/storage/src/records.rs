@@ -38,7 +38,7 @@ mod values;
 pub use blobs::{tombstone, tombstone_to_wire};
 pub use command::{command_from_wire, command_to_wire, decode_batch, encode_batch};
 pub use corrupt::Corrupt;
-pub use entity::{decode_entity, put_entity};
+pub use entity::{decode_entity, failures_from_wire, failures_to_wire, put_entity};
 pub use history_run::{decode_history_run, put_history_run};
 pub use incarnation::{decode_incarnation, encode_incarnation};
 pub use instance::{decode_instance, put_instance};

@@ -1,6 +1,6 @@
 //! The state of an entity changes only by workers' completions, one batch after another: every state that is read is
 //! the result that a worker computed from the state before. A batch whose completion was accepted is never handed out
-//! again. The operations that it left undone come first in the next batch.
+//! again. The operations that it left undone come first in the next batches.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ struct Entity {
     /// The batch that was handed out last, and the state that came with it.
     batch: String,
     before: Option<String>,
-    /// All operations that were handed out with it.
+    /// All operations that were handed out with it, or are known to come next.
     operations: Vec<Operation>,
     /// Workers' completions of it: the new state, and the number of operations done.
     answers: Vec<(Option<String>, usize)>,
@@ -96,18 +96,27 @@ impl Entity {
         Ok(())
     }
 
-    /// Checks that a batch begins with the operations that the previous one left undone.
-    fn followed_by(&self, state: Option<&str>, operations: &[Operation]) -> Result<(), String> {
+    /// Checks that a batch begins with the operations that the previous one left undone. Returns the operations that are known
+    /// to be next, because the batch may be too small for all of those.
+    fn followed_by(
+        &self,
+        state: Option<&str>,
+        operations: &[Operation],
+    ) -> Result<Vec<Operation>, String> {
+        if self.purged || self.answers.is_empty() {
+            return Ok(operations.to_vec());
+        }
         let of_answer = self
             .answers
             .iter()
             .filter(|(after, _)| after.as_deref() == state)
             .map(|(_, done)| *done);
         // Completions that leave the same state have done the same operations, except for those that failed.
-        let mut left = of_answer.map(|done| &self.operations[done..]);
-        let fits = left.any(|left| operations.len() >= left.len() && are_same(left, operations));
-        if self.purged || self.answers.is_empty() || fits {
-            return Ok(());
+        let left = of_answer.map(|done| &self.operations[done..]);
+        let fitting = left.filter(|left| are_same(left, operations));
+        if let Some(left) = fitting.max_by_key(|left| left.len()) {
+            let beyond = left.iter().skip(operations.len());
+            return Ok(operations.iter().chain(beyond).cloned().collect());
         }
         Err(format!(
             "after a batch of {:?} and the answers {:?} comes {operations:?}",
@@ -147,11 +156,11 @@ impl Invariant for Batches {
                 let follows = entity
                     .seen(state.as_deref())
                     .and_then(|()| entity.followed_by(state.as_deref(), operations));
-                follows.map_err(|problem| format!("{id}: {problem}"))?;
+                let operations = follows.map_err(|problem| format!("{id}: {problem}"))?;
                 *entity = Entity {
                     batch: batch.clone(),
                     before: state.clone(),
-                    operations: operations.clone(),
+                    operations,
                     purged: self.purging.contains_key(id),
                     ..Entity::default()
                 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use longhaul_partition::{FailureSample as Tallied, WorkKind};
 use longhaul_proto::admin::v1::FailingWork;
-use longhaul_types::{HubId, Timestamp};
+use longhaul_types::{HubId, InstanceId, Timestamp};
 
 const SLOT: Duration = Duration::from_secs(300);
 /// How long failures are kept: as long as the longest window that can be requested.
@@ -28,12 +28,16 @@ struct Failures {
     /// The last one is the newest.
     counts: VecDeque<Counts>,
     last: Tallied,
+    /// The entity that has last dropped a signal.
+    dropped_by: Option<InstanceId>,
 }
 
 /// The failures of one slot.
 struct Counts {
     slot: u64,
     failed: u64,
+    /// Dropped signals among them.
+    dropped: u64,
     /// All runs of an activity, including those that failed.
     runs: u64,
 }
@@ -70,8 +74,13 @@ impl FailureCounts {
             let failures = self.0.entry(name).or_insert_with(|| Failures {
                 counts: VecDeque::new(),
                 last: tallied.clone(),
+                dropped_by: None,
             });
             failures.in_slot(now).failed += tallied.count;
+            failures.in_slot(now).dropped += tallied.dropped;
+            if tallied.dropped_by.is_some() {
+                failures.dropped_by.clone_from(&tallied.dropped_by);
+            }
             if failures.last.at <= tallied.at {
                 failures.last = tallied;
             }
@@ -94,9 +103,11 @@ impl FailureCounts {
         let from = slot(now).saturating_sub(window.as_secs() / SLOT.as_secs());
         let names = self.0.iter();
         let names = names.filter(|((of, ..), _)| hub.is_none_or(|hub| hub == *of));
-        let mut listed: Vec<FailingWork> = names
+        let listed: Vec<FailingWork> = names
             .filter_map(|((hub, kind, name), failures)| {
                 let counts = failures.counts.iter().filter(|counts| counts.slot >= from);
+                let dropped = counts.clone().map(|counts| counts.dropped).sum();
+                let dropped_by = failures.dropped_by.as_ref().filter(|_| dropped > 0);
                 let (count, runs) = counts.fold((0, 0), |(failed, runs), counts| {
                     (failed + counts.failed, runs + counts.runs)
                 });
@@ -108,15 +119,15 @@ impl FailureCounts {
                     name: name.to_string(),
                     count,
                     runs,
+                    dropped,
+                    dropped_by: dropped_by.map(ToString::to_string).unwrap_or_default(),
                     last_ms: u64::try_from(last_ms).unwrap_or(u64::MAX),
                     last_instance: last.instance.as_str().to_owned(),
                     last_details: last.details.clone().unwrap_or_default(),
                 })
             })
             .collect();
-        listed.sort_by_key(|work| std::cmp::Reverse(work.count));
-        listed.truncate(TOLD_MAX);
-        listed
+        most_important(listed)
     }
 }
 
@@ -126,6 +137,7 @@ impl Failures {
             self.counts.push_back(Counts {
                 slot,
                 failed: 0,
+                dropped: 0,
                 runs: 0,
             });
         }
@@ -136,28 +148,36 @@ impl Failures {
 /// Merges the lists of several nodes.
 pub(crate) fn merge(nodes: impl IntoIterator<Item = Vec<FailingWork>>) -> Vec<FailingWork> {
     let mut all: Vec<FailingWork> = Vec::new();
-    for more in nodes.into_iter().flatten() {
+    for mut more in nodes.into_iter().flatten() {
         let name = |it: &FailingWork| (it.hub_id, it.kind, it.name.clone());
         match all.iter_mut().find(|known| name(known) == name(&more)) {
             Some(known) => {
-                let (count, runs) = (known.count + more.count, known.runs + more.runs);
                 if known.last_ms <= more.last_ms {
-                    *known = more;
+                    std::mem::swap(known, &mut more);
                 }
-                (known.count, known.runs) = (count, runs);
+                known.count += more.count;
+                known.runs += more.runs;
+                known.dropped += more.dropped;
+                if known.dropped_by.is_empty() {
+                    known.dropped_by = more.dropped_by;
+                }
             }
             None => all.push(more),
         }
     }
-    all.sort_by_key(|work| std::cmp::Reverse(work.count));
+    most_important(all)
+}
+
+/// Keeps the names with dropped signals and those with the most failures, in the order of their failures.
+fn most_important(mut all: Vec<FailingWork>) -> Vec<FailingWork> {
+    all.sort_by_key(|work| std::cmp::Reverse((work.dropped > 0, work.count)));
     all.truncate(TOLD_MAX);
+    all.sort_by_key(|work| std::cmp::Reverse(work.count));
     all
 }
 
 #[cfg(test)]
 mod tests {
-    use longhaul_types::InstanceId;
-
     use super::*;
 
     fn at(seconds: i64) -> Timestamp {
@@ -170,8 +190,35 @@ mod tests {
             at: at(seconds),
             instance: InstanceId::trusted(format!("at-{seconds}")),
             details: None,
+            dropped: 0,
+            dropped_by: None,
         };
         Some(((HubId(1), WorkKind::Activity, name.into()), tallied))
+    }
+
+    #[test]
+    fn a_dropped_signal_is_listed_beside_any_number_of_other_failures() {
+        let (name, thrown) = failed("chat", 4, 1_001).expect("given");
+        let name = (name.0, WorkKind::Entity, name.2);
+        let dropped = Tallied {
+            count: 1,
+            at: at(1_000),
+            dropped: 1,
+            dropped_by: Some(InstanceId::trusted("@chat@ann")),
+            ..thrown.clone()
+        };
+        let (mut one, mut other) = (FailureCounts::default(), FailureCounts::default());
+        one.record(at(1_000), [(name.clone(), dropped)], []);
+        one.record(at(1_001), [(name.clone(), thrown.clone())], []);
+        let frequent = (0..2 * TOLD_MAX).flat_map(|number| failed(&number.to_string(), 99, 1_001));
+        one.record(at(1_001), frequent, []);
+        other.record(at(1_001), [(name, thrown)], []);
+        let all = merge([one, other].map(|it| it.within(SLOT, at(1_002), None)));
+        let chat = &all[TOLD_MAX - 1];
+        assert_eq!(
+            (chat.count, chat.dropped, &*chat.dropped_by),
+            (9, 1, "@chat@ann")
+        );
     }
 
     #[test]

@@ -16,6 +16,8 @@ const RETURNED: &str = "longhaul_work_items_returned_total";
 const STALE: &str = "longhaul_stale_completions_total";
 const ACTIVITY_RUNS: &str = "longhaul_activity_runs_total";
 const ACTIVITY_FAILURES: &str = "longhaul_activity_failures_total";
+const OPERATION_FAILURES: &str = "longhaul_entity_operation_failures_total";
+const SIGNALS_DROPPED: &str = "longhaul_entity_signals_dropped_total";
 const QUEUE_DISPATCHED: &str = "longhaul_queue_dispatched_total";
 const QUEUE_WAIT: &str = "longhaul_queue_wait_seconds";
 const QUEUE_FAILED: &str = "longhaul_queue_failed_total";
@@ -23,25 +25,24 @@ const DISPATCH: &str = "longhaul_work_item_dispatch_latency_seconds";
 const TURNAROUND: &str = "longhaul_work_item_turnaround_seconds";
 const LATENESS: &str = "longhaul_timer_lateness_seconds";
 
-/// Maximum number of activities whose names are used as labels. Further ones have the label [`OTHERS`].
-const LABELLED_ACTIVITIES_MAX: usize = 500;
+/// Maximum number of activities and entities whose names are used as labels. Further ones have the label [`OTHERS`].
+const LABELLED_MAX: usize = 500;
 
-/// Records the metrics, and remembers which activities have a label of their own.
+/// Records the metrics, and remembers which names have a label of their own.
 pub(super) struct Meters {
-    labelled_activities: HashSet<(HubId, Arc<str>)>,
+    labelled: HashSet<(HubId, Arc<str>)>,
 }
 
 impl Meters {
     pub(super) fn register() -> Self {
         Self {
-            labelled_activities: HashSet::new(),
+            labelled: HashSet::new(),
         }
     }
 
     pub(super) fn record(&mut self, stats: &DispatchStats, labels: &Labels) {
         let names = labels.hubs();
-        self.labelled_activities
-            .retain(|(hub, _)| names.contains_key(hub));
+        self.labelled.retain(|(hub, _)| names.contains_key(hub));
         let label = |hub| {
             names
                 .get(hub)
@@ -49,25 +50,26 @@ impl Meters {
                 .to_owned()
         };
         let runs = stats.activities.iter();
-        let runs = runs.map(|((hub, name), runs)| (ACTIVITY_RUNS, hub, name, *runs));
+        let runs = runs.map(|((hub, name), runs)| (ACTIVITY_RUNS, "activity", hub, name, *runs));
         let failures = stats
             .failing
             .iter()
-            .filter(|((_, kind, _), _)| *kind == WorkKind::Activity);
-        let failures =
-            failures.map(|((hub, _, name), it)| (ACTIVITY_FAILURES, hub, name, it.count));
-        for (metric, hub, name, number) in runs.chain(failures) {
-            let activity = match names.contains_key(hub) {
-                true => self.label_of_activity(*hub, name),
+            .flat_map(|((hub, kind, name), it)| match kind {
+                WorkKind::Orchestration => Vec::new(),
+                WorkKind::Activity => vec![(ACTIVITY_FAILURES, "activity", hub, name, it.count)],
+                WorkKind::Entity => vec![
+                    (OPERATION_FAILURES, "entity", hub, name, it.count),
+                    (SIGNALS_DROPPED, "entity", hub, name, it.dropped),
+                ],
+            });
+        for (metric, kind, hub, name, number) in runs.chain(failures) {
+            let name = match names.contains_key(hub) {
+                true => self.label_of(*hub, name),
                 false => OTHERS.to_owned(),
             };
             let hub = label(hub);
             hub_metrics::record(&hub, || {
-                count(
-                    metric,
-                    &[("hub", hub.clone()), ("activity", activity)],
-                    number,
-                )
+                count(metric, &[("hub", hub.clone()), (kind, name)], number)
             });
         }
         for (hub, stats) in &stats.hubs {
@@ -84,11 +86,11 @@ impl Meters {
         }
     }
 
-    fn label_of_activity(&mut self, hub: HubId, name: &Arc<str>) -> String {
-        let activity = (hub, name.clone());
-        if self.labelled_activities.len() < LABELLED_ACTIVITIES_MAX {
-            self.labelled_activities.insert(activity);
-        } else if !self.labelled_activities.contains(&activity) {
+    fn label_of(&mut self, hub: HubId, name: &Arc<str>) -> String {
+        let named = (hub, name.clone());
+        if self.labelled.len() < LABELLED_MAX {
+            self.labelled.insert(named);
+        } else if !self.labelled.contains(&named) {
             return OTHERS.to_owned();
         }
         label_value(name)
@@ -163,12 +165,11 @@ mod tests {
     #[test]
     fn only_the_first_activities_get_labels_of_their_own() {
         let mut meters = Meters::register();
-        let mut label =
-            |number: usize| meters.label_of_activity(HubId(1), &number.to_string().into());
-        for number in 0..LABELLED_ACTIVITIES_MAX {
+        let mut label = |number: usize| meters.label_of(HubId(1), &number.to_string().into());
+        for number in 0..LABELLED_MAX {
             assert_eq!(label(number), number.to_string());
         }
-        assert_eq!(label(LABELLED_ACTIVITIES_MAX), OTHERS);
+        assert_eq!(label(LABELLED_MAX), OTHERS);
         assert_eq!(label(7), "7");
     }
 }

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, Timestamp};
 
-use super::BatchContext;
+use super::{BatchContext, Undeliverable, signal_target, start_target};
 use crate::client_messages::{ClientMessage, Content};
 use crate::command::{CompleteBatch, StateChange};
-use crate::history::read::{Stored, read};
+use crate::entity::{FailureCount, Failures};
+use crate::history::read::{Stored, failure_of, read};
 
 /// The outcome of a batch whose operations a client has run itself.
 #[derive(Clone, Debug)]
@@ -37,6 +38,8 @@ pub struct TooManyDone {
 /// the batch is committed. A caller that was rewound meanwhile has another execution id than the one that the client
 /// names.
 ///
+/// These clients report no outcome of a signal, so only calls count as failed.
+///
 /// `fresh` returns a new unique id on each call.
 ///
 /// # Errors
@@ -53,6 +56,7 @@ pub fn from_computed(
     }
     let mut answers = vec![Bytes::new(); done];
     let mut messages = Vec::with_capacity(batch.messages.len());
+    let mut dropped = Vec::new();
     for posted in batch.messages {
         if let Content::Event(answer) | Content::Answer { answer, .. } = &posted.content
             && let Some(operation) = answered(context, &answers, answer)
@@ -60,8 +64,16 @@ pub fn from_computed(
             answers[operation] = answer.clone();
             continue;
         }
+        dropped.extend(undeliverable(&posted));
         messages.extend(posted.message(context.key.hub, None, at, fresh));
     }
+    let failed = context.names.iter().zip(&answers);
+    let failed = failed.filter(|(_, answer)| matches!(read(answer), Stored::OperationFailed(_)));
+    let failed = failed.map(|(name, answer)| (name, failure_of(answer).unwrap_or_default()));
+    let failures = Failures {
+        failed: FailureCount::of(at, failed),
+        dropped: FailureCount::of(at, dropped),
+    };
     Ok(CompleteBatch {
         key: context.key.clone(),
         batch: context.batch,
@@ -69,7 +81,17 @@ pub fn from_computed(
         answers,
         messages,
         answer: batch.answer,
+        failures,
     })
+}
+
+/// Returns why a signal or the start of an orchestration cannot be sent.
+fn undeliverable(posted: &ClientMessage) -> Option<Undeliverable> {
+    match &posted.content {
+        Content::Operation(request) => signal_target(&posted.target, &request.operation).err(),
+        Content::Start(start) => start_target(&posted.target, &start.name).err(),
+        _ => None,
+    }
 }
 
 /// Returns the index of the operation whose result `event` is, if its caller waits and has no result yet.

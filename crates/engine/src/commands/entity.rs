@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_types::Timestamp;
+use longhaul_types::{Feature, Timestamp};
 
 use super::context::Context;
 use super::{blobs, locks};
 use crate::batch::visit_ready;
 use crate::command::{CompleteBatch, DueOperation, StateChange};
 use crate::effects::{Effect, Reply};
-use crate::entity::{Caller, Entity, Operation, Queued, Scheduled};
+use crate::entity::{Caller, Entity, Failures, Operation, Queued, Scheduled};
 use crate::history::entity_event;
 use crate::history::event;
 use crate::key::InstanceKey;
@@ -189,8 +189,16 @@ pub(crate) fn complete(
     {
         return Ok(Reply::Stale);
     }
+    let keeps_failures = context.has(Feature::EntityFailures);
     let entity = context.tables.entity_mut(&key)?.expect("just seen");
     let expiry = entity.expires_at();
+    // An entity that deletes itself begins anew.
+    if entity.state.is_some() && batch.state == StateChange::Set(None) {
+        entity.failures = Failures::default();
+    }
+    if keeps_failures {
+        entity.failures.add(&batch.failures);
+    }
     entity.batches += 1;
     entity.answered = batch.answer;
     entity.modified_at = Some(at);
@@ -215,6 +223,12 @@ pub(crate) fn complete(
     }
     for message in batch.messages {
         context.send(message.target, message.body);
+    }
+    if !batch.failures.is_empty() {
+        context.effects.push(Effect::OperationsFailed {
+            key: key.clone(),
+            failures: batch.failures,
+        });
     }
     arm_expiry(context, &key, expiry)?;
     offer(context, &key)?;
@@ -301,7 +315,7 @@ pub(crate) fn expire(
     Ok(Reply::Done)
 }
 
-/// Deletes an entity's state and operations. Callers of these operations get a failure. Lock requests stay in the queue
+/// Deletes an entity's state, operations and failures. Callers of these operations get a failure. Lock requests stay in the queue
 /// and are granted in order. Returns whether there was anything to delete.
 ///
 /// The record stays until it expires, because of its count of batches: the answer to a batch that was leased before the
@@ -310,12 +324,14 @@ pub(crate) fn purge(context: &mut Context<'_>, key: &InstanceKey) -> Result<bool
     let at = context.real;
     let existed = context.tables.entity(key)?.is_some_and(|it| !it.is_empty());
     if !existed {
+        forget_failures(context, key)?;
         return Ok(false);
     }
     let entity = context.tables.entity_mut(key)?.expect("just seen");
     let expiry = entity.expires_at();
     let state = entity.state.take();
     entity.lock = None;
+    entity.failures = Failures::default();
     entity.batches += 1;
     entity.modified_at = Some(at);
     blobs::bury_state(context, key, state.as_ref());
@@ -335,6 +351,19 @@ pub(crate) fn purge(context: &mut Context<'_>, key: &InstanceKey) -> Result<bool
     arm_expiry(context, key, expiry)?;
     offer(context, key)?;
     Ok(true)
+}
+
+/// Deletes the failures of an entity that has nothing else.
+fn forget_failures(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+    let entity = context.tables.entity(key)?;
+    if entity.is_none_or(|it| it.failures.is_empty()) {
+        return Ok(());
+    }
+    let entity = context.tables.entity_mut(key)?.expect("just seen");
+    let expiry = entity.expires_at();
+    entity.failures = Failures::default();
+    arm_expiry(context, key, expiry)?;
+    offer(context, key)
 }
 
 /// Removes all operations of an entity. Returns the callers and request ids of the calls among them.

@@ -1,9 +1,43 @@
 //! Reads the texts of encoded `TaskFailureDetails`, without the protobuf library.
 
+use bytes::{Bytes, BytesMut};
+
 use super::fields::Fields;
+use super::wire::{put_string_value, put_text};
 
 /// Maximum length of a chain of causes. Further causes are ignored.
 const CAUSES_MAX: usize = 50;
+
+/// Maximum size of [`shortened`] failure details, in bytes.
+pub const SHORTENED_BYTES_MAX: usize = 4 << 10;
+
+/// Returns a copy of failure details. Of those with more than [`SHORTENED_BYTES_MAX`], it has only the beginnings of the type,
+/// the message and the stack trace.
+#[must_use]
+pub fn shortened(encoded: &[u8]) -> Bytes {
+    if encoded.len() <= SHORTENED_BYTES_MAX {
+        return Bytes::copy_from_slice(encoded);
+    }
+    let beginning = |text: &[u8], bytes_max: usize| {
+        let mut chunks = text[..text.len().min(bytes_max)].utf8_chunks();
+        let valid = chunks.next().map_or("", |chunk| chunk.valid());
+        let mark = if valid.len() < text.len() { "…" } else { "" };
+        format!("{valid}{mark}")
+    };
+    let mut out = BytesMut::new();
+    put_text(&mut out, 1, &beginning(content(encoded, 1), 256));
+    put_text(&mut out, 2, &beginning(content(encoded, 2), 1 << 10));
+    let stack = beginning(content(content(encoded, 3), 1), 2 << 10);
+    put_string_value(&mut out, 3, (!stack.is_empty()).then_some(stack.as_bytes()));
+    out.freeze()
+}
+
+/// Returns the content of a field; empty if it is absent.
+fn content(message: &[u8], number: u32) -> &[u8] {
+    let mut fields = Fields::of(message).flatten();
+    let field = fields.find(|field| field.number == number);
+    field.map(|field| field.content()).unwrap_or_default()
+}
 
 /// Returns whether the type or the message of a failure, or of one of its causes, contains `text` in any case.
 #[must_use]
@@ -59,6 +93,28 @@ mod tests {
     use prost::Message;
 
     use super::*;
+
+    #[test]
+    fn long_failures_keep_their_beginnings() {
+        let failure = |text: &str| TaskFailureDetails {
+            error_type: "Timeout".to_owned(),
+            error_message: text.to_owned(),
+            stack_trace: Some(text.to_owned()),
+            inner_failure: Some(Box::default()),
+            ..TaskFailureDetails::default()
+        };
+        let short = failure("late").encode_to_vec();
+        assert_eq!(shortened(&short), short);
+        let cut = shortened(&failure(&"€".repeat(5_000)).encode_to_vec());
+        assert!(cut.len() <= SHORTENED_BYTES_MAX);
+        let expected = TaskFailureDetails {
+            error_type: "Timeout".to_owned(),
+            error_message: "€".repeat(341) + "…",
+            stack_trace: Some("€".repeat(682) + "…"),
+            ..TaskFailureDetails::default()
+        };
+        assert_eq!(TaskFailureDetails::decode(cut), Ok(expected));
+    }
 
     #[test]
     fn types_and_messages_of_all_causes_are_searched() {

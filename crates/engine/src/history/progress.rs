@@ -1,4 +1,5 @@
-//! Finds in a history the steps that fail and are tried again, and an external event that led nowhere.
+//! Finds in a history the steps that fail and are tried again, an external event that led nowhere, and the entities that
+//! have not answered.
 //!
 //! SDKs report neither their retries nor the events that they wait for. So both are inferred from the order of events:
 //!
@@ -12,9 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_types::Timestamp;
+use longhaul_types::{InstanceId, Timestamp};
 
 use super::Frames;
+use super::classic::{self, ToEntity};
 use super::read::{Stored, failure_of, kind_of, read, time_of};
 
 /// The field numbers of TaskFailed and SubOrchestrationInstanceFailed.
@@ -23,6 +25,10 @@ const FAILURES: [u32; 2] = [8, 11];
 const RAISED: u32 = 17;
 /// The field numbers of the events that an orchestrator decides: its end, activities, children, timers, messages and locks.
 const DECISIONS: [u32; 9] = [4, 6, 9, 12, 16, 23, 24, 27, 29];
+/// The field numbers of EventSent, EntityOperationCalled and EntityLockRequested, which may ask an entity for an answer.
+const REQUESTS: [u32; 3] = [16, 24, 27];
+/// The field numbers of EntityOperationCompleted, EntityOperationFailed and EntityLockGranted.
+const ANSWERS: [u32; 3] = [25, 26, 28];
 
 /// A pause before a retry is at most this multiple of the one before it, plus this time. After a longer one, the orchestrator
 /// has given up, and waits for something else.
@@ -38,6 +44,8 @@ pub struct Progress {
     /// The name and time of the last external event, if no decision followed it or any other event of that name, and no
     /// answer is outstanding.
     pub ignored_event: Option<(Arc<str>, Timestamp)>,
+    /// The names of the entities with a call or a lock request that has no answer, each with the time of the first one.
+    pub awaited_entities: BTreeMap<Arc<str>, Timestamp>,
 }
 
 /// An activity or sub-orchestration, with all its attempts.
@@ -72,18 +80,22 @@ pub enum NextAttempt {
     AfterTimer(i32),
 }
 
-/// Returns whether these runs of framed events have a failed step, or an external event without a later decision. It costs
-/// much less than [`Progress::of`].
+/// Returns whether these runs of framed events have a failed step, an external event without a later decision, or a request to
+/// an entity that may have no answer. It costs much less than [`Progress::of`].
 pub fn shows_setback<'a>(runs: impl IntoIterator<Item = &'a Bytes>) -> bool {
-    let mut is_unanswered = false;
+    let (mut is_unanswered, mut requests) = (false, 0_usize);
     for event in runs.into_iter().cloned().flat_map(Frames::new).flatten() {
         match kind_of(&event) {
             kind if FAILURES.contains(&kind) => return true,
+            kind if ANSWERS.contains(&kind) => requests = requests.saturating_sub(1),
             RAISED => is_unanswered = true,
-            kind => is_unanswered &= !DECISIONS.contains(&kind),
+            kind => {
+                is_unanswered &= !DECISIONS.contains(&kind);
+                requests += usize::from(REQUESTS.contains(&kind));
+            }
         }
     }
-    is_unanswered
+    is_unanswered || requests > 0
 }
 
 impl Progress {
@@ -107,8 +119,8 @@ struct Reader {
     sleeping: BTreeMap<i32, Step>,
     /// Steps that have failed, and that the orchestrator may schedule again.
     idle: BTreeMap<Call, Vec<Step>>,
-    /// Calls of entities and requests for locks without an answer.
-    unanswered: BTreeSet<Arc<str>>,
+    /// Calls of entities and requests for locks without an answer, by their ids: the entities, and when they were due.
+    unanswered: BTreeMap<Arc<str>, (Vec<String>, Timestamp)>,
     /// The last external event, until a decision follows.
     raised: Option<(Arc<str>, Timestamp)>,
     /// The external events of this turn.
@@ -160,12 +172,37 @@ impl Reader {
                     self.rest(step);
                 }
             }
-            Stored::OperationCalled { request_id: id, .. }
-            | Stored::LockRequested { section: id, .. } => drop(self.unanswered.insert(id)),
+            Stored::OperationCalled {
+                request_id,
+                target,
+                scheduled,
+                ..
+            } => {
+                let due = scheduled.map_or(at(), |due| due.max(at()));
+                self.unanswered.insert(request_id, (vec![target], due));
+            }
+            Stored::LockRequested { section, lock_set } => {
+                self.unanswered.insert(section, (lock_set, at()));
+            }
+            Stored::Sent {
+                target,
+                name,
+                input,
+            } if target.starts_with('@') => {
+                let message = classic::to_entity(&name, &input.unwrap_or_default());
+                if let Some(Ok(ToEntity::Asked(asked))) = message
+                    && !asked.signal
+                {
+                    let entities = asked.lock_set().unwrap_or_else(|| vec![target]);
+                    self.unanswered.insert(asked.id.into(), (entities, at()));
+                }
+            }
             Stored::OperationCompleted(id)
             | Stored::OperationFailed(id)
             | Stored::LockGranted(id) => drop(self.unanswered.remove(&id)),
             Stored::Raised(name) => {
+                // In the first protocol of the Durable Task Framework, an entity answers with an event.
+                self.unanswered.remove(&name);
                 self.raised_in_turn.push(name.clone());
                 self.raised = Some((name, at()));
             }
@@ -241,7 +278,16 @@ impl Reader {
             .into_values()
             .flatten()
             .max_by_key(|step| step.failures.last().copied());
+        let mut awaited_entities = BTreeMap::new();
+        for (entities, due) in self.unanswered.into_values() {
+            for entity in entities.iter().flat_map(|id| InstanceId::parse_entity(id)) {
+                let name = Arc::from(entity.entity_name().unwrap_or_default());
+                let first = awaited_entities.entry(name).or_insert(due);
+                *first = due.min(*first);
+            }
+        }
         Progress {
+            awaited_entities,
             retries,
             given_up,
             ignored_event,

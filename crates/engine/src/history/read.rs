@@ -149,8 +149,8 @@ pub(super) fn kind_of(event: &[u8]) -> u32 {
     bodies.last().map_or(0, |it| it.number)
 }
 
-/// Returns the encoded `TaskFailureDetails` in a TaskFailed or SubOrchestrationInstanceFailed event.
-pub(super) fn failure_of(event: &Bytes) -> Option<Bytes> {
+/// Returns the encoded `TaskFailureDetails` in a TaskFailed, SubOrchestrationInstanceFailed or EntityOperationFailed event.
+pub(crate) fn failure_of(event: &Bytes) -> Option<Bytes> {
     let failure = content(content(event, kind_of(event))?, 2)?;
     Some(event.slice_ref(failure))
 }
@@ -185,6 +185,11 @@ pub(crate) fn termination_output(event: &Bytes) -> Option<Bytes> {
 /// Returns the entity that an EntityOperationSignaled event is for.
 pub(crate) fn signal_target(event: &[u8]) -> Option<String> {
     wrapped_text(content(event, 23)?, 5)
+}
+
+/// Returns the name of the operation in an EntityOperationSignaled or EntityOperationCalled event.
+pub(crate) fn operation_name(event: &[u8]) -> String {
+    text(content(event, kind_of(event)).unwrap_or_default(), 2)
 }
 
 fn read_event(event: &Bytes) -> Option<Stored> {

@@ -57,6 +57,7 @@ fn signals_wait_in_rows_and_run_in_order() {
             answers: vec![Bytes::new(); batch.events.len()],
             messages: Vec::new(),
             answer: 0,
+            failures: Default::default(),
         };
         assert_eq!(
             cluster

@@ -1,8 +1,8 @@
 //! CompleteEntityTask: the completion of a batch of entity operations.
 //!
 //! Invalid content never makes the call fail, for the reason given in [`super::turn`]. A result that is too large fails
-//! its operation. Anything else that is invalid fails the batch: it is offered again, and given up after some attempts.
-//! The entity keeps the state that it had before the batch.
+//! its operation. Anything else that is invalid cannot be traced to an operation, so the whole completion is refused: see
+//! [`longhaul_partition::Partition::refuse_batch`].
 
 use bytes::Bytes;
 use longhaul_engine::batch::{BatchAnswer, EntityAction, OperationResult};
@@ -21,27 +21,20 @@ use crate::validation::fields::{
 };
 use crate::validation::rules::{ACTION_UNKNOWN, RESULT_UNKNOWN};
 
-pub(crate) fn batch_answer(result: EntityBatchResult, limits: &Limits) -> BatchAnswer {
-    let results = result
-        .results
-        .into_iter()
-        .map(|result| operation_result(result.result_type, limits))
-        .collect();
-    let actions = entity_actions(result.actions, limits);
-    let state = BATCH_STATE.payload(result.entity_state, limits);
-    match (actions, state) {
-        (Ok(actions), Ok(state)) => BatchAnswer {
-            results,
-            state,
-            actions,
-            failure: result.failure_details.map(encoded_failure),
-            requires_state: result.requires_state,
-        },
-        (Err(refusal), _) | (_, Err(refusal)) => BatchAnswer {
-            failure: Some(failure(&refusal)),
-            ..BatchAnswer::default()
-        },
-    }
+pub(crate) fn batch_answer(
+    result: EntityBatchResult,
+    limits: &Limits,
+) -> Result<BatchAnswer, Refusal> {
+    let results = result.results.into_iter();
+    Ok(BatchAnswer {
+        actions: entity_actions(result.actions, limits)?,
+        state: BATCH_STATE.payload(result.entity_state, limits)?,
+        results: results
+            .map(|result| operation_result(result.result_type, limits))
+            .collect(),
+        failure: result.failure_details.map(encoded_failure),
+        requires_state: result.requires_state,
+    })
 }
 
 fn operation_result(
@@ -52,7 +45,7 @@ fn operation_result(
     match result {
         Some(Kind::Success(success)) => match BATCH_RESULT.payload(success.result, limits) {
             Ok(result) => OperationResult::Completed(result),
-            Err(refusal) => OperationResult::Failed(failure(&refusal)),
+            Err(refusal) => OperationResult::TooLarge(failure(&refusal)),
         },
         Some(Kind::Failure(failed)) => {
             let details = failed.failure_details.unwrap_or_default();

@@ -43,7 +43,12 @@ pub(super) async fn complete(
     let Some(lease) = partition.batch_lease(lease) else {
         return Ok(Completed::NotLeased(result));
     };
-    let answer = from_proto::batch_answer(result, &context.limits_in(hub));
-    partition.complete_batch(lease, answer).await?;
+    match from_proto::batch_answer(result, &context.limits_in(hub)) {
+        Ok(answer) => partition.complete_batch(lease, answer).await?,
+        Err(refusal) => {
+            let failure = from_proto::batch_failure(&refusal);
+            partition.refuse_batch(lease, failure).await?;
+        }
+    }
     Ok(Completed::Yes)
 }

@@ -93,9 +93,9 @@ const SENDING: &[Rpc] = &[
     CompleteEntityWorkItemWithExtendedSession,
 ];
 const FAILS: Outcome = Outcome::Fails("orchestration");
-/// The batch is offered again, and fails for good after some attempts.
-const BATCH_FAILS: Outcome = Outcome::Fails("batch");
-const SENDER_FAILS: Outcome = Outcome::Fails("orchestration or batch");
+/// The operations of the batch run singly, and those at fault fail.
+const BATCH_FAILS: Outcome = Outcome::Fails("operation");
+const SENDER_FAILS: Outcome = Outcome::Fails("orchestration or operation");
 
 rows! {
     MESSAGE = Rpc::ALL, "(message)", [MESSAGE_SIZE, MESSAGE_UNDECODABLE, MESSAGE_COMPRESSED];

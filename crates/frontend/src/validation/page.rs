@@ -27,8 +27,9 @@ name such as `limits.payload` are [settings](configuration.md).
 - A call that completes or abandons a work item with an unknown or stale token returns OK, and changes nothing. The
   `Complete…` calls of `BackendService` return `NOT_FOUND` instead.
 - A completion is not refused because of its content, because the worker would only send the same completion again.
-  Instead, the completed item fails, and its failure details contain the message. A failed batch of entity operations is
-  offered again, and given up after some attempts; the entity keeps its previous state. This holds for both services.
+  Instead, the completed item fails, and its failure details contain the message. This holds for both services.
+- If the completion of a batch of entity operations is invalid, nothing of it is stored, and its operations run again one by
+  one. Only those whose own completion is invalid [fail](../develop/entities.md#failures), without a further attempt.
 ";
 
 /// Returns the whole page.

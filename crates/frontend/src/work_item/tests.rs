@@ -369,6 +369,7 @@ impl BatchParts {
                 batch: 3,
                 execution: ExecutionId::new(self.execution.as_str()),
                 operations: Vec::new(),
+                names: Vec::new(),
             },
             state: self.state.clone().map(Bytes::from),
             events: events.collect(),

@@ -1,4 +1,5 @@
-//! The reasons for attention that the records of instances show: a suspension, a step that keeps failing, an ignored event.
+//! The reasons for attention that the records of instances show: a suspension, a step that keeps failing, an ignored event,
+//! a wait for an entity.
 //!
 //! A commit only glances at the last turns. If they show a setback, it marks the instance, and its history is examined later.
 
@@ -11,6 +12,7 @@ use longhaul_engine::history::progress::{Progress, shows_setback};
 use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, Status, TableFault, Tables};
 
 use super::Patience;
+use super::entity_waits::EntityWaits;
 
 /// Number of turns at which a commit glances. A retry takes two.
 const RECENT_TURNS: usize = 4;
@@ -26,6 +28,7 @@ const INSTANCE_BYTES_MIN: usize = 2 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct Signs {
     flags: BTreeMap<InstanceKey, Flag>,
+    pub(super) entity_waits: EntityWaits,
     /// Instances whose histories have to be examined.
     marked: BTreeSet<InstanceKey>,
     /// The last one that was examined in this round. Instances that are marked again wait for the next round.
@@ -48,6 +51,7 @@ impl Signs {
     pub(crate) fn follow(&mut self, key: &InstanceKey, instance: Option<&Instance>) {
         let Some(instance) = instance.filter(|it| !it.status.is_terminal()) else {
             self.flags.remove(key);
+            self.entity_waits.set(key, BTreeMap::new());
             self.marked.remove(key);
             return;
         };
@@ -67,7 +71,8 @@ impl Signs {
         let tail = &instance.history.tail;
         let recent = &tail[tail.len().saturating_sub(RECENT_TURNS)..];
         let is_just_sealed = instance.history.sealed > 0 && recent.len() < RECENT_TURNS;
-        if known.is_some() || is_just_sealed || shows_setback(recent) {
+        let is_known = known.is_some() || self.entity_waits.contains(key);
+        if is_known || is_just_sealed || shows_setback(recent) {
             self.marked.insert(key.clone());
         }
     }
@@ -126,14 +131,16 @@ impl Signs {
         let is_idle = instance.activities.is_empty() && instance.children.is_empty();
         let (execution, sealed) = (instance.execution.clone(), instance.history.sealed);
         let mut runs = instance.history.tail.clone();
+        let is_known = self.flags.contains_key(key) || self.entity_waits.contains(key);
         for number in (sealed.saturating_sub(RUNS_MAX)..sealed).rev() {
             runs.insert(0, tables.history(key, &execution, number)?);
-            if number + 1 == sealed && !self.flags.contains_key(key) && !shows_setback(&runs) {
+            if number + 1 == sealed && !is_known && !shows_setback(&runs) {
                 break;
             }
         }
         let bytes = runs.iter().map(Bytes::len).sum();
         let progress = Progress::of(runs);
+        self.entity_waits.set(key, progress.awaited_entities);
         let retrying = progress.retries.into_iter().filter_map(|(step, _)| {
             let since = *step
                 .failures

@@ -7,6 +7,7 @@ use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_types::{HubId, Timestamp};
 
 use super::Patience;
+use super::entity_waits::{EntityName, UnacceptedEntities};
 use crate::dispatch::{Source, StuckWork};
 use crate::leader::Leader;
 
@@ -20,12 +21,15 @@ pub(super) struct Survey {
     generation: Option<(u64, u64)>,
     elected_at: Timestamp,
     stuck: StuckWork,
+    unaccepted: UnacceptedEntities,
     patience: Patience,
     now: Timestamp,
     hub: Option<HubId>,
     selector: Selector,
     /// The signs after this key are left; `None` if none are.
     signs: Option<Option<InstanceKey>>,
+    /// The names of entities whose waiting instances are left, each with the last of those that was listed.
+    entities: Vec<(EntityName, Option<InstanceKey>)>,
     sources: Vec<Source>,
     /// An instance can be in several sources.
     visited: BTreeSet<InstanceKey>,
@@ -35,6 +39,7 @@ impl Survey {
     pub(super) fn new(
         leader: &Leader,
         stuck: StuckWork,
+        unaccepted: UnacceptedEntities,
         patience: Patience,
         now: Timestamp,
         hub: Option<HubId>,
@@ -43,12 +48,17 @@ impl Survey {
         let has_signs = [Reason::Suspended, Reason::Retrying, Reason::IgnoredEvent]
             .into_iter()
             .any(|it| selector.may_admit(it, None));
+        let entities = unaccepted.names().filter(|(of, name)| {
+            hub.is_none_or(|hub| hub == *of) && selector.may_admit(Reason::NoWorker, Some(name))
+        });
         Self {
+            entities: entities.map(|name| (name.clone(), None)).collect(),
             generation: leader.generation_of_flags(hub),
             elected_at: leader.surveys.elected_at(now),
             sources: stuck.sources(hub, selector),
             signs: has_signs.then_some(None),
             stuck,
+            unaccepted,
             patience,
             now,
             hub,
@@ -80,7 +90,7 @@ impl Survey {
     pub(super) fn selects(&self, leader: &Leader, view: &InstanceView) -> bool {
         let unknown_since = self.selector.unknown_since(self.elected_at);
         let may_still_match = || {
-            let early = leader.dispatcher.flag_of(&self.stuck, &view.key);
+            let early = self.flag_of_work(leader, &view.key);
             self.selector.may_admit_forgotten() || self.selector.admits(early.as_ref())
         };
         self.selector
@@ -95,13 +105,20 @@ impl Survey {
             .get(key)
             .cloned()
             .into_iter()
-            .chain(leader.dispatcher.flag_of(&self.stuck, key));
+            .chain(self.flag_of_work(leader, key));
         let is_raised = |flag: &Flag| match self.selector.as_of {
             Some(as_of) => self.patience.ends(flag) <= as_of,
             // The leader keeps an ignored event before it counts.
             None => flag.reason != Reason::IgnoredEvent || self.patience.ends(flag) <= self.now,
         };
         flags.filter(is_raised).min()
+    }
+
+    /// Returns the flag that the instance's own work items give, or else the entities that it waits for. An entity may have
+    /// answered already if the instance's turn is stuck.
+    fn flag_of_work(&self, leader: &Leader, key: &InstanceKey) -> Option<Flag> {
+        let own = leader.dispatcher.flag_of(&self.stuck, key);
+        own.or_else(|| leader.signs.entity_waits.flag_of(&self.unaccepted, key))
     }
 
     /// Calls `visit` for the selected instances of the next page. Returns whether there are more pages.
@@ -135,6 +152,13 @@ impl Survey {
         if let Some(after) = self.signs.take() {
             let keys = Vec::from_iter(leader.signs.after(after.as_ref()).take(limit).cloned());
             self.signs = keys.last().cloned().map(Some);
+            return Some(keys);
+        }
+        if let Some((name, after)) = self.entities.pop() {
+            let waiting = leader.signs.entity_waits.after(&name, after.as_ref());
+            let keys = Vec::from_iter(waiting.take(limit).cloned());
+            self.entities
+                .extend(keys.last().map(|last| (name, Some(last.clone()))));
             return Some(keys);
         }
         let keys = leader

@@ -2,14 +2,16 @@
 
 use std::ops::Range;
 
+use futures::StreamExt;
 use futures::future::join_all;
 use longhaul_engine::attention::Term;
 use longhaul_engine::search::{Direction, InstanceSearch};
+use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
 use longhaul_limiter::{Change, Definition, Pause};
 
 use super::*;
-use crate::Config;
-use crate::testing::{HUB, Node};
+use crate::testing::{HUB, Node, key};
+use crate::{Capabilities, Config, Filters, NameFilter, StreamSpec};
 
 /// Starts instances that no worker accepts, and waits until they need attention.
 async fn start_unaccepted(node: &Node, numbers: Range<u64>) {
@@ -213,4 +215,68 @@ async fn an_expired_result_stands_in_for_half_as_long_as_it_was_used() {
     assert!(surveys.recent().is_some());
     tokio::time::advance(Duration::from_secs(1)).await;
     assert!(surveys.recent().is_none());
+}
+
+/// Starts instances that call an entity, with a worker that has only their orchestration.
+async fn start_callers(node: &Node, count: usize) {
+    let filters = Filters {
+        orchestrations: vec![NameFilter {
+            name: "A".to_owned(),
+            versions: Vec::new(),
+        }],
+        ..Filters::default()
+    };
+    let mut worker = node.partitions.worker_streams().open(StreamSpec {
+        hub: HUB,
+        worker_id: None,
+        limits: [1; 3],
+        filters: Some(filters),
+        capabilities: Capabilities::default(),
+    });
+    for number in 0..count {
+        node.create(&format!("post-{number}")).await;
+        let turn = worker.next().await.expect("a turn");
+        let lease = node.partitions.open_token(HUB, turn.kind(), turn.token());
+        let lease = node.partition().turn_lease(lease.expect("ours"));
+        let action = Action::EntityOperation(OperationRequest {
+            call: true,
+            target: "@Ledger@main".to_owned(),
+            request_id: number.to_string(),
+            operation: "add".to_owned(),
+            input: None,
+            scheduled: None,
+        });
+        let answer = Answer {
+            actions: vec![Decided { id: 1, action }],
+            ..Answer::default()
+        };
+        let completed = node
+            .partition()
+            .complete_turn(lease.expect("leased"), answer)
+            .await;
+        completed.expect("committed");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_callers_of_an_entity_need_attention_while_no_worker_has_it() {
+    let node = Node::start(Config::default()).await;
+    start_callers(&node, 600).await;
+    // tidy: the clock is paused
+    tokio::time::sleep(2 * EXAMINE_INTERVAL).await;
+    assert_eq!(count(&node).await, (0, false), "they have not waited long");
+    start_unaccepted(&node, 0..0).await;
+    assert_eq!(count(&node).await, (600, false));
+    assert!(matches!(list(&node, Selector::default()).await, Ok(600)));
+    let flags = node.partition().flags(&[key("post-0")]).expect("it leads");
+    let flag = flags[0].as_ref().expect("flagged");
+    assert_eq!((flag.reason, &*flag.name), (Reason::NoWorker, "ledger"));
+
+    let purge = longhaul_engine::Command::Remove {
+        keys: vec![key("post-0")],
+    };
+    node.partition().propose(purge).await.expect("committed");
+    assert!(matches!(list(&node, Selector::default()).await, Ok(599)));
+    let _worker = node.stream(1);
+    assert!(matches!(list(&node, Selector::default()).await, Ok(0)));
 }

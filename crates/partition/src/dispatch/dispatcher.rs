@@ -16,6 +16,7 @@
 
 mod claim;
 mod early;
+mod entity_failures;
 mod extended_sessions;
 mod inspect;
 mod load_item;
@@ -38,6 +39,7 @@ use longhaul_engine::turn::Answer;
 use longhaul_limiter::Priority;
 use longhaul_types::{HubId, PartitionId, Timestamp};
 
+use super::batch_limits::BatchLimits;
 use super::fair_queue::{Class, FairQueue};
 use super::history_fetch::HistoryFetch;
 use super::lease::{ActivityOut, Body, Lease};
@@ -90,6 +92,7 @@ pub(crate) struct Dispatcher {
     /// See [`Dispatcher::ready_since`].
     ready_since: Option<Timestamp>,
     pub(crate) stats: DispatchStats,
+    pub(crate) batch_limits: BatchLimits,
     /// Number of times that an instance was created or changed its status, by hub.
     changes: HashMap<HubId, u64>,
     /// Streams from which a turn was taken over, and which get no new items for a while.
@@ -219,6 +222,7 @@ impl Dispatcher {
             now: Timestamp::EPOCH,
             ready_since: None,
             stats: DispatchStats::default(),
+            batch_limits: BatchLimits::default(),
             changes: HashMap::default(),
             stalled: Vec::new(),
             task_queues: TaskQueues::default(),

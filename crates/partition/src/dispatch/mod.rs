@@ -1,6 +1,7 @@
 //! Leases work items to workers. Tracks which items are ready, which are leased, and to which stream. This state is not
 //! replicated: only the leader has it.
 
+mod batch_limits;
 mod dispatcher;
 mod fair_queue;
 mod filters;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use foldhash::HashMap;
+use longhaul_engine::entity::Failures;
 use longhaul_engine::{Instance, InstanceKey, Status};
 use longhaul_limiter::QueueName;
 use longhaul_types::{HubId, InstanceId, Timestamp};
@@ -28,7 +29,7 @@ const DETAILS_BYTES_MAX: usize = 4 << 10;
 pub struct DispatchStats {
     /// By task hub.
     pub hubs: HashMap<HubId, HubStats>,
-    /// Failures by the name of the orchestration or activity. Failures of entities are not counted.
+    /// Failures by the name of the orchestration, activity or entity.
     pub failing: HashMap<(HubId, WorkKind, Arc<str>), FailureSample>,
     /// Activities that workers have run, by name, whether they failed or not.
     pub activities: HashMap<(HubId, Arc<str>), u64>,
@@ -112,6 +113,10 @@ pub struct FailureSample {
     pub instance: InstanceId,
     /// Encoded `TaskFailureDetails` of the last one, unless they are too long.
     pub details: Option<Bytes>,
+    /// Number of dropped signals among the failures of an entity.
+    pub dropped: u64,
+    /// An entity that has dropped one of them.
+    pub dropped_by: Option<InstanceId>,
 }
 
 /// A histogram of durations. Two buckets cover a factor of two.
@@ -325,13 +330,27 @@ impl DispatchStats {
         self.fail(name, FailureSample::once(at, key, Some(details)));
     }
 
+    /// Counts the failures of a batch. Returns whether they are the first of this name.
+    pub(crate) fn operations_failed(&mut self, key: &InstanceKey, failures: &Failures) -> bool {
+        let name: Arc<str> = key.id.entity_name().unwrap_or_default().into();
+        let names = self.failing.len();
+        for (counted, is_dropped) in [(&failures.failed, false), (&failures.dropped, true)] {
+            if let Some(it) = counted {
+                let sample = FailureSample {
+                    count: it.count,
+                    dropped: if is_dropped { it.count } else { 0 },
+                    dropped_by: is_dropped.then(|| key.id.clone()),
+                    ..FailureSample::once(it.at, key, Some(&it.details))
+                };
+                self.fail((key.hub, WorkKind::Entity, name.clone()), sample);
+            }
+        }
+        self.failing.len() > names
+    }
+
     fn fail(&mut self, name: (HubId, WorkKind, Arc<str>), failing: FailureSample) {
         if let Some(known) = self.failing.get_mut(&name) {
-            let count = known.count + failing.count;
-            if known.at <= failing.at {
-                *known = failing;
-            }
-            known.count = count;
+            known.merge(failing);
         } else if self.failing.len() < FAILING_NAMES_MAX {
             self.failing.insert(name, failing);
         }
@@ -339,6 +358,16 @@ impl DispatchStats {
 }
 
 impl FailureSample {
+    /// Adds further failures of the same name.
+    pub fn merge(&mut self, mut other: Self) {
+        if self.at <= other.at {
+            std::mem::swap(self, &mut other);
+        }
+        self.count += other.count;
+        self.dropped += other.dropped;
+        self.dropped_by = self.dropped_by.take().or(other.dropped_by);
+    }
+
     fn once(at: Timestamp, key: &InstanceKey, details: Option<&Bytes>) -> Self {
         let details = details.filter(|details| details.len() <= DETAILS_BYTES_MAX);
         Self {
@@ -347,6 +376,8 @@ impl FailureSample {
             instance: key.id.clone(),
             // A copy, because a slice would keep the whole log entry in memory.
             details: details.map(|details| Bytes::copy_from_slice(details)),
+            dropped: 0,
+            dropped_by: None,
         }
     }
 }

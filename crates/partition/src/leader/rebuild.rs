@@ -151,6 +151,11 @@ impl Leader {
                     let item = Item::Activity(key, seq);
                     self.withheld.extend(self.dispatcher.withhold(item, class));
                 }
+                // An earlier leader may have lost this batch.
+                Effect::BatchReady { key } => {
+                    self.dispatcher.batch_limits.shrink(&key);
+                    self.dispatcher.offer_batch(key);
+                }
                 other => self.run(tables, other, notifications)?,
             }
         }

@@ -91,8 +91,8 @@ fn reply_numbers(reply: &Reply) -> [u64; 3] {
 
 fn effect_numbers(effect: &Effect) -> Option<[u64; 3]> {
     Some(match effect {
-        // Replicas of earlier releases do not have it.
-        Effect::TerminationArmed { .. } => return None,
+        // Replicas of earlier releases do not have them.
+        Effect::TerminationArmed { .. } | Effect::OperationsFailed { .. } => return None,
         Effect::TurnReady { .. } => [101, 0, 0],
         Effect::ActivityReady { seq, .. } => [102, *seq, 0],
         Effect::TimerArmed { seq, fire_at, .. } => [103, *seq, nanos(*fire_at)],

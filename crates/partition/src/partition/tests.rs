@@ -3,6 +3,7 @@
 mod backlog;
 mod clocks;
 mod early_turns;
+mod entity_batches;
 mod large_records;
 
 use futures::{FutureExt, StreamExt};

@@ -2,6 +2,7 @@
 
 use longhaul_partition::{Awaited, Inspection, ItemLocation, ItemStatus, Recorded, StreamAddress};
 use longhaul_proto::routing::v1 as wire;
+use longhaul_storage::records::{failures_from_wire, failures_to_wire};
 use longhaul_types::NodeId;
 use wire::awaited::{self as a, What};
 use wire::standing::{self as s, Place};
@@ -26,6 +27,8 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
         encoded_suspension: record.suspension,
         locked_by: record.locked_by.as_ref().map(id_to_wire),
         history_events: record.history_events,
+        state_bytes: record.state_bytes,
+        failures: failures_to_wire(&record.failures),
         work: inspection.work.map(standing_to_wire),
         awaited: inspection
             .awaited
@@ -52,6 +55,8 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
         suspension: inspection.encoded_suspension,
         locked_by: inspection.locked_by.as_ref().map(id).transpose()?,
         history_events: inspection.history_events,
+        state_bytes: inspection.state_bytes,
+        failures: failures_from_wire(inspection.failures)?,
         execution: inspection
             .execution_id
             .as_ref()

@@ -19,7 +19,7 @@ use super::values::{
     execution, execution_to_wire, key, key_to_wire, optional_timestamp, partition_id, required,
     status, text, text_to_wire, timestamp, timestamp_to_wire,
 };
-use super::{Corrupt, blobs, creation, envelope, message, partition, turn};
+use super::{Corrupt, blobs, creation, entity, envelope, message, partition, turn};
 
 /// Encodes a batch as a log entry.
 #[must_use]
@@ -393,6 +393,7 @@ fn batch_to_wire(batch: &CompleteBatch) -> c::CompleteBatch {
         encoded_answers: batch.answers.clone(),
         messages: batch.messages.iter().map(message::to_wire).collect(),
         answer: batch.answer,
+        failures: entity::failures_to_wire(&batch.failures),
     }
 }
 
@@ -409,6 +410,7 @@ fn batch(batch: c::CompleteBatch) -> Result<CompleteBatch, Corrupt> {
         answers: batch.encoded_answers,
         messages: messages.collect::<Result<_, _>>()?,
         answer: batch.answer,
+        failures: entity::failures_from_wire(batch.failures)?,
     })
 }
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 use longhaul_engine::entity::{
-    Caller, CriticalSection, Entity, LockRequest, Operation, Queued, RecentRequest, Scheduled,
+    Caller, CriticalSection, Entity, FailureCount, Failures, LockRequest, Operation, Queued,
+    RecentRequest, Scheduled,
 };
 use longhaul_engine::lists::Map;
 use longhaul_proto::storage::v1 as wire;
@@ -56,6 +57,7 @@ fn to_wire(entity: &Entity) -> wire::Entity {
         spilled_queue: list::spilled_to_wire(&entity.queue),
         spilled_scheduled: entity.scheduled.spilled,
         answered: entity.answered,
+        failures: failures_to_wire(&entity.failures),
     }
 }
 
@@ -81,6 +83,7 @@ fn from_wire(entity: wire::Entity) -> Result<Entity, Corrupt> {
         },
         recent: recent.collect::<Result<_, _>>()?,
         answered: entity.answered,
+        failures: failures_from_wire(entity.failures)?,
     })
 }
 
@@ -132,6 +135,41 @@ fn recent(request: e::RecentRequest) -> Result<RecentRequest, Corrupt> {
 }
 
 // === shared with commands and messages ===
+
+/// Converts the failures of an entity or a batch. Returns `None` if there are none.
+#[must_use]
+pub fn failures_to_wire(failures: &Failures) -> Option<wire::EntityFailures> {
+    let count = |it: &FailureCount| wire::entity_failures::Count {
+        count: it.count,
+        at: Some(timestamp_to_wire(it.at)),
+        operation: text_to_wire(&it.operation),
+        encoded_details: it.details.clone(),
+    };
+    (!failures.is_empty()).then(|| wire::EntityFailures {
+        failed: failures.failed.as_deref().map(count),
+        dropped: failures.dropped.as_deref().map(count),
+    })
+}
+
+/// Reverses [`failures_to_wire`].
+///
+/// # Errors
+/// [`Corrupt`] says what is wrong with them.
+pub fn failures_from_wire(failures: Option<wire::EntityFailures>) -> Result<Failures, Corrupt> {
+    let count = |it: wire::entity_failures::Count| {
+        Ok::<_, Corrupt>(Box::new(FailureCount {
+            count: it.count,
+            at: timestamp(it.at, "time of the failure")?,
+            operation: text(&it.operation, "operation")?,
+            details: it.encoded_details,
+        }))
+    };
+    let failures = failures.unwrap_or_default();
+    Ok(Failures {
+        failed: failures.failed.map(count).transpose()?,
+        dropped: failures.dropped.map(count).transpose()?,
+    })
+}
 
 pub(super) fn operation_to_wire(operation: &Operation) -> wire::EntityOperation {
     wire::EntityOperation {

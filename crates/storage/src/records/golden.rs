@@ -72,6 +72,7 @@ fn records_keep_their_bytes() {
         ("entity", samples::entity()),
         ("entity-plain", samples::plain_entity()),
         ("entity-computed", samples::computed_entity()),
+        ("entity-failing", samples::failing_entity()),
     ] {
         let record = encoded(|out| put_entity(&entity, out));
         check(name, &entity, &record, decode_entity);

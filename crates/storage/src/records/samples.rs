@@ -13,7 +13,8 @@ pub(crate) use commands::{
 };
 use longhaul_engine::command::Undo;
 use longhaul_engine::entity::{
-    Caller, CriticalSection, Entity, LockRequest, Operation, Queued, RecentRequest, Scheduled,
+    Caller, CriticalSection, Entity, FailureCount, Failures, LockRequest, Operation, Queued,
+    RecentRequest, Scheduled,
 };
 use longhaul_engine::history::History;
 use longhaul_engine::instance::{
@@ -304,7 +305,7 @@ fn lock_request() -> LockRequest {
     }
 }
 
-/// Returns an entity with every field set.
+/// Returns an entity with every field of the first release set.
 pub(crate) fn entity() -> Entity {
     let scheduled = Scheduled {
         due: at(600),
@@ -332,6 +333,30 @@ pub(crate) fn entity() -> Entity {
             request_id: "5f0c7e0a-6a1c-4d52-9a3c-0d5a9f0e7b11".into(),
         }]
         .into(),
+        failures: Failures::default(),
+    }
+}
+
+fn failures() -> Failures {
+    let count = |count, operation: &str| {
+        Some(Box::new(FailureCount {
+            count,
+            at: at(5),
+            operation: operation.into(),
+            details: event("TaskFailureDetails"),
+        }))
+    };
+    Failures {
+        failed: count(3, "withdraw"),
+        dropped: count(2, "deposit"),
+    }
+}
+
+/// Returns an entity with failed operations and dropped signals.
+pub(crate) fn failing_entity() -> Entity {
+    Entity {
+        failures: failures(),
+        ..plain_entity()
     }
 }
 

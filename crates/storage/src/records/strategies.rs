@@ -11,7 +11,8 @@ use commands::any_dialect;
 use longhaul_engine::FeatureLevel;
 use longhaul_engine::command::Undo;
 use longhaul_engine::entity::{
-    Caller, CriticalSection, Entity, LockRequest, Operation, Queued, RecentRequest, Scheduled,
+    Caller, CriticalSection, Entity, FailureCount, Failures, LockRequest, Operation, Queued,
+    RecentRequest, Scheduled,
 };
 use longhaul_engine::history::History;
 use longhaul_engine::instance::{
@@ -309,6 +310,21 @@ fn any_recent() -> impl Strategy<Value = RecentRequest> {
     (any_timestamp(), any_text()).prop_map(|(at, request_id)| RecentRequest { at, request_id })
 }
 
+fn any_failures() -> impl Strategy<Value = Failures> {
+    let count = || {
+        let parts = (any::<u64>(), any_timestamp(), any_text(), any_bytes());
+        option::of(parts.prop_map(|(count, at, operation, details)| {
+            Box::new(FailureCount {
+                count,
+                at,
+                operation,
+                details,
+            })
+        }))
+    };
+    (count(), count()).prop_map(|(failed, dropped)| Failures { failed, dropped })
+}
+
 prop_compose! {
     pub(crate) fn any_entity()(
         state in payload(),
@@ -319,10 +335,11 @@ prop_compose! {
         queue in queue_of(any_queued()),
         scheduled in map_of(any_scheduled()),
         recent in vec(any_recent(), 0..3),
+        failures in any_failures(),
     ) -> Entity {
         Entity {
             state, created_at, modified_at, batches, last_seq, lock, owner_lane,
-            queue, scheduled, recent: recent.into(), answered,
+            queue, scheduled, recent: recent.into(), answered, failures,
         }
     }
 }

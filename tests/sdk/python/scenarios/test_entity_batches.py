@@ -352,11 +352,12 @@ def test_trap_94_a_lost_stream_gives_its_batch_back(hub: Hub):
     second = hub.raw_worker(entities=[name])
     batch = second.batch(entity)
     assert batch.token != lost.token
-    assert batch.operations() == [("append", "0"), ("append", "1")]
+    assert batch.operations() == [("append", "0")]
     second.commit(lost, raw.success(), state='"stale"')
     assert hub.entity(entity) is None
-    second.commit(batch, raw.success(), raw.success(), state='"current"')
+    second.commit(batch, raw.success(), state='"current"')
     hub.holds(entity, "current")
+    assert second.batch(entity).operations() == [("append", "1")]
 
 
 def test_trap_54_an_abandoned_batch_comes_back(hub: Hub):
@@ -394,8 +395,9 @@ def test_entities_survive_a_kill(own_server: Server):
         assert hub.entity("@survivor@one").serializedState.value == '"kept"'
         worker = hub.raw_worker(entities=["survivor"])
         batch = worker.batch("@survivor@one")
-        assert batch.state == '"kept"' and batch.operations() == [("out", ""), ("queued", "1")]
-        worker.commit(batch, raw.success(), raw.success(), state='"later"')
+        assert batch.state == '"kept"' and batch.operations() == [("out", "")]
+        worker.commit(batch, raw.success(), state='"later"')
+        assert worker.batch("@survivor@one").operations() == [("queued", "1")]
         assert worker.batch("@survivor@two").operations() == [("delayed", "")]
         assert time.time() >= due
     finally:

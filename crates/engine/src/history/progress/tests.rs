@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 
 use super::*;
+use crate::history::entity_event::{self, OperationText};
 use crate::history::{event, frame};
 use crate::instance::Tags;
 
@@ -121,4 +122,71 @@ fn an_event_is_ignored_if_nothing_follows_and_its_name_never_had_an_effect() {
     assert!(!shows_setback([&history(
         "| Check:1 | event:Approval ok:1 timer:2"
     )]));
+}
+
+#[test]
+fn entities_are_awaited_until_they_have_answered() {
+    let at = |seconds| AT + Duration::from_secs(seconds);
+    let call = |request_id, target, scheduled| {
+        let text = OperationText {
+            request_id,
+            operation: "add",
+            scheduled,
+            input: None,
+            target,
+        };
+        let parent = (
+            &InstanceId::trusted("caller"),
+            &longhaul_types::ExecutionId::new("e"),
+        );
+        entity_event::operation_called(1, at(5), text, parent)
+    };
+    let lock =
+        || entity_event::lock_requested(1, at(5), "s", &["@a@1".into(), "@b@1".into()], 0, None);
+    let classic = |json: &str| event::event_sent(1, at(5), "@a@1", "op", Some(json.as_bytes()));
+    let cases: [(_, &[(&str, u64)]); 9] = [
+        (vec![call("r", "@Ledger@1", None)], &[("ledger", 5)]),
+        (vec![call("r", "@a@1", Some(at(90)))], &[("a", 90)]),
+        (
+            vec![call("r", "@a@1", Some(at(90))), call("s", "@a@2", None)],
+            &[("a", 5)],
+        ),
+        (
+            vec![
+                call("r", "@a@1", None),
+                entity_event::operation_completed(AT, "r", None),
+            ],
+            &[],
+        ),
+        (vec![lock()], &[("a", 5), ("b", 5)]),
+        (vec![lock(), entity_event::lock_granted(AT, "s")], &[]),
+        (vec![classic(r#"{"op":"add","id":"r"}"#)], &[("a", 5)]),
+        (
+            vec![
+                classic(r#"{"op":"add","id":"r"}"#),
+                event::event_raised(AT, "r", None),
+            ],
+            &[],
+        ),
+        (vec![classic(r#"{"op":"add","id":"r","signal":true}"#)], &[]),
+    ];
+    for (number, (events, expected)) in cases.into_iter().enumerate() {
+        let mut run = BytesMut::new();
+        for event in &events {
+            frame(&mut run, event);
+        }
+        let run = run.freeze();
+        assert!(
+            expected.is_empty() || shows_setback([&run]),
+            "case {number}"
+        );
+        let expected = expected
+            .iter()
+            .map(|(name, since)| (Arc::from(*name), at(*since)));
+        assert_eq!(
+            Progress::of([run]).awaited_entities,
+            BTreeMap::from_iter(expected),
+            "case {number}"
+        );
+    }
 }

@@ -63,6 +63,14 @@ pub(crate) fn effect(effect: &Effect) -> String {
         Effect::StatusChanged { key } => format!("status-changed {}", key.id),
         Effect::BatchReady { key } => format!("batch-ready {}", key.id),
         Effect::BatchVoided { key } => format!("batch-voided {}", key.id),
+        Effect::OperationsFailed { key, failures } => {
+            let [failed, dropped] = [&failures.failed, &failures.dropped]
+                .map(|it| it.as_ref().map_or(0, |it| it.count));
+            format!(
+                "operations-failed {} failed={failed} dropped={dropped}",
+                key.id
+            )
+        }
         Effect::OperationArmed { key, seq, due } => {
             format!("operation-armed {} {seq} due={}", key.id, time_text(*due))
         }

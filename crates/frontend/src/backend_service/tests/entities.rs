@@ -194,3 +194,44 @@ async fn a_classic_signal_that_is_sent_twice_is_one() {
     assert_eq!(batch.operation_requests.len(), 1);
     node.stop().await;
 }
+
+/// The client has the refused state in its memory, and would run the next operation on it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_state_that_is_too_large_ends_the_session_and_fails_one_operation() {
+    let node = node().await;
+    let mut client = node.backend();
+    for operation in ["large", "small"] {
+        add(&mut client, "@counter@a", signal(operation))
+            .await
+            .expect("signalled");
+    }
+    let mut host = Host::connect(node.backend()).await;
+    for operations in [2, 1] {
+        let (batch, token) = host.batch().await;
+        assert_eq!(batch.operation_requests.len(), operations);
+        let large = CompleteEntityWorkItemRequest {
+            entity_state: Some("x".repeat(longhaul_types::limits::PAYLOAD_BYTES_DEFAULT + 1)),
+            ..done(&batch, &token)
+        };
+        let session = client.complete_entity_work_item_with_extended_session(large);
+        let mut session = session.await.expect("accepted").into_inner();
+        while let Some(told) = session.message().await.expect("no error") {
+            assert!(!matches!(told.request, Some(Told::NewMessages(_))));
+        }
+    }
+    let (batch, _) = host.batch().await;
+    let [
+        HistoryEvent {
+            event_type: Some(EventType::EntityOperationSignaled(left)),
+            ..
+        },
+    ] = &batch.operation_requests[..]
+    else {
+        panic!("{batch:?}")
+    };
+    assert_eq!(
+        (left.operation.as_str(), batch.entity_state.as_deref()),
+        ("small", None)
+    );
+    node.stop().await;
+}

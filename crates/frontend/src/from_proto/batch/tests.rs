@@ -11,7 +11,7 @@ use prost::Message;
 use super::*;
 
 fn answer(result: EntityBatchResult) -> BatchAnswer {
-    batch_answer(result, &Limits::of_payload(8))
+    batch_answer(result, &Limits::of_payload(8)).expect("valid")
 }
 
 fn success(result: Option<&str>) -> WireResult {
@@ -165,7 +165,7 @@ fn a_result_that_cannot_be_kept_fails_its_operation_alone() {
         ..Default::default()
     });
     let [
-        OperationResult::Failed(large),
+        OperationResult::TooLarge(large),
         OperationResult::Failed(unknown),
         OperationResult::Completed(_),
     ] = &got.results[..]
@@ -180,7 +180,7 @@ fn a_result_that_cannot_be_kept_fails_its_operation_alone() {
 }
 
 #[test]
-fn other_invalid_parts_fail_the_batch() {
+fn other_invalid_parts_refuse_the_completion() {
     let bad_time = Some(prost_types::Timestamp {
         seconds: 0,
         nanos: -1,
@@ -259,14 +259,14 @@ fn other_invalid_parts_fail_the_batch() {
         ),
     ];
     for (actions, entity_state, expected) in cases {
-        let got = answer(EntityBatchResult {
+        let result = EntityBatchResult {
             results: vec![success(None)],
             actions,
             entity_state,
             ..Default::default()
-        });
-        assert!(got.results.is_empty() && got.actions.is_empty() && got.state.is_none());
-        let text = decoded(&got.failure.expect("refused")).error_message;
+        };
+        let refusal = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
+        let text = decoded(&failure(&refusal)).error_message;
         assert!(text.contains(expected), "{text}");
     }
 }

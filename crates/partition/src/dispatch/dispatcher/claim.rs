@@ -214,7 +214,15 @@ impl Dispatcher {
                     .issue(self.first_partition, kind, item.key(), id)
             };
             let early = self.early.get(item.key()).map(|it| &it.message);
-            let Some((body, claimed)) = take(tables, &item, early, now, capabilities, token)?
+            let Some((body, claimed)) = take(
+                tables,
+                &item,
+                early,
+                now,
+                capabilities,
+                &self.batch_limits,
+                token,
+            )?
             else {
                 self.tracker.remove(&item);
                 // The clock was set back after this item was queued, so it is not due any longer.

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_engine::batch::{Batch, take_batch};
+use longhaul_engine::batch::{Batch, take_batch_up_to};
 use longhaul_engine::dispatch::Turn;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 use longhaul_types::{NodeId, Timestamp};
@@ -153,10 +153,12 @@ impl Dispatcher {
                 let body = Body::Turn(Arc::new(turn.context.clone()));
                 (body, Continued::Turn(Box::new(turn)))
             }),
-            Item::Batch(key) => take_batch(tables, key)?.map(|batch| {
-                let body = Body::Batch(Arc::new(batch.context.clone()));
-                (body, Continued::Batch(Box::new(batch)))
-            }),
+            Item::Batch(key) => {
+                take_batch_up_to(tables, key, self.batch_limits.of(key))?.map(|batch| {
+                    let body = Body::Batch(Arc::new(batch.context.clone()));
+                    (body, Continued::Batch(Box::new(batch)))
+                })
+            }
             Item::Activity(..) => None,
         };
         match next {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use longhaul_engine::batch::take_batch;
+use longhaul_engine::batch::take_batch_up_to;
 use longhaul_engine::dispatch::{self as engine_dispatch, Turn, TurnContext, turn_longer_than};
 use longhaul_engine::instance::{Activity, InboxMessage};
 use longhaul_engine::lists::map;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 
+use crate::dispatch::batch_limits::BatchLimits;
 use crate::dispatch::lease::{ActivityOut, Body};
 use crate::dispatch::{Capabilities, Claimed, Item, LeaseId, fingerprint};
 
@@ -50,6 +51,7 @@ pub(super) fn take(
     early: Option<&InboxMessage>,
     now: Now,
     worker: Capabilities,
+    batch_limits: &BatchLimits,
     token: impl FnOnce(Option<u64>) -> String,
 ) -> Result<Option<(Body, Claimed)>, TableFault> {
     match item {
@@ -65,7 +67,7 @@ pub(super) fn take(
             Ok(Some((body, claimed)))
         }
         Item::Batch(key) => {
-            let Some(batch) = take_batch(tables, key)? else {
+            let Some(batch) = take_batch_up_to(tables, key, batch_limits.of(key))? else {
                 return Ok(None);
             };
             let body = Body::Batch(Arc::new(batch.context.clone()));

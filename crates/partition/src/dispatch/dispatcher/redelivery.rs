@@ -122,6 +122,9 @@ impl Dispatcher {
             RedeliveryReason::Lost => work.lost += 1,
             RedeliveryReason::Abandoned { .. } => work.abandoned += 1,
         }
+        if let Item::Batch(key) = &item {
+            self.batch_limits.shrink(key);
+        }
         let deliveries_max = self.task_queues.deliveries_max(&item, &class);
         let entry = self.tracker.get_mut(&item)?;
         let rest = match class.is_given_back() && deliveries_max.is_none() {

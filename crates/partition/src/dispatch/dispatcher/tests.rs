@@ -115,6 +115,7 @@ impl Fixture {
                 | Effect::StartArmed { .. }
                 | Effect::TerminationArmed { .. }
                 | Effect::OperationArmed { .. }
+                | Effect::OperationsFailed { .. }
                 | Effect::ExpiryArmed { .. }
                 | Effect::StatusChanged { .. }
                 | Effect::OutboxGrew { .. } => {}

@@ -2,6 +2,7 @@
 
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::cause::{CauseId, Kept};
+use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_partition::{Awaited, Inspection, ItemLocation, ItemStatus, Recorded, StreamAddress};
 
@@ -171,6 +172,21 @@ fn any_awaited() -> impl Strategy<Value = Awaited> {
     ]
 }
 
+fn any_failures() -> impl Strategy<Value = Failures> {
+    let count = || {
+        let parts = (any::<u64>(), any_timestamp(), any_name(), any_bytes());
+        option::of(parts.prop_map(|(count, at, operation, details)| {
+            Box::new(FailureCount {
+                count,
+                at,
+                operation,
+                details,
+            })
+        }))
+    };
+    (count(), count()).prop_map(|(failed, dropped)| Failures { failed, dropped })
+}
+
 fn any_record() -> impl Strategy<Value = Recorded> {
     let who = (any_name(), option::of(any_name()), option::of(any_status()));
     let when = (any_timestamp(), option::of(any_timestamp()));
@@ -181,7 +197,7 @@ fn any_record() -> impl Strategy<Value = Recorded> {
         any::<u64>(),
         option::of(any_execution()),
     );
-    (who, when, what).prop_map(|(who, when, what)| Recorded {
+    (who, when, what, any_failures()).prop_map(|(who, when, what, failures)| Recorded {
         name: who.0,
         version: who.1,
         status: who.2,
@@ -193,6 +209,8 @@ fn any_record() -> impl Strategy<Value = Recorded> {
         locked_by: what.2,
         history_events: what.3,
         execution: what.4,
+        state_bytes: what.3 / 2,
+        failures,
     })
 }
 

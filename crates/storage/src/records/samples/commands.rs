@@ -9,12 +9,13 @@ use longhaul_engine::command::{
     DueOperation, DueTimer, Ending, Outgoing, PurgeTarget, ReusePolicy, StateChange, Succession,
     TimerDraft, Undo,
 };
+use longhaul_engine::entity::Failures;
 use longhaul_engine::instance::{Dialect, Status};
 use longhaul_engine::message::{ChildEnd, MessageBody};
 use longhaul_types::{InstanceId, PartitionId};
 
 use super::{
-    NOON, at, creation, event, execution, inbox, key, lock_request, message, payload,
+    NOON, at, creation, event, execution, failures, inbox, key, lock_request, message, payload,
     plain_creation, section,
 };
 
@@ -126,6 +127,11 @@ pub(crate) fn computed_commands() -> Vec<(&'static str, Command)> {
         answers: vec![Bytes::new()],
         messages: Vec::new(),
         answer: 0xFEDC_BA98_7654_3210,
+        failures: Failures::default(),
+    };
+    let failing = CompleteBatch {
+        failures: failures(),
+        ..batch.clone()
     };
     let sent = message(MessageBody::Event(event("TaskCompleted")));
     vec![
@@ -134,6 +140,10 @@ pub(crate) fn computed_commands() -> Vec<(&'static str, Command)> {
         (
             "command-batch-computed",
             Command::CompleteBatch(Box::new(batch)),
+        ),
+        (
+            "command-batch-failing",
+            Command::CompleteBatch(Box::new(failing)),
         ),
         ("command-send", Command::Send(Box::new(sent))),
     ]
@@ -225,6 +235,7 @@ pub(crate) fn entity_commands() -> Vec<(&'static str, Command)> {
             answers,
             messages: vec![message(MessageBody::Lock(lock_request()))],
             answer: 0,
+            failures: Failures::default(),
         }))
     };
     let answers = vec![event("EntityOperationCompleted"), Bytes::new()];

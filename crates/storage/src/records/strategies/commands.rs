@@ -172,9 +172,11 @@ fn any_complete_batch() -> impl Strategy<Value = CompleteBatch> {
         vec(any_bytes(), 0..3),
         vec(any_message(), 0..3),
         any::<u64>(),
+        any_failures(),
     );
     parts.prop_map(
-        |(key, batch, state, answers, messages, answer)| CompleteBatch {
+        |(key, batch, state, answers, messages, answer, failures)| CompleteBatch {
+            failures,
             key,
             batch,
             state,

@@ -1,0 +1,179 @@
+//! Batches that are lost or refused come back smaller, and only the operations at fault fail.
+
+use bytes::Bytes;
+use futures::StreamExt;
+use longhaul_engine::batch::{BatchAnswer, OperationResult};
+use longhaul_engine::history::entity_event::{self, OperationText};
+use longhaul_engine::history::event::{self, INBOUND};
+use longhaul_engine::{Command, FeatureLevel};
+use longhaul_types::Timestamp;
+
+use crate::testing::cluster::Cluster;
+use crate::testing::{HUB, key};
+use crate::{
+    BatchLease, Capabilities, Claimed, Config, Partition, StreamSpec, WorkKind, WorkerStream,
+};
+
+const ENTITY: &str = "@chat@ann";
+
+/// One node, whose replica can crash.
+struct Stage(Cluster);
+
+impl Stage {
+    /// Starts a node on which signals of these names wait.
+    async fn with(names: &str) -> Self {
+        let stage = Self(Cluster::start(1, Config::default()).await);
+        stage.0.leader(&[0]).await;
+        stage
+            .propose(Command::RaiseFeatureLevel(FeatureLevel::CURRENT))
+            .await;
+        stage.signal(names).await;
+        stage
+    }
+
+    fn partition(&self) -> Partition {
+        self.0.members[0].partition()
+    }
+
+    async fn propose(&self, command: Command) {
+        self.partition().propose(command).await.expect("committed");
+    }
+
+    async fn signal(&self, names: &str) {
+        for name in names.split(' ') {
+            let text = OperationText {
+                request_id: name,
+                operation: name,
+                scheduled: None,
+                input: None,
+                target: ENTITY,
+            };
+            let signal = Command::SignalEntity {
+                key: key(ENTITY),
+                request_id: name.into(),
+                event: entity_event::operation_signaled(INBOUND, Timestamp::EPOCH, text),
+                due: None,
+            };
+            self.propose(signal).await;
+        }
+    }
+
+    fn worker(&self) -> WorkerStream {
+        self.0.members[0]
+            .partitions
+            .worker_streams()
+            .open(StreamSpec {
+                hub: HUB,
+                worker_id: None,
+                limits: [1; 3],
+                filters: None,
+                capabilities: Capabilities::default(),
+            })
+    }
+
+    /// Waits for the next batch. Returns its token and the names of its operations.
+    async fn claim(worker: &mut WorkerStream) -> (String, Vec<String>) {
+        match worker.next().await {
+            Some(Claimed::Batch { token, batch }) => (token, batch.context.names),
+            other => panic!("no batch: {other:?}"),
+        }
+    }
+
+    fn lease(&self, token: &str) -> BatchLease {
+        let lease = self.0.members[0]
+            .partitions
+            .open_token(HUB, WorkKind::Entity, token);
+        self.partition()
+            .batch_lease(lease.expect("ours"))
+            .expect("leased")
+    }
+
+    /// Runs batches until no operation waits, and returns them. The outcome of a batch with `large` cannot be committed, and
+    /// a batch with `poison` cannot be run.
+    async fn work_off(&self) -> Vec<String> {
+        let (partition, mut worker, mut batches) = (self.partition(), self.worker(), Vec::new());
+        while self.record().await.pending > 0 {
+            let (token, names) = Self::claim(&mut worker).await;
+            let (batch, lease) = (names.join(" "), self.lease(&token));
+            let failure = event::failure_details("Error", "no");
+            let answer = match batch.contains("poison") {
+                true => BatchAnswer {
+                    failure: Some(failure.clone()),
+                    ..BatchAnswer::default()
+                },
+                false => BatchAnswer {
+                    results: vec![OperationResult::Completed(None); names.len()],
+                    state: Some(Bytes::from_static(b"state")),
+                    ..BatchAnswer::default()
+                },
+            };
+            let done = match batch.contains("large") {
+                true => partition.refuse_batch(lease, failure).await,
+                false => partition.complete_batch(lease, answer).await,
+            };
+            done.expect("committed");
+            batches.push(batch);
+        }
+        batches
+    }
+
+    async fn record(&self) -> crate::Recorded {
+        let inspection = self.partition().inspect(&key(ENTITY)).await;
+        inspection.expect("it leads").expect("it exists").record
+    }
+
+    /// Returns the number of dropped signals that the entity keeps, and the name of the last one.
+    async fn dropped(&self) -> (u64, String) {
+        let dropped = self.record().await.failures.dropped.expect("kept");
+        (dropped.count, dropped.operation.to_string())
+    }
+
+    async fn restart(&mut self) {
+        self.0.members[0].crash().await;
+        self.0.leader(&[0]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_operation_runs_once_and_is_counted_and_kept() {
+    let mut stage = Stage::with("large").await;
+    assert_eq!(stage.work_off().await, ["large"]);
+    let stats = stage.partition().take_stats().expect("it leads");
+    let counted = &stats.failing[&(HUB, WorkKind::Entity, "chat".into())];
+    assert_eq!((counted.count, counted.dropped), (1, 1));
+    assert_eq!(counted.dropped_by, Some(key(ENTITY).id));
+    stage.restart().await;
+    assert_eq!(stage.dropped().await, (1, "large".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_batch_loses_only_the_operation_at_fault() {
+    let stage = Stage::with("a large b").await;
+    assert_eq!(stage.work_off().await, ["a large b", "a", "large", "b"]);
+    assert_eq!(stage.dropped().await, (1, "large".to_owned()));
+    stage.signal("c d e").await;
+    assert_eq!(stage.work_off().await, ["c d e"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_no_worker_can_run_loses_only_the_operation_at_fault() {
+    let stage = Stage::with("a poison b").await;
+    let expected = ["a poison b", "a", "poison b", "poison", "poison", "b"];
+    assert_eq!(stage.work_off().await, expected);
+    assert_eq!(stage.dropped().await, (1, "poison".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_was_lost_with_its_worker_comes_back_smaller() {
+    let stage = Stage::with("a b c d e f g h").await;
+    let (_, lost) = Stage::claim(&mut stage.worker()).await;
+    assert_eq!(lost.len(), 8);
+    assert_eq!(stage.work_off().await, ["a", "b c", "d e f g", "h"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_begins_with_small_batches() {
+    let mut stage = Stage::with("a b c d").await;
+    stage.restart().await;
+    assert_eq!(stage.work_off().await, ["a", "b c", "d"]);
+}
