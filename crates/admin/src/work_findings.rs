@@ -1,5 +1,5 @@
 //! Finds problems of the applications on the cluster: work that waits for workers, work that workers give back,
-//! activities that fail, and instances that need attention.
+//! activities that fail, signals that were dropped, and instances that need attention.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -193,7 +193,8 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
     found.collect()
 }
 
-/// Returns the findings about activities that fail more often than not. `failing` has the failures in [`FAILING_WINDOW`].
+/// Returns the findings about activities that fail more often than not, and about dropped signals. `failing` has the failures
+/// in [`FAILING_WINDOW`].
 pub(super) fn failing(
     failing: &[wire::FailingWork],
     names: &BTreeMap<u32, String>,
@@ -220,6 +221,35 @@ pub(super) fn failing(
                 hub,
             ),
         ))
+    });
+    found.chain(dropped_signals(failing, names)).collect()
+}
+
+/// Returns a finding for each name of entities that has dropped signals.
+fn dropped_signals(
+    failing: &[wire::FailingWork],
+    names: &BTreeMap<u32, String>,
+) -> Vec<wire::Finding> {
+    let dropping = failing.iter().filter(|work| work.dropped > 0);
+    let found = dropping.filter_map(|work| {
+        let hub_name = names.get(&work.hub_id)?;
+        let (hub, name) = (Phrase::name(hub_name), Phrase::name(&work.name));
+        let signals = match work.dropped {
+            1 => "1 signal".into(),
+            count => phrase!("{count} signals", count),
+        };
+        let what = phrase!(
+            "entities named {name} in task hub {hub} have dropped {signals} in the last minutes",
+            name,
+            hub,
+            signals,
+        );
+        let advice = phrase!(
+            "`longhaul entity why {id} --hub {hub}` says why for one of them; if its state is too large, raise the limit with `longhaul hub set {hub} --payload-limit SIZE`",
+            id = Phrase::name(&work.dropped_by),
+            hub,
+        );
+        Some(warning(hub_name, "signals-dropped", what, advice))
     });
     found.collect()
 }

@@ -263,6 +263,12 @@ impl Dashboard {
         &*self.0.setup.hubs
     }
 
+    /// Returns the limit for payloads in a task hub, in bytes.
+    pub(crate) fn payload_limit(&self, hub: &Hub) -> u64 {
+        let name = HubName::parse(&hub.name).expect("the hub was resolved by this name");
+        self.hubs().settings(&name).payload_bytes
+    }
+
     /// Returns the task queues of a task hub, as this node knows them.
     pub(crate) fn queues(&self, hub: HubId) -> Arc<HubQueues> {
         self.router().partitions().task_queues().of(hub)

@@ -5,11 +5,14 @@ use serde_json::Value;
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Payload, Time};
+use crate::{Failure, Payload, Time};
+
+/// Share of its limit from which the size of a state is a warning.
+const NEAR_LIMIT_PERCENT: u64 = 80;
 
 /// An entity.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Entity {
     /// `@name@key`.
@@ -26,6 +29,61 @@ pub struct Entity {
     pub locked_by: Option<String>,
     /// State of the entity. Lists have the beginning of it.
     pub state: Option<Payload>,
+    /// Size of the state against its limit; absent without a state.
+    pub size: Option<StateSize>,
+    /// Calls that have failed, and signals whose code has thrown an error. Lists do not have them.
+    pub failed: Option<FailedOperations>,
+    /// Signals that had no effect, because their outcome exceeded a limit, no worker could run them, or the entity sent them to
+    /// an invalid id. Lists do not have them.
+    pub dropped: Option<FailedOperations>,
+}
+
+/// The size of an entity's state against its limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StateSize {
+    /// Size of the state in bytes.
+    pub bytes: u64,
+    /// The payload limit of the task hub in bytes. An operation that would exceed it fails.
+    pub limit: u64,
+    /// Whether the state has 80 % of the limit or more.
+    pub near_limit: bool,
+}
+
+impl StateSize {
+    /// Compares a size with its limit.
+    #[must_use]
+    pub fn new(bytes: u64, limit: u64) -> Self {
+        let size = Self {
+            bytes,
+            limit,
+            near_limit: false,
+        };
+        Self {
+            near_limit: size.percent() >= NEAR_LIMIT_PERCENT,
+            ..size
+        }
+    }
+
+    /// Returns the used share of the limit, rounded down.
+    #[must_use]
+    pub fn percent(self) -> u64 {
+        self.bytes.saturating_mul(100) / self.limit.max(1)
+    }
+}
+
+/// A number of failures since an entity was created or deleted, and the last of them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedOperations {
+    /// Their number.
+    pub count: u64,
+    /// Time of the last one.
+    pub last_at: Time,
+    /// Name of its operation.
+    pub last_operation: String,
+    /// Its error. One of more than 4 KiB is shortened.
+    pub last_error: Failure,
 }
 
 /// A request to signal an entity.

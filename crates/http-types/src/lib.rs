@@ -50,7 +50,7 @@ pub use common::{
     ActionPermit, Error, ErrorBody, ErrorCode, Failure, Page, Payload, Status, WorkKind,
 };
 pub use comparison::{ComparedStep, Comparison, Difference, Step, StepKind, StepOutcome};
-pub use entities::{CleanRequest, Cleaned, Entity, SignalRequest};
+pub use entities::{CleanRequest, Cleaned, Entity, FailedOperations, SignalRequest, StateSize};
 pub use history::{History, HistoryEvent, HistoryEventType};
 pub use hubs::{
     Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, Retention, RetentionAge,

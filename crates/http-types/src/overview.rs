@@ -135,22 +135,22 @@ pub struct Series {
     pub out: Vec<Option<f64>>,
 }
 
-/// Failures of one orchestration or activity.
+/// Failures of one orchestration or activity, or of the operations of the entities with one name.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailingName {
     /// Name of the task hub.
     pub hub: String,
-    /// `orchestration` or `activity`.
+    /// `orchestration`, `activity` or `entity`.
     pub kind: WorkKind,
-    /// Name of the orchestration or activity.
+    /// Name of the orchestration, activity or entity.
     pub name: String,
     /// Number of failures.
     pub count: u64,
     /// Time of the last failure.
     pub last: Option<Time>,
-    /// Id of the instance with the last failure.
+    /// Id of the instance or entity with the last failure.
     pub last_instance: Option<String>,
     /// Error message of the last failure.
     pub last_message: Option<String>,

@@ -152,7 +152,8 @@ pub enum ReasonKind {
     Paused,
     /// The cluster is sealed for a change of sites.
     Sealed,
-    /// An activity or sub-orchestration has failed, and the orchestration tries it again.
+    /// An activity or sub-orchestration has failed, and the orchestration tries it again. Or operations of the entity have failed,
+    /// or are about to, because its state is near its limit.
     Failing,
     /// The start is scheduled for later.
     ScheduledStart,

@@ -3,9 +3,11 @@
 use axum::extract::{Path, State};
 use axum::response::Response;
 use longhaul_engine::InstanceKey;
+use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::query::EntityView;
 use longhaul_http_types::{
-    CleanRequest, Cleaned, Entity, InstanceRef, Page, SignalRequest, Why, encoded,
+    CleanRequest, Cleaned, Entity, FailedOperations, InstanceRef, Page, SignalRequest, StateSize,
+    Why, encoded,
 };
 use longhaul_proto::sidecar::{
     CleanEntityStorageRequest, EntityMetadata, EntityQuery, QueryEntitiesRequest,
@@ -93,8 +95,9 @@ async fn read(
         .query_entities(to_hub(&hub.name, request)?)
         .await?;
     let found = found.into_inner();
+    let (entities, limit) = (found.entities.into_iter(), dashboard.payload_limit(hub));
     Ok(Page {
-        items: found.entities.into_iter().map(of_metadata).collect(),
+        items: entities.map(|it| of_metadata(it, limit)).collect(),
         next: found.continuation_token.filter(|token| !token.is_empty()),
     })
 }
@@ -105,7 +108,7 @@ fn entity_id(id: &str) -> Result<InstanceId, Refusal> {
         .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("id"))
 }
 
-/// Returns an entity with its state.
+/// Returns an entity with its state and its failures.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/entities/{id}", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Entity)))]
 pub(super) async fn get(
@@ -114,9 +117,28 @@ pub(super) async fn get(
 ) -> Answer<Entity> {
     let hub = dashboard.hub(&hub)?;
     let key = InstanceKey::new(hub.id, entity_id(&id)?);
-    let view = dashboard.router().client(&key).entity(&key, true).await?;
+    let client = dashboard.router().client(&key);
+    let (view, inspection) = tokio::try_join!(client.entity(&key, true), client.inspect(&key))?;
+    let record = inspection.map(|it| it.record);
+    let record = record.filter(|it| !it.failures.is_empty());
+    // An entity whose first operation has failed has nothing else.
+    let view = view.or_else(|| {
+        record.as_ref().map(|record| EntityView {
+            id: key.id.clone(),
+            state: None,
+            modified_at: record.changed_at,
+            backlog: 0,
+            locked_by: None,
+        })
+    });
     let view = view.ok_or_else(|| no_entity(&hub, &key.id))?;
-    answer(of_view(&hub.name, view))
+    let failures = record.map(|it| it.failures).unwrap_or_default();
+    answer(of_view(
+        &hub.name,
+        view,
+        &failures,
+        dashboard.payload_limit(&hub),
+    ))
 }
 
 /// Downloads the state of an entity as text.
@@ -141,7 +163,7 @@ fn no_entity(hub: &Hub, id: &InstanceId) -> Refusal {
         .hint("an entity exists while it has a state, a lock or pending operations")
 }
 
-/// Explains why an entity is waiting.
+/// Explains why an entity is waiting, and why its operations have failed.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/entities/{id}/why", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Why)))]
 pub(super) async fn why(
@@ -213,7 +235,7 @@ fn parts(id: &str) -> (String, String) {
     (name.to_owned(), key.to_owned())
 }
 
-fn of_metadata(entity: EntityMetadata) -> Entity {
+fn of_metadata(entity: EntityMetadata, limit: u64) -> Entity {
     let (name, key) = parts(&entity.instance_id);
     let modified_at = entity.last_modified_time.unwrap_or_default();
     Entity {
@@ -223,13 +245,19 @@ fn of_metadata(entity: EntityMetadata) -> Entity {
         modified_at: render::time(render::from_wire(modified_at)),
         backlog: u64::try_from(entity.backlog_queue_size).unwrap_or(0),
         locked_by: entity.locked_by,
+        size: entity
+            .serialized_state
+            .as_ref()
+            .map(|state| StateSize::new(state.len() as u64, limit)),
+        failed: None,
+        dropped: None,
         state: entity
             .serialized_state
             .map(|state| render::payload(state.as_bytes(), Cut(LISTED_STATE_BYTES), || None)),
     }
 }
 
-fn of_view(hub: &str, view: EntityView) -> Entity {
+fn of_view(hub: &str, view: EntityView, failures: &Failures, limit: u64) -> Entity {
     let id = view.id.as_str();
     let (name, key) = parts(id);
     let href = || {
@@ -250,5 +278,20 @@ fn of_view(hub: &str, view: EntityView) -> Entity {
             .state
             .as_ref()
             .map(|state| render::payload(state, Cut::LONG, href)),
+        size: view
+            .state
+            .as_ref()
+            .map(|state| StateSize::new(state.len() as u64, limit)),
+        failed: failures.failed.as_deref().map(of_failures),
+        dropped: failures.dropped.as_deref().map(of_failures),
+    }
+}
+
+fn of_failures(failures: &FailureCount) -> FailedOperations {
+    FailedOperations {
+        count: failures.count,
+        last_at: render::time(failures.at),
+        last_operation: failures.operation.to_string(),
+        last_error: render::decoded(&failures.details).unwrap_or_default(),
     }
 }

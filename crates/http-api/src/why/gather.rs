@@ -38,12 +38,13 @@ pub(crate) async fn instance(
     hub: &Hub,
     id: InstanceId,
 ) -> Result<Why, Refusal> {
-    let mut why = one(dashboard, hub, id.clone()).await?;
+    let state_limit = Some(dashboard.payload_limit(hub));
+    let mut why = one(dashboard, hub, id.clone(), state_limit).await?;
     let mut chain = vec![link(&id, &why)];
     let mut next = awaited(&why);
     while let Some(id) = next.take().filter(|_| chain.len() < CHAIN_MAX) {
         // Without the rest, the explanation is only less precise, so an error is ignored.
-        let Ok(cause) = one(dashboard, hub, id.clone()).await else {
+        let Ok(cause) = one(dashboard, hub, id.clone(), None).await else {
             break;
         };
         let is_circle = chain.iter().any(|link| link.instance_id == id.as_str());
@@ -86,6 +87,8 @@ fn awaited(why: &Why) -> Option<InstanceId> {
     let is_found = why
         .reasons
         .iter()
+        // The failures of an entity do not explain why it waits.
+        .filter(|it| (it.kind, it.work) != (ReasonKind::Failing, Some(WorkKind::Entity)))
         .any(|it| it.severity == Concern::Attention || it.kind == ReasonKind::AtWorker);
     let mut reasons = why.reasons.iter().filter(|_| !is_found);
     let another = reasons.find(|reason| {
@@ -101,7 +104,12 @@ fn awaited(why: &Why) -> Option<InstanceId> {
 }
 
 /// Explains why an instance or entity is waiting, without the causes that other ones have.
-async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Refusal> {
+async fn one(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    id: InstanceId,
+    state_limit: Option<u64>,
+) -> Result<Why, Refusal> {
     let key = InstanceKey::new(hub.id, id);
     let inspected = dashboard.router().client(&key).inspect(&key).await;
     let inspection = match inspected {
@@ -141,6 +149,7 @@ async fn one(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Re
             work: &work,
         },
         tenants,
+        state_limit,
     };
     Ok(explain(&facts))
 }

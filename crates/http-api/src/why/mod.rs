@@ -8,6 +8,7 @@
 //!
 //! [`gather`] collects the facts, and [`explain`] interprets them.
 
+mod entity_failures;
 mod format;
 mod gather;
 mod limits;
@@ -65,6 +66,9 @@ pub(crate) struct Facts<'a> {
     pub(crate) queues: QueueFacts<'a>,
     /// The numbers of the tenants whose items wait for a permit, as far as they were looked up.
     pub(crate) tenants: BTreeMap<Account, TenantFigures>,
+    /// The limit for the state of an entity in bytes. `None` leaves out the entity's size and failures, which are not the reason why
+    /// others wait for it.
+    pub(crate) state_limit: Option<u64>,
 }
 
 /// A call of an entity without a result.
@@ -79,7 +83,7 @@ pub(crate) struct Call {
 pub(crate) fn explain(facts: &Facts<'_>) -> Why {
     let mut reasons = match facts.inspection.record.status {
         Some(status) => facts.of_orchestration(status),
-        None => facts.of_entity(),
+        None => [facts.of_entity(), facts.entity_failures()].concat(),
     };
     if facts.inspection.is_sealed
         && !facts

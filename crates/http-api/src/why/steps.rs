@@ -207,7 +207,7 @@ fn error_text(failure: &[u8]) -> Option<String> {
 }
 
 /// Quotes an error at the end of a sentence, with a full stop unless it has an end.
-fn sentence(error: &str) -> Phrase {
+pub(super) fn sentence(error: &str) -> Phrase {
     let has_end = error.ends_with(['.', '!', '?', '…']);
     Phrase::quote(error) + (!has_end).then_some(".")
 }

@@ -1,5 +1,6 @@
 //! Tests of the explanations for each kind of reason.
 
+mod entity_failures;
 mod limits;
 mod steps;
 
@@ -37,6 +38,8 @@ fn running() -> Inspection {
     Inspection {
         at: now(),
         record: Recorded {
+            state_bytes: 0,
+            failures: Default::default(),
             name: "Order".into(),
             version: None,
             status: Some(Status::Running),
@@ -157,6 +160,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
             work: &NO_QUEUES.1,
         },
         tenants: BTreeMap::new(),
+        state_limit: Some(1_000),
     }
 }
 
