@@ -5,7 +5,7 @@ import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "reac
 import type { ActionName, Orchestration } from "../api/types";
 import { CompareDialog } from "../compare/CompareDialog";
 import { Button } from "../parts/Button";
-import { sentence } from "../parts/Prose";
+import { sentence } from "../logic/phrase";
 import { useObstacle } from "../parts/useObstacle";
 import { ActionDialog } from "./ActionDialog";
 

@@ -3,9 +3,11 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type ReactNode, useState } from "react";
 import { why } from "../api/queries";
-import type { ChainLink, Reason } from "../api/types";
+import type { ChainLink, PhrasePart, Reason } from "../api/types";
 import { plural } from "../logic/numbers";
+import { partsOf, visible } from "../logic/phrase";
 import { Advice } from "../parts/Advice";
+import { Part, Phrase, type Said } from "../parts/Prose";
 
 /** Number of reasons that are shown initially. */
 const FIRST = 3;
@@ -20,7 +22,7 @@ export function WhyPanel({ hub, kind, id }: { hub: string; kind: "orchestrations
   return (
     <section className={`why ${data.severity}`} aria-label={hasEnded ? "Why it failed" : "Why it is waiting"}>
       <p className="why-summary">
-        <Said hub={hub} text={data.summary} reason={data.reasons[0]} />
+        <Linked hub={hub} text={data.summary} parts={data.summaryParts} reason={data.reasons[0]} />
       </p>
       <ul>
         {shown.map((reason, index) => (
@@ -59,14 +61,14 @@ function Chain({ hub, links }: { hub: string; links: ChainLink[] }) {
           <strong>They wait for each other.</strong>
         ) : last.work ? (
           <Link to="/hubs/$hub/workers" params={{ hub }}>
-            {last.text}
+            <Phrase text={last.text} parts={last.textParts} />
           </Link>
         ) : (
           <Link
             to={last.kind === "entity" ? "/hubs/$hub/entities/$id" : "/hubs/$hub/orchestrations/$id"}
             params={{ hub, id: last.instanceId }}
           >
-            {last.text}
+            <Phrase text={last.text} parts={last.textParts} />
           </Link>
         )}
       </li>
@@ -76,15 +78,16 @@ function Chain({ hub, links }: { hub: string; links: ChainLink[] }) {
 
 /** One reason with its advice. The text is omitted if it is already in the summary. */
 function Because({ hub, reason, said }: { hub: string; reason: Reason; said: boolean }) {
-  const error = reason.error !== undefined && !reason.text.includes(reason.error) && reason.error;
+  const isInText = (error: string) => partsOf(reason.text, reason.textParts).some(({ text }) => text.includes(error));
+  const error = reason.error !== undefined && !isInText(reason.error) && reason.error;
   if (said && !reason.advice && !error) return null;
   return (
     <li>
-      {!said && <Said hub={hub} text={reason.text} reason={reason} />}
-      {error && <span>{error}</span>}
+      {!said && <Linked hub={hub} text={reason.text} parts={reason.textParts} reason={reason} />}
+      {error && <Part kind="quote" text={error} />}
       {reason.advice && (
         <strong>
-          <Advice text={reason.advice} hub={hub} />
+          <Advice text={reason.advice} parts={reason.adviceParts} hub={hub} />
         </strong>
       )}
     </li>
@@ -92,48 +95,44 @@ function Because({ hub, reason, said }: { hub: string; reason: Reason; said: boo
 }
 
 /** A sentence in which the ids of instances and workers, and the names of task queues, are links. */
-function Said({ hub, text, reason }: { hub: string; text: string; reason: Reason | undefined }) {
+function Linked({ hub, text, parts, reason }: Said & { hub: string; reason: Reason | undefined }) {
   const { queue, instanceId, worker } = reason ?? {};
-  const queueWords = `task queue ${queue}`;
-  if (queue && text.includes(queueWords)) {
-    const link = (
-      <Link to="/hubs/$hub/queues/$name" params={{ hub, name: queue }}>
-        {queueWords}
-      </Link>
-    );
-    return <Split text={text} at={queueWords} link={link} />;
-  }
-  if (instanceId && text.includes(instanceId)) {
-    return <Split text={text} at={instanceId} link={<InstanceLink hub={hub} id={instanceId} />} />;
-  }
-  if (worker && text.includes(worker.id)) {
-    const link = (
+  const linked = (shown: ReactNode, { kind, text: name }: PhrasePart, before: PhrasePart | undefined) => {
+    if (kind !== "name") return shown;
+    if (name === queue && before?.text.endsWith("task queue ")) {
+      return (
+        <Link to="/hubs/$hub/queues/$name" params={{ hub, name }} aria-label={`task queue ${name}`}>
+          {shown}
+        </Link>
+      );
+    }
+    if (name === instanceId) {
+      return (
+        <InstanceLink hub={hub} id={name}>
+          {shown}
+        </InstanceLink>
+      );
+    }
+    if (name !== worker?.id) return shown;
+    return (
       <Link to="/hubs/$hub/workers" params={{ hub }} className="mono">
-        {worker.id}
+        {shown}
       </Link>
     );
-    return <Split text={text} at={worker.id} link={link} />;
-  }
-  return <span>{text}</span>;
-}
-
-function Split({ text, at, link }: { text: string; at: string; link: ReactNode }) {
-  const begin = text.indexOf(at);
+  };
   return (
     <span>
-      {text.slice(0, begin)}
-      {link}
-      {text.slice(begin + at.length)}
+      <Phrase text={text} parts={parts} around={linked} />
     </span>
   );
 }
 
 /** Links to an orchestration or an entity. Only ids of entities begin with `@`. */
-export function InstanceLink({ hub, id }: { hub: string; id: string }) {
+export function InstanceLink({ hub, id, children }: { hub: string; id: string; children?: ReactNode }) {
   const to = id.startsWith("@") ? "/hubs/$hub/entities/$id" : "/hubs/$hub/orchestrations/$id";
   return (
     <Link to={to} params={{ hub, id }} className="mono wrap">
-      {id}
+      {children ?? <bdi>{visible(id, "name")}</bdi>}
     </Link>
   );
 }

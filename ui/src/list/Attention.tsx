@@ -6,6 +6,7 @@ import { count, plural } from "../logic/numbers";
 import { Advice } from "../parts/Advice";
 import { ListLink } from "../parts/Count";
 import { type Column, DataTable } from "../parts/DataTable";
+import { Phrase } from "../parts/Prose";
 import { Time } from "../parts/Time";
 
 /** Number of groups that are shown initially: the largest. */
@@ -60,7 +61,7 @@ const COLUMNS: Column<AttentionGroup & { hub: string }>[] = [
     className: "sentence reason",
     cell: (row) => (
       <ListLink hub={row.hub} search={{ q: row.q }}>
-        {row.text}
+        <Phrase text={row.text} parts={row.textParts} />
       </ListLink>
     ),
   },
@@ -70,7 +71,7 @@ const COLUMNS: Column<AttentionGroup & { hub: string }>[] = [
     title: "Remedy",
     wide: true,
     className: "sentence",
-    cell: (row) => <Advice text={row.remedy} hub={row.hub} />,
+    cell: (row) => <Advice text={row.remedy} parts={row.remedyParts} hub={row.hub} />,
   },
   {
     id: "since",

@@ -1,5 +1,6 @@
 /** Builds the `longhaul` command that is equivalent to a dialog, quoted for a POSIX shell. */
 import { readJson } from "./json";
+import { HIDDEN } from "./phrase";
 
 /** Value of an option. An array repeats the option. */
 export type Option = string | string[] | boolean | undefined;
@@ -29,10 +30,16 @@ export function inZone(zone: string | undefined, line: string): string {
 }
 
 /**
- * Returns a text as one word. Control characters are replaced, because a terminal would act on them while the command
- * is pasted, even between quotes.
+ * Returns a text as one word. Hidden characters are written as escapes in `$'…'`, because a terminal would act on them
+ * while the command is pasted, even between quotes. NUL is replaced, because no argument can hold it.
  */
 export function quote(word: string): string {
   if (/^[\w@%+=:,./-]+$/.test(word)) return word;
-  return `'${word.replace(/\p{Cc}/gu, "\ufffd").replaceAll("'", `'\\''`)}'`;
+  if (word.search(HIDDEN) < 0) return `'${word.replaceAll("'", `'\\''`)}'`;
+  return `$'${word.replaceAll("\0", "\ufffd").replace(/['\\]/g, octal).replace(HIDDEN, octal)}'`;
+}
+
+function octal(character: string): string {
+  const bytes = [...new TextEncoder().encode(character)];
+  return bytes.map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
 }

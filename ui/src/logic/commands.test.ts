@@ -5,6 +5,7 @@ const LIST = "/hubs/shop/orchestrations";
 
 test.each([
   ["longhaul instance why 'it'\\''s a/b' --hub shop", { to: `${LIST}/it's%20a%2Fb` }],
+  [String.raw`longhaul instance why $'\140a b\047\342\200\256'`, { to: `${LIST}/%60a%20b'%E2%80%AE` }],
   ["longhaul instance rewind --hub=shop -- -17", { to: `${LIST}/-17`, search: { action: "rewind" } }],
   [
     "longhaul instance causes -q 'ended>-1h'",

@@ -64,9 +64,9 @@ function isPlaceholder(word: string): boolean {
 function parse(line: string): { subjects: string[]; options: Record<string, string | undefined> } {
   const words = (line.match(/(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s'"\\])+/gs) ?? []).map((word) =>
     word.replace(
-      /'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.)/gs,
-      (_, single?: string, double?: string, escaped?: string) =>
-        single ?? escaped ?? double!.replace(/\\([$`"\\])/g, "$1"),
+      /\$'([^']*)'|'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.)/gs,
+      (_, octal?: string, single?: string, double?: string, escaped?: string) =>
+        octal !== undefined ? fromOctal(octal) : (single ?? escaped ?? double!.replace(/\\([$`"\\])/g, "$1")),
     ),
   );
   const subjects: string[] = [];
@@ -78,4 +78,12 @@ function parse(line: string): { subjects: string[]; options: Record<string, stri
     else options[name] = value ?? (SWITCHES.includes(name) ? "" : words.shift());
   }
   return { subjects, options };
+}
+
+/** Returns the content of `$'…'`, in which the server writes bytes as three octal digits. */
+function fromOctal(text: string): string {
+  return text.replace(/(?:\\[0-7]{3})+/g, (run) => {
+    const bytes = Uint8Array.from(run.split("\\").slice(1), (digits) => parseInt(digits, 8));
+    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+  });
 }

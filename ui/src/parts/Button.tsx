@@ -2,7 +2,7 @@
 import type { ButtonHTMLAttributes, ComponentProps, ReactNode } from "react";
 import { Focusable, Tooltip, TooltipTrigger } from "react-aria-components";
 import type { Need } from "../logic/rights";
-import { sentence } from "./Prose";
+import { sentence } from "../logic/phrase";
 import { useObstacle } from "./useObstacle";
 
 interface Props extends Omit<ButtonHTMLAttributes<HTMLButtonElement>, "disabled"> {

@@ -10,10 +10,10 @@ export function Findings({ findings, label = "Problems" }: { findings: Finding[]
       {findings.map((finding, index) => (
         <li key={index} className={`note wrap ${finding.severity}`}>
           <strong>
-            <Prose text={finding.what} />
+            <Prose text={finding.what} parts={finding.whatParts} />
           </strong>
           <span className="soft">
-            <Advice text={finding.advice} hub={finding.hub} />
+            <Advice text={finding.advice} parts={finding.adviceParts} hub={finding.hub} />
           </span>
         </li>
       ))}

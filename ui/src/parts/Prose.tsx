@@ -1,13 +1,34 @@
-/** Shows a server message as a sentence with a capital letter and a full stop. Text in backticks becomes code. */
-export function Prose({ text }: { text: string }) {
-  return sentence(text)
-    .split("`")
-    .map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>));
+/** Shows the server's texts for people. Those of users in them are isolated, so that they cannot pass for its words. */
+import { Fragment, type ReactNode } from "react";
+import type { PhrasePart } from "../api/types";
+import { asSentence, isOneWord, partsOf, visible } from "../logic/phrase";
+
+export interface Said {
+  text: string;
+  parts?: PhrasePart[] | undefined;
+  /** Wraps a part, for example in a link. */
+  around?: (shown: ReactNode, part: PhrasePart, before: PhrasePart | undefined) => ReactNode;
 }
 
-export function sentence(text: string): string {
-  const whole = text.trim();
-  const stop = whole === "" || /[.!?:…”"]$/.test(whole) ? "" : ".";
-  // A first word such as `n3` or `longhaul-0` is a name, which keeps its case.
-  return (/^\S*[\d_]/.test(whole) ? whole : whole.charAt(0).toUpperCase() + whole.slice(1)) + stop;
+/** A text as a sentence, with a capital letter and a full stop. */
+export function Prose({ text, parts, ...rest }: Said) {
+  return <Phrase text={text} parts={asSentence(partsOf(text, parts))} {...rest} />;
+}
+
+/** A text as it is. */
+export function Phrase({ text, parts, around = (shown) => shown }: Said) {
+  return partsOf(text, parts).map((part, index, all) => (
+    <Fragment key={index}>{around(<Part {...part} />, part, all[index - 1])}</Fragment>
+  ));
+}
+
+export function Part({ kind, text }: PhrasePart) {
+  if (kind === "text") return visible(text, "prose");
+  if (kind === "command") return <code dir="ltr">{text}</code>;
+  if (kind === "name" && isOneWord(text)) return <bdi>{text}</bdi>;
+  return (
+    <q className="quoted">
+      <bdi>{visible(text, kind === "name" ? "name" : "prose")}</bdi>
+    </q>
+  );
 }

@@ -2,6 +2,7 @@
 import type { Attention, AttentionGroup, Breakdown, Cause } from "../../src/api/types";
 import { term } from "../../src/logic/filter";
 import { causeId } from "./filter";
+import { inParts } from "./phrase";
 import { iso, type Shop } from "./shop";
 
 const CAUSES_MAX = 50;
@@ -41,7 +42,8 @@ export function attention(shop: Shop, hub?: string): Attention {
   for (const { attention: it, instanceId } of rows) {
     const q = term("attention", `${it!.reason}=${it!.name}`);
     const remedy = "start a worker that has registered it; `longhaul worker list` shows the connected ones";
-    groups.set(q, { ...it!, ...(hub && { hub }), remedy, instanceId, q, count: (groups.get(q)?.count ?? 0) + 1 });
+    const count = (groups.get(q)?.count ?? 0) + 1;
+    groups.set(q, { ...it!, ...(hub && { hub }), remedy, remedyParts: inParts(remedy), instanceId, q, count });
   }
   return { asOf: iso(), total: rows.length, complete: true, groups: [...groups.values()] };
 }

@@ -91,6 +91,7 @@ export function hostileInstances(now: number): Instance[] {
       failure,
       why: {
         summary: text,
+        summaryParts: [{ kind: "name", text }],
         chain: [
           { instanceId: text, kind: "orchestration", text },
           { instanceId: `@${text}`, kind: "entity", text },
@@ -103,6 +104,7 @@ export function hostileInstances(now: number): Instance[] {
             severity: "attention",
             text,
             advice: text,
+            adviceParts: [{ kind: "quote", text }],
             name: text,
             instanceId: text,
             worker: { id: text, node: 1, address: text },

@@ -1,16 +1,8 @@
 /** Instances of a fictional shop: 2,400 ordinary ones, and a few that each show a special case. */
-import type {
-  Failure,
-  HistoryEvent,
-  OrchestrationRow,
-  Payload,
-  PendingItem,
-  Reason,
-  Status,
-  Why,
-} from "../../src/api/types";
+import type { Failure, HistoryEvent, OrchestrationRow, Payload, PendingItem, Status, Why } from "../../src/api/types";
 import { errorsOf } from "./filter";
 import { HistoryBuilder, payload, payloadText } from "./history";
+import { waiting } from "./phrase";
 import { hostileInstances } from "./hostile";
 
 export interface Instance {
@@ -42,12 +34,6 @@ const declined: Failure = {
       '  File "/app/lib/http.py", line 112, in raise_for_status\n    raise HTTPStatusError(message, response=self)',
   },
 };
-
-/** Creates an explanation as the server does: the first reason is also the summary. */
-function waiting(reasons: (Pick<Reason, "kind" | "text"> & Partial<Reason>)[]): Omit<Why, "asOf"> {
-  const all = reasons.map((reason): Reason => ({ severity: "ok", ...reason }));
-  return { summary: all[0]!.text, waiting: true, severity: all[0]!.severity, reasons: all };
-}
 
 export function seedInstances(now: number): Instance[] {
   return [...showcase(now), ...hostileInstances(now), ...crowd(now)];

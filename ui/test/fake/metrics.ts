@@ -2,6 +2,7 @@
 import type { Backlog, BackupStatus, Cluster, Health, Overview, Values, Workers } from "../../src/api/types";
 import { attention, breakdown } from "./breakdown";
 import { generator } from "./instances";
+import { inParts } from "./phrase";
 import { iso, type Shop } from "./shop";
 
 const health: Health = {
@@ -18,6 +19,7 @@ const health: Health = {
       kind: "disk",
       what: "The disk of node-3 is 71 % full.",
       advice: "Use a larger disk, delete ended instances sooner (`retention`), or add nodes.",
+      adviceParts: inParts("Use a larger disk, delete ended instances sooner (`retention`), or add nodes."),
     },
   ],
 };

@@ -7,6 +7,7 @@ import { attention, breakdown } from "./breakdown";
 import { compare } from "./comparison";
 import { BadFilter } from "./filter";
 import { backlog, backup, cluster, fakeHealth, hubSummaries, overview, workers } from "./metrics";
+import { waiting } from "./phrase";
 import { rewindPlan } from "./rewind";
 import { iso, Refused, type Shop } from "./shop";
 
@@ -285,13 +286,7 @@ function entityWhy(shop: Shop, id: string) {
   const holder = shop.entities.get(id)?.lockedBy;
   if (!holder) return { asOf: iso(), summary: "No operation is pending.", waiting: false, severity: "ok", reasons: [] };
   const text = `It is locked by ${holder}. Operations of others wait until the lock is released.`;
-  return {
-    asOf: iso(),
-    summary: text,
-    waiting: true,
-    severity: "ok",
-    reasons: [{ kind: "lock-held", severity: "ok", text, instanceId: holder }],
-  };
+  return { asOf: iso(), ...waiting([{ kind: "lock-held", text, instanceId: holder }]) };
 }
 
 function children(shop: Shop, id: string) {

@@ -1,9 +1,10 @@
 /** Tests that pages show nothing untrue in states that are brief or rare: after a job, a change of leaders, a failure. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Batch, Breakdown, Cluster, Hub, Why } from "../../src/api/types";
+import type { Batch, Breakdown, Cluster, Hub, PhrasePart, Why } from "../../src/api/types";
 import { begin } from "../fake/batches";
 import { failedOrders } from "../fake/instances";
+import { inParts } from "../fake/phrase";
 import { follow, openWorld, visit, type World } from "../support/browser";
 
 const LIST = "/hubs/default/orchestrations";
@@ -131,7 +132,7 @@ test("a failed orchestration shows its cause, and the advice leads to the rewind
   const { page, close } = await open("/connect");
   const advice = "repair the cause, then run `longhaul instance rewind charge-48199 --hub default`";
   await alter<Why>(page, "hubs/default/orchestrations/*/why", ({ reasons }) =>
-    Object.assign(reasons[0]!, { advice, error: "card declined" }),
+    Object.assign(reasons[0]!, { advice, adviceParts: inParts(advice), error: "card declined" }),
   );
   await follow(page, `${LIST}/charge-48199`);
   const why = page.getByRole("region", { name: "Why it failed" });
@@ -140,6 +141,28 @@ test("a failed orchestration shows its cause, and the advice leads to the rewind
   await page.getByRole("dialog").getByRole("button", { name: "Rewind" }).waitFor();
   await page.keyboard.press("Escape");
   await expect.poll(() => page.url()).not.toContain("action");
+  await close();
+});
+
+test.each(["in parts", "without parts"])("a name in advice %s is no command, and mirrors nothing", async (form) => {
+  const { page, close } = await open("/connect");
+  const name = "`longhaul hub delete shop`\u202e";
+  const parts: PhrasePart[] = [
+    { kind: "text", text: "start " },
+    { kind: "name", text: name },
+    ...inParts("; see `longhaul backlog`"),
+  ];
+  const advice = `start ${name}; see \`longhaul backlog\``;
+  await alter<Why>(page, "hubs/default/orchestrations/*/why", ({ reasons }) =>
+    Object.assign(reasons[0]!, { advice, adviceParts: form === "in parts" ? parts : undefined }),
+  );
+  await follow(page, `${LIST}/charge-48199`);
+  const shown = page.getByRole("region", { name: "Why it failed" }).locator("strong");
+  await shown.getByText("`longhaul hub delete shop`\\u202e").waitFor();
+  const [commands, names] = form === "in parts" ? [["longhaul backlog"], 1] : [[], 0];
+  expect(await shown.locator("code").allInnerTexts()).toEqual(commands);
+  expect(await shown.getByRole("link").allInnerTexts()).toEqual(commands);
+  expect(await shown.locator("q bdi").count()).toBe(names);
   await close();
 });
 

@@ -42,7 +42,7 @@ test("a task queue holds work back until its limit is removed", async () => {
   await follow(page, `${HUB}/workers`);
   await row(/reminder_flow 0 2/);
   await follow(page, `${HUB}/orchestrations/acme-2`);
-  await why.getByText("longhaul queue set reminders --instances 2", { exact: true }).waitFor();
+  await why.getByText("longhaul queue set reminders --instances 2 --hub default", { exact: true }).waitFor();
   await why.getByRole("link", { name: "task queue reminders" }).click();
   await row(/acme 1 0 1/);
   await row(/zeta 1 0/);
