@@ -2,6 +2,7 @@
 
 mod entity_failures;
 mod limits;
+mod names;
 mod steps;
 
 use std::sync::LazyLock;

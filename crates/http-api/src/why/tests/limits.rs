@@ -96,14 +96,14 @@ fn held_work_names_the_limit_and_the_command_that_raises_it() {
             Some("concurrency"),
             Kind::Limited,
             "which allows 20 at a time. 1204 items wait.",
-            "queue set payments --concurrency 40",
+            "queue set payments --concurrency 40 --hub default",
         ),
         (
             &by_tenant,
             Some("tenant-concurrency"),
             Kind::Limited,
             "which allows tenant acme 2 at a time. 1204 items wait.",
-            "queue tenant payments acme --concurrency 4",
+            "queue tenant payments acme --concurrency 4 --hub default",
         ),
         (
             &twenty,
@@ -124,7 +124,7 @@ fn held_work_names_the_limit_and_the_command_that_raises_it() {
             None,
             Kind::Paused,
             "is paused: the bank is down",
-            "queue resume payments",
+            "queue resume payments --hub default",
         ),
     ] {
         let reason = held(definition.clone(), held_by);
