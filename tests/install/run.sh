@@ -13,7 +13,7 @@ STEPS_WITHIN_S=120
 ACTIVITY_S=6
 STOP_TIMEOUT_S=2
 # Checks that need a machine.
-ON_MACHINES=10
+ON_MACHINES=11
 
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 here="$root/tests/install"
@@ -208,6 +208,22 @@ upgrade_keeps_configuration_and_data() {
     diff "$scratch/before" "$scratch/after"
 }
 
+# With the audit file of the manual, and a bucket on a drive.
+writes_outside_its_data() {
+    local admin=(--key-file /etc/longhaul/admin.key) deadline
+    # The configuration ends with the section [auth].
+    grep '^audit_file = ' "$root/docs/operate/audit.md" | on_machine tee --append /etc/longhaul/longhaul.toml
+    on_machine tee --append /etc/longhaul/longhaul.toml <<<$'[backup]\nurl = "file:///mnt/backups/longhaul"'
+    follow "$guide" "Further directories of the service" /root
+    on_machine longhaul cluster wait "${admin[@]}"
+    on_machine longhaul key list "${admin[@]}"
+    deadline=$((SECONDS + READY_WITHIN_S))
+    until on_machine bash -ec 'grep /api/v1/keys /var/log/longhaul/audit.jsonl; test -s /mnt/backups/longhaul/*/cluster.json'; do
+        [ "$SECONDS" -lt "$deadline" ]
+        sleep 0.2
+    done
+}
+
 node_joins_a_cluster() {
     on_machine longhaul cluster init n1=127.0.0.1 --dir /root/cluster
     follow "$guide" "A node of a cluster" /root/cluster
@@ -277,7 +293,7 @@ package_is_removed() {
     follow "$guide" "Upgrading and uninstalling" /root
     on_machine bash -ec '
         test -z "$(getent passwd longhaul; pgrep -x longhaul)"
-        for path in /var/lib/longhaul /etc/longhaul /usr/bin/longhaul; do test ! -e "$path"; done'
+        for path in /var/lib/longhaul /var/log/longhaul /etc/longhaul /usr/bin/longhaul; do test ! -e "$path"; done'
 }
 
 export PYTHONDONTWRITEBYTECODE=1 DEBIAN_FRONTEND=noninteractive
@@ -308,6 +324,7 @@ if reason="$("$here/machine.sh" check)"; then
     check "service stops after running activities" stop_waits_for_activities
     check "service requires keys" keys_are_required
     check "upgrade keeps configuration and data" upgrade_keeps_configuration_and_data
+    check "service writes its audit file, and a bucket on a drive" writes_outside_its_data
     check "service becomes a node of a cluster" node_joins_a_cluster
     check "cluster of three is restored onto a volume, with its keys" cluster_is_restored
     check "package is removed with its data" package_is_removed
