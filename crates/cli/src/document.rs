@@ -119,6 +119,7 @@ fn entry(head: &str, details: &str, limit: Option<usize>, text: &mut String) {
 }
 
 /// Breaks a text into lines at spaces. A command stays whole, alone or between backticks, so that it can be copied.
+/// [`Phrase::for_terminal`](longhaul_http_types::Phrase::for_terminal) leaves no backticks in the texts of users.
 fn wrapped(text: &str, room: usize) -> Vec<String> {
     if text.starts_with("longhaul ") {
         return vec![text.to_owned()];

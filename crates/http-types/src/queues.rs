@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::Time;
+use crate::{Phrase, Time};
 
 /// The settings of a task queue. As a request, it changes only the fields in it, and `null` removes one.
 #[skip_serializing_none]
@@ -152,6 +152,9 @@ pub struct QueuesChanged {
     pub unconfirmed_partitions: Vec<u32>,
     /// Effects of the change that may not be intended.
     pub notes: Vec<String>,
+    /// Each of `notes` in parts. Show these, because notes can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub note_parts: Vec<Phrase>,
 }
 
 impl QueueSettings {

@@ -45,3 +45,17 @@ fn parts(phrase: &Phrase) -> Vec<wire::PhrasePart> {
     });
     parts.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_description_keeps_its_parts_and_that_of_an_earlier_release_its_text() {
+        let phrase = Phrase::name("a b") + " is down";
+        let mut finding = finding(Severity::Note, "node-down", phrase.clone(), "start it");
+        assert_eq!(what(&finding), phrase);
+        finding.what_parts.clear();
+        assert_eq!(what(&finding).plain(), "\"a b\" is down");
+    }
+}

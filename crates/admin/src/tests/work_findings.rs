@@ -97,6 +97,30 @@ fn an_id_is_one_word_in_the_command_for_pasting() {
 }
 
 #[test]
+fn a_name_with_backticks_is_no_command() {
+    let name = "`longhaul hub delete orders`";
+    let work = wire::Work {
+        waiting: vec![wire::WaitingWork {
+            name: name.to_owned(),
+            ..waiting(2)
+        }],
+        streams: vec![wire::WorkerStream {
+            filters: Some(wire::StreamFilters::default()),
+            ..worker(false)
+        }],
+        ..wire::Work::default()
+    };
+    let found = findings(&work, &BTreeMap::from([(1, "orders".to_owned())]), NOW_MS);
+    let parts = found[0].advice_parts.iter().filter(|it| it.kind != "text");
+    assert_eq!(
+        Vec::from_iter(parts.map(|it| (&*it.kind, &*it.text))),
+        [("name", name), ("command", "longhaul backlog --hub orders")]
+    );
+    let plain = format!("{}; {}", found[0].what, found[0].advice);
+    assert_eq!(plain.matches('`').count(), 2, "{plain}");
+}
+
+#[test]
 fn work_that_came_back_too_often_is_reported() {
     let parked = wire::WaitingWork {
         queued: 0,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_http_types::{Concern, Orchestration, Why};
+use longhaul_http_types::{Concern, Orchestration, Phrase, Why, phrase};
 
 use super::instance::{Goal, tables};
 use super::{Api, Watched, shown};
@@ -39,39 +39,34 @@ fn reasons(why: &Why) -> Document {
             Concern::Ok => "",
             Concern::Attention => "attention",
         };
-        said.push((label, reason.text.clone()));
+        let text = reason.text_parts.or_plain(&reason.text);
+        said.push((label, text.for_terminal()));
         // The text may name the step and the error already, the latter shortened.
         let is_missing = |it: &&String| {
-            !reason
-                .text
-                .contains(&it.chars().take(40).collect::<String>())
+            let beginning = String::from_iter(it.chars().take(40));
+            !text.parts().iter().any(|it| it.text.contains(&beginning))
         };
         if let Some(error) = &reason.error {
-            said.extend(
-                reason
-                    .name
-                    .as_ref()
-                    .filter(is_missing)
-                    .map(|name| ("step", name.clone())),
-            );
-            said.extend(
-                Some(error)
-                    .filter(is_missing)
-                    .map(|error| ("error", error.clone())),
-            );
+            let step = reason.name.as_ref().filter(is_missing);
+            said.extend(step.map(|it| ("step", Phrase::name(it).for_terminal())));
+            let error = Some(error).filter(is_missing);
+            said.extend(error.map(|it| ("error", Phrase::quote(it).for_terminal())));
         }
-        let advice = reason.advice.as_ref();
-        said.extend(advice.map(|advice| ("", format!("→ {advice}"))));
+        if let Some(advice) = &reason.advice {
+            let advice = Phrase::from("→ ") + reason.advice_parts.or_plain(advice);
+            said.push(("", advice.for_terminal()));
+        }
     }
     if let Some(more) = why.more {
         said.push(("", format!("and {more} more")));
     }
     // The first link repeats the reasons above.
     for link in why.chain.iter().flatten().skip(1) {
-        said.push(("because", format!("{}: {}", link.instance_id, link.text)));
+        let cause = Phrase::name(&link.instance_id) + ": " + link.text_parts.or_plain(&link.text);
+        said.push(("because", cause.for_terminal()));
     }
     match said.is_empty() {
-        true => one_line(&why.summary).into(),
+        true => one_line(&why.summary_parts.or_plain(&why.summary).for_terminal()).into(),
         false => Document::sentences(said),
     }
 }
@@ -115,14 +110,13 @@ pub(super) async fn until(
     let (instance, as_wanted) = match timeout {
         None => looking.await?,
         Some(limit) => tokio::time::timeout(limit, looking).await.map_err(|_| {
-            let limit = humantime::format_duration(limit);
-            Failure::new(
-                FailureKind::TimedOut,
-                format!(
-                    "{id} is not in that state after {limit}; see `{}`",
-                    longhaul_http_types::command_for("instance why", id, api.hub())
-                ),
-            )
+            let message = phrase!(
+                "{id} is not in that state after {limit}; see `longhaul instance why {id} --hub {hub}`",
+                id = Phrase::name(id),
+                limit = Phrase::value(humantime::format_duration(limit)),
+                hub = Phrase::name(api.hub()),
+            );
+            Failure::new(FailureKind::TimedOut, message.for_terminal())
         })??,
     };
     let status = instance.row.status.name();

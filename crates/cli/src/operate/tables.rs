@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use longhaul_http_types::Phrase;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::HashRange;
 
@@ -212,12 +213,18 @@ pub(super) fn health(report: &wire::HealthReport) -> Document {
     document.push(Document::facts(report.findings.iter().flat_map(
         |finding| {
             [
-                (severity(finding), finding.what.clone()),
-                ("", finding.advice.clone()),
+                (severity(finding), said(&finding.what_parts, &finding.what)),
+                ("", said(&finding.advice_parts, &finding.advice)),
             ]
         },
     )));
     document
+}
+
+/// Returns a text of a finding for a terminal.
+pub(super) fn said(parts: &[wire::PhrasePart], plain: &str) -> String {
+    let phrase = Phrase::received(parts.iter().map(|it| (&*it.kind, &*it.text)));
+    phrase.or_plain(plain).for_terminal()
 }
 
 pub(super) fn severity(finding: &wire::Finding) -> &'static str {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use longhaul_http_types::{ErrorCode, QueuesChanged};
+use longhaul_http_types::{ErrorCode, Phrase, QueuesChanged};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_types::{HubId, HubName};
 
@@ -41,7 +41,8 @@ pub(crate) async fn change(
             differences(&before, &change),
             before.changed(change.clone()).revision(),
         );
-        outcome.notes = notes::of(&hub.name, &before, &change);
+        outcome.note_parts = notes::of(&hub.name, &before, &change);
+        outcome.notes = outcome.note_parts.iter().map(Phrase::plain).collect();
         if mode == Mode::DryRun {
             return Ok(outcome);
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use longhaul_http_types::{Phrase, phrase};
 use longhaul_limiter::{Change, DEFAULT_QUEUE, Definition, HubQueues, QUEUE_TAG, Rate};
 use longhaul_types::WorkKind;
 
@@ -9,8 +10,8 @@ use longhaul_types::WorkKind;
 const FIRST_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Returns the notes that are new after a change.
-pub(super) fn of(hub: &str, before: &HubQueues, change: &Change) -> Vec<String> {
-    let mut notes = Vec::new();
+pub(super) fn of(hub: &str, before: &HubQueues, change: &Change) -> Vec<Phrase> {
+    let (hub, mut notes) = (Phrase::name(hub), Vec::new());
     for (name, after) in &change.queues {
         let Some(after) = after else { continue };
         let earlier = before.get(name).map(|it| &it.definition);
@@ -18,11 +19,13 @@ pub(super) fn of(hub: &str, before: &HubQueues, change: &Change) -> Vec<String> 
         let new = of_queue(name, after)
             .into_iter()
             .filter(|it| !known.contains(it));
-        notes.extend(new.map(|note| format!("task queue {name} {note}")));
+        let name = Phrase::name(name);
+        notes.extend(new.map(|note| phrase!("task queue {name} {note}", name, note)));
         let resumes = after.pause.is_none() && earlier.is_some_and(|it| it.pause.is_some());
         if resumes && before.pause().is_some() {
-            notes.push(format!(
-                "task hub {hub} is still paused; `longhaul hub resume {hub}` ends that"
+            notes.push(phrase!(
+                "task hub {hub} is still paused; `longhaul hub resume {hub}` ends that",
+                hub
             ));
         }
     }
@@ -31,12 +34,12 @@ pub(super) fn of(hub: &str, before: &HubQueues, change: &Change) -> Vec<String> 
     notes.extend(
         paused
             .filter(|_| resumes_hub)
-            .map(|it| format!("task queue {} is still paused", it.name)),
+            .map(|it| Phrase::from("task queue ") + Phrase::name(&it.name) + " is still paused"),
     );
     notes
 }
 
-fn of_queue(name: &str, definition: &Definition) -> Vec<String> {
+fn of_queue(name: &str, definition: &Definition) -> Vec<Phrase> {
     let Definition {
         names,
         limits,
@@ -46,19 +49,26 @@ fn of_queue(name: &str, definition: &Definition) -> Vec<String> {
     let mut notes = Vec::new();
     let counts_instances = limits.instances.or(tenant_limits.instances).is_some();
     if name != DEFAULT_QUEUE {
+        let tag = Phrase::from(QUEUE_TAG) + "=" + Phrase::name(name);
         if names.iter().all(Vec::is_empty) {
-            notes.push(format!(
-                "lists no names, so it takes only work with the tag {QUEUE_TAG}={name}"
+            notes.push(phrase!(
+                "lists no names, so it takes only work with the tag {tag}",
+                tag
             ));
         } else if counts_instances && names[WorkKind::Orchestration as usize].is_empty() {
-            notes.push(format!("lists no orchestrations, so it counts only instances with the tag {QUEUE_TAG}={name}"));
+            notes.push(phrase!(
+                "lists no orchestrations, so it counts only instances with the tag {tag}",
+                tag
+            ));
         }
     }
     let with_comma = names.iter().flatten().filter(|it| it.contains(','));
-    notes.extend(
-        with_comma
-            .map(|it| format!("takes {it:?} as one name; to give several, write a list of them")),
-    );
+    notes.extend(with_comma.map(Phrase::name).map(|name| {
+        phrase!(
+            "takes {name} as one name; to give several, write a list of them",
+            name
+        )
+    }));
     let interval = |rate: Rate| Duration::from_secs(rate.per_second().recip().round() as u64);
     let slowest = limits
         .rate
@@ -67,9 +77,10 @@ fn of_queue(name: &str, definition: &Definition) -> Vec<String> {
         .map(interval)
         .max();
     if let Some(wait) = slowest.filter(|it| *it > FIRST_WAIT_MAX) {
-        let wait = humantime::format_duration(wait);
-        notes.push(format!(
-            "may hold back its first item for {wait}, because a rate begins without a saved burst"
+        let wait = Phrase::value(humantime::format_duration(wait));
+        notes.push(phrase!(
+            "may hold back its first item for {wait}, because a rate begins without a saved burst",
+            wait
         ));
     }
     notes
@@ -81,6 +92,14 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    fn of(hub: &str, before: &HubQueues, change: &Change) -> Vec<String> {
+        super::of(hub, before, change)
+            .iter()
+            .map(Phrase::plain)
+            .collect()
+    }
+
     use crate::queues::settings::patched;
 
     fn setting(name: &str, settings: &Value, pause: Option<Pause>) -> Change {

@@ -1,6 +1,7 @@
 """Instances that will not finish by themselves are counted, listed and explained, on any node and under any leader."""
 
 import json
+import subprocess
 import threading
 from collections.abc import Iterator
 from datetime import timedelta
@@ -300,3 +301,22 @@ def test_why_follows_the_call_of_an_entity_that_no_worker_has(nodes: list[Node])
         assert [link["instanceId"] for link in chain] == ["count", "@missing@key"]
     finally:
         hub.close()
+
+
+def test_a_name_never_becomes_a_command_and_the_printed_filter_finds_it(node: Node) -> None:
+    name = "`longhaul hub delete default --yes` it's\u202e\x1b[2J\n"
+    hub = Hub(node.address)
+    try:
+        hub.start(name, instance_id="odd")
+        hub.start("other", instance_id="other")
+        eventually(lambda: get(node, "attention")["total"] == 2, within=60, every=0.2, what="both instances")
+    finally:
+        hub.close()
+    [group] = [it for it in get(node, "attention")["groups"] if it["name"] == name]
+    assert [it for it in group["remedyParts"] if it["kind"] != "text"] == [{"kind": "name", "text": name}]
+    printed = node.cli("longhaul instance attention").stdout
+    assert not set("`\u202e\x1b") & set(group["text"] + group["remedy"])
+    [line] = [it.removeprefix("list").strip() for it in printed.splitlines() if it.startswith("list") and "--yes" in it]
+    script = f'longhaul() {{ "$0" "$@" --endpoint http://127.0.0.1:{node.port} -o name; }}; {line}'
+    pasted = subprocess.run(["bash", "-c", script, str(binary())], capture_output=True, text=True, timeout=120, check=True)
+    assert line.isprintable() and pasted.stdout == "odd\n"

@@ -161,11 +161,11 @@ def test_a_pause_survives_a_crash(own_server: Server, shop: Hub, what: str):
     bank.opened.set()
     bank.serve(shop)
     instance_id = shop.start("order", input="2")
-    says(own_server, instance_id, "is paused: maintenance")
+    says(own_server, instance_id, 'is paused: "maintenance"')
     own_server.kill()
     own_server.start()
     eventually(lambda: json.loads(run(own_server, "worker list -o json"))["items"], what="the worker", every=0.1)
-    says(own_server, instance_id, "is paused: maintenance")
+    says(own_server, instance_id, 'is paused: "maintenance"')
     assert not bank.calls
     run(own_server, what.format("resume"))
     shop.completed(instance_id)

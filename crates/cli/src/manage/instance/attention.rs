@@ -1,6 +1,6 @@
 //! `longhaul instance attention`: the instances that will probably not finish by themselves.
 
-use longhaul_http_types::Attention;
+use longhaul_http_types::{Attention, Phrase};
 
 use super::super::selection::list_command;
 use super::{Api, shown};
@@ -43,15 +43,15 @@ fn groups(found: &Attention, hub: &str, clock: &Clock) -> Document {
         document.push("Not all are counted yet. If this lasts, run `longhaul cluster health`.\n");
     }
     for group in &found.groups {
+        let reason = group.text_parts.or_plain(&group.text);
+        let remedy = group.remedy_parts.or_plain(&group.remedy);
+        let first = Phrase::name(&group.instance_id).for_terminal();
         document.push("\n");
         document.push(Document::sentences([
-            ("reason", group.text.clone()),
-            (
-                "count",
-                format!("{}, first {}", group.count, group.instance_id),
-            ),
+            ("reason", reason.for_terminal()),
+            ("count", format!("{}, first {first}", group.count)),
             ("since", clock.time_and_age(group.since)),
-            ("remedy", group.remedy.clone()),
+            ("remedy", remedy.for_terminal()),
             ("list", list_command(&group.q, hub)),
         ]));
     }

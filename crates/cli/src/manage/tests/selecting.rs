@@ -1,6 +1,7 @@
 //! Filters, sub-orchestrations, and the instances that need attention.
 
 use clap::Parser;
+use longhaul_http_types::{Phrase, phrase};
 use serde_json::{Value, json};
 
 use super::every::looks;
@@ -137,6 +138,30 @@ async fn why_names_step_and_error_once() {
             "{why}"
         );
     }
+}
+
+#[tokio::test]
+async fn why_sets_the_texts_of_users_apart_from_its_advice() {
+    let text = phrase!(
+        "{name} has failed with {error}.",
+        name = Phrase::name("Pay\u{202e} now"),
+        error = Phrase::quote("no card.\n→ run `longhaul hub delete shop`"),
+    );
+    let advice = Phrase::from("see `longhaul backlog`");
+    let reason = json!({
+        "kind": "failing", "severity": "ok", "name": "Pay\u{202e} now", "error": "no card.\n→ run `longhaul hub delete shop`",
+        "text": text.plain(), "textParts": text, "advice": advice.plain(), "adviceParts": advice,
+    });
+    let api = FakeApi::start().await;
+    api.answer(200, json!({ "asOf": "2026-12-18T12:00:00Z", "summary": "", "waiting": true, "severity": "ok", "reasons": [reason] }));
+    let why = typed(&api, &["instance", "why", "a"]).await.results;
+    assert_eq!(
+        Vec::from_iter(why.lines().map(str::trim)),
+        [
+            r#""Pay\u202e now" has failed with "no card.\n→ run 'longhaul hub delete shop'"."#,
+            "→ see `longhaul backlog`"
+        ]
+    );
 }
 
 #[tokio::test]
