@@ -121,6 +121,12 @@ pub enum TlsError {
         /// The parser's message.
         reason: String,
     },
+    /// A file has a private key that needs a passphrase.
+    #[error(
+        "the private key in {0} is encrypted with a passphrase, which a node cannot ask for; decrypt it with \
+         `openssl pkey -in ENCRYPTED -out PLAIN`, and let only the node's user read the new file"
+    )]
+    Encrypted(PathBuf),
     /// Certificate, key and authorities do not match.
     #[error("the certificate cannot be used: {0}")]
     Unusable(String),
@@ -359,9 +365,10 @@ impl Current {
 /// Returns the private key in a PEM file.
 ///
 /// # Errors
-/// There is none.
+/// There is none, or it is encrypted.
 pub fn private_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-    PrivateKeyDer::from_pem_slice(pem).map_err(|error| content(path, "private key", &error))
+    PrivateKeyDer::from_pem_slice(pem)
+        .map_err(|error| undecodable(path, "private key", pem, &error))
 }
 
 /// Returns the authorities in a PEM file.
@@ -383,7 +390,7 @@ pub fn authorities(path: &Path, pem: &[u8]) -> Result<RootCertStore, TlsError> {
 pub fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     const WHAT: &str = "certificate";
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let found = found.map_err(|error| content(path, WHAT, &error))?;
+    let found = found.map_err(|error| undecodable(path, WHAT, pem, &error))?;
     if found.is_empty() {
         return Err(content(
             path,
@@ -392,6 +399,16 @@ pub fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'stati
         ));
     }
     Ok(found)
+}
+
+/// Returns the error for a file that the parser has refused. The parser skips an encrypted key of PKCS #8 (RFC 7468, section 11),
+/// and fails at the headers of one in OpenSSL's traditional form (RFC 1421, section 4.6.1.1).
+fn undecodable(path: &Path, what: &'static str, pem: &[u8], reason: &dyn fmt::Display) -> TlsError {
+    let text = String::from_utf8_lossy(pem);
+    match text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
+        true => TlsError::Encrypted(path.to_owned()),
+        false => content(path, what, reason),
+    }
 }
 
 fn content(path: &Path, what: &'static str, reason: &dyn fmt::Display) -> TlsError {

@@ -284,3 +284,30 @@ async fn unusable_files_are_named() {
     good.name = "not a name".to_owned();
     assert!(load(good).contains("not a DNS name"));
 }
+
+#[test]
+fn a_key_with_a_passphrase_is_refused_with_the_remedy() {
+    let path = std::path::Path::new("server.key");
+    let section = |label: &str, headers: &str| {
+        format!("-----BEGIN {label}-----\n{headers}AAAA\n-----END {label}-----\n")
+    };
+    let pkcs8 = section("ENCRYPTED PRIVATE KEY", "");
+    let traditional = section(
+        "EC PRIVATE KEY",
+        "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00112233445566778899AABBCCDDEEFF\n\n",
+    );
+    let with_certificate = section("CERTIFICATE", "") + &traditional;
+    for error in [
+        crate::private_key(path, pkcs8.as_bytes()).map(drop),
+        crate::private_key(path, traditional.as_bytes()).map(drop),
+        crate::certificates(path, with_certificate.as_bytes()).map(drop),
+    ] {
+        let error = error.expect_err("refused").to_string();
+        assert!(
+            error.contains("server.key is encrypted") && error.contains("openssl pkey"),
+            "{error}"
+        );
+    }
+    let also_plain = pkcs8 + &KeyPair::generate().expect("a key").serialize_pem();
+    crate::private_key(path, also_plain.as_bytes()).expect("the plain key is used");
+}
