@@ -351,8 +351,9 @@ impl Admin for Service {
 
     async fn backup(
         &self,
-        _: Request<wire::BackupRequest>,
+        request: Request<wire::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
+        note(&request, "back up", |_| "the cluster".to_owned());
         Ok(Response::new(self.backups.clone().take()))
     }
 

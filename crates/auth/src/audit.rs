@@ -61,6 +61,14 @@ impl AuditNotes {
         self.push(action, None, Some(object));
     }
 
+    /// Notes all objects to which the call does `action`, in the place of those that an earlier attempt has noted.
+    pub fn objects(&self, action: &'static str, objects: impl IntoIterator<Item = String>) {
+        self.edit(|noted| noted.changes.retain(|change| change.action != action));
+        for object in objects {
+            self.object(action, object);
+        }
+    }
+
     /// Notes that these instances were not changed after all.
     pub fn failed(&self, ids: &[String]) {
         let ids = std::collections::BTreeSet::from_iter(ids);

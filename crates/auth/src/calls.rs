@@ -95,7 +95,7 @@ impl Needs {
     }
 
     /// Completes the rule of a call. The table does not compile if it leaves a call out of the audit log that can manage,
-    /// operate or own something.
+    /// configure, operate or own something.
     const fn audited(self, audit: Audited) -> Rule {
         if let (
             Self::AnyOf {
@@ -104,7 +104,8 @@ impl Needs {
             Audited::IfRefused,
         ) = (self, audit)
         {
-            let changing = Rights::of(&[Right::Manage, Right::Operate, Right::Own]);
+            let changing =
+                Rights::of(&[Right::Manage, Right::Configure, Right::Operate, Right::Own]);
             assert!(
                 !in_hub.and(on_cluster).has_any(changing),
                 "such a call must be audited"
@@ -130,31 +131,37 @@ pub enum Audited {
     IfRefused,
     /// Also if it ends, suspends or replaces something, or if a person makes it.
     IfItChanges,
-    /// Always.
-    Always,
+    /// Always. The line has this verb as its action, unless the service notes what the call changes.
+    Always(&'static str),
+}
+
+impl Audited {
+    /// Returns the action of a line for which the service has noted none.
+    #[must_use]
+    pub fn action(self) -> Option<&'static str> {
+        match self {
+            Self::Always(action) => Some(action),
+            Self::IfRefused | Self::IfItChanges => None,
+        }
+    }
 }
 
 use Audited::{Always, IfItChanges, IfRefused};
 
 const PUBLIC: Rule = Needs::Nothing.audited(IfRefused);
-/// Signs a person or a program in, or a person out.
-const SIGN_IN: Rule = Needs::Nothing.audited(Always);
+const SIGN_IN: Rule = Needs::Nothing.audited(Always("sign in"));
+const SIGN_OUT: Rule = Needs::Nothing.audited(Always("sign out"));
 /// The rule of calls that every role may make, and of methods that do not exist.
 pub const ANY_ROLE: Rule = Needs::SignIn.audited(IfRefused);
 const READ: Rule = Needs::hub(&[Right::Read]).audited(IfRefused);
 const START: Rule = Needs::hub(&[Right::Start]).audited(IfItChanges);
-const MANAGE: Rule = Needs::hub(&[Right::Manage]).audited(Always);
 const WORK: Rule = Needs::hub(&[Right::Work]).audited(IfRefused);
 const OBSERVE: Rule = Needs::cluster(&[Right::Observe]).audited(IfRefused);
-const OPERATE: Rule = Needs::cluster(&[Right::Operate]).audited(Always);
-const OWN: Rule = Needs::cluster(&[Right::Own]).audited(Always);
 
 /// Events that are raised need `start`, and those that suspend, resume or terminate need `manage`.
 const ADD_EVENTS: Rule = Needs::hub(&[Right::Start, Right::Manage])
     .by_content()
     .audited(IfItChanges);
-/// Those who manage a task hub may stop its work, but not change its limits.
-const PAUSE: Rule = MANAGE.needs.or_cluster(Right::Operate).audited(Always);
 /// The settings and numbers of task queues.
 const QUEUES: Rule = READ.needs.or_cluster(Right::Observe).audited(IfRefused);
 /// Numbers without payloads.
@@ -170,4 +177,33 @@ const HISTORY_FOR_WORK: Rule = WORK.needs.by_content().audited(IfRefused);
 /// A start that replaces a running instance needs `manage`, too.
 const CREATE: Rule = START.needs.by_content().audited(IfItChanges);
 /// Replacing a task hub deletes the old one, and needs `own`, too.
-const CREATE_HUB: Rule = OPERATE.needs.by_content().audited(Always);
+const CREATE_HUB: Rule = Needs::cluster(&[Right::Operate])
+    .by_content()
+    .audited(Always("create"));
+
+// The rules of calls that are always audited. Each takes the action of its line.
+
+const fn manage(action: &'static str) -> Rule {
+    Needs::hub(&[Right::Manage]).audited(Always(action))
+}
+
+/// Those who manage a task hub may stop its work, but not change its limits.
+const fn pause(action: &'static str) -> Rule {
+    Needs::hub(&[Right::Manage])
+        .or_cluster(Right::Operate)
+        .audited(Always(action))
+}
+
+const fn configure(action: &'static str) -> Rule {
+    Needs::hub(&[Right::Configure])
+        .or_cluster(Right::Operate)
+        .audited(Always(action))
+}
+
+const fn operate(action: &'static str) -> Rule {
+    Needs::cluster(&[Right::Operate]).audited(Always(action))
+}
+
+const fn own(action: &'static str) -> Rule {
+    Needs::cluster(&[Right::Own]).audited(Always(action))
+}

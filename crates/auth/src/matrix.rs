@@ -89,7 +89,7 @@ pub fn reference_page() -> String {
         let audit = match audit {
             Audited::IfRefused => "if refused",
             Audited::IfItChanges => "if it changes",
-            Audited::Always => "always",
+            Audited::Always(_) => "always",
         };
         let _ = writeln!(page, "| `{call}` | {} | {audit} |", described(needs));
     }
@@ -126,9 +126,10 @@ The rights that each call needs, and the roles that have them. [security.md](../
 
 const ROLES: &str = "
 
-The first four rights apply to task hubs, and are given for some of them: a role for `orders*` has no rights in other task
+The first five rights apply to task hubs, and are given for some of them: a role for `orders*` has no rights in other task
 hubs. The other three apply to the cluster. `reader`, `worker` and `contributor` correspond to the roles *Durable Task Data
 Reader*, *Durable Task Worker* and *Durable Task Data Contributor* of Azure. Most programs need `contributor`, as on Azure.
+`maintainer` is for a team that sets the limits in its own task hubs, and for its deployments.
 
 For some calls, the content decides:
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A right. The first four apply to task hubs, the others to the cluster.
+/// A right. The first five apply to task hubs, the others to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Right {
@@ -17,21 +17,24 @@ pub enum Right {
     Manage = 1 << 2,
     /// Take work items and complete them.
     Work = 1 << 3,
+    /// Create, change and delete task queues, with their limits.
+    Configure = 1 << 4,
     /// See nodes, health, metrics and numbers of work items, without payloads.
-    Observe = 1 << 4,
-    /// Drain nodes, move leaderships, set log levels and create task hubs.
-    Operate = 1 << 5,
+    Observe = 1 << 5,
+    /// Drain nodes, move leaderships, set log levels, create task hubs, and change the task queues of all.
+    Operate = 1 << 6,
     /// Manage keys, delete task hubs and take backups, which contain all data.
-    Own = 1 << 6,
+    Own = 1 << 7,
 }
 
 impl Right {
     /// All rights.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Read,
         Self::Start,
         Self::Manage,
         Self::Work,
+        Self::Configure,
         Self::Observe,
         Self::Operate,
         Self::Own,
@@ -45,6 +48,7 @@ impl Right {
             Self::Start => "start",
             Self::Manage => "manage",
             Self::Work => "work",
+            Self::Configure => "configure",
             Self::Observe => "observe",
             Self::Operate => "operate",
             Self::Own => "own",
@@ -59,8 +63,11 @@ impl Right {
             Self::Start => "start instances, raise events, signal entities",
             Self::Manage => "suspend, resume, terminate, restart, rewind, purge, batch jobs",
             Self::Work => "take work items and complete them",
+            Self::Configure => "create, change and delete task queues, with their limits",
             Self::Observe => "see nodes, health, metrics and numbers of work items, no payloads",
-            Self::Operate => "drain nodes, move leaderships, set log levels, create task hubs",
+            Self::Operate => {
+                "drain nodes, move leaderships, set log levels, create task hubs, change and pause all task queues"
+            }
             Self::Own => {
                 "manage keys, change and delete task hubs, take backups, which contain all data"
             }
@@ -76,9 +83,15 @@ impl Rights {
     /// No rights.
     pub const NONE: Self = Self(0);
     /// All rights.
-    pub const ALL: Self = Self(0x7f);
+    pub const ALL: Self = Self(u8::MAX);
     /// The rights that apply to task hubs.
-    pub const IN_HUBS: Self = Self::of(&[Right::Read, Right::Start, Right::Manage, Right::Work]);
+    pub const IN_HUBS: Self = Self::of(&[
+        Right::Read,
+        Right::Start,
+        Right::Manage,
+        Right::Work,
+        Right::Configure,
+    ]);
 
     /// Returns the set of `rights`.
     #[must_use]
@@ -153,6 +166,8 @@ pub enum Role {
     Client,
     /// Does everything with instances. Most programs need this role.
     Contributor,
+    /// Does everything with instances, and sets the limits of task queues. For the people who run a task hub.
+    Maintainer,
     /// Operates the cluster, without access to payloads.
     Operator,
     /// Does everything.
@@ -161,16 +176,19 @@ pub enum Role {
 
 /// The text is not the name of a role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a role; roles are reader, worker, client, contributor, operator and admin")]
+#[error(
+    "`{0}` is not a role; roles are reader, worker, client, contributor, maintainer, operator and admin"
+)]
 pub struct InvalidRole(pub String);
 
 impl Role {
     /// All roles.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Reader,
         Self::Worker,
         Self::Client,
         Self::Contributor,
+        Self::Maintainer,
         Self::Operator,
         Self::Admin,
     ];
@@ -183,6 +201,7 @@ impl Role {
             Self::Worker => "worker",
             Self::Client => "client",
             Self::Contributor => "contributor",
+            Self::Maintainer => "maintainer",
             Self::Operator => "operator",
             Self::Admin => "admin",
         }
@@ -195,7 +214,10 @@ impl Role {
             Self::Reader => Rights::of(&[Right::Read]),
             Self::Worker => Rights::of(&[Right::Work]),
             Self::Client => Rights::of(&[Right::Read, Right::Start]),
-            Self::Contributor => Rights::IN_HUBS,
+            Self::Contributor => {
+                Rights::of(&[Right::Read, Right::Start, Right::Manage, Right::Work])
+            }
+            Self::Maintainer => Rights::IN_HUBS,
             Self::Operator => Rights::of(&[Right::Observe, Right::Operate]),
             Self::Admin => Rights::ALL,
         }

@@ -70,7 +70,7 @@ impl Anonymous {
 
 impl Value for Anonymous {
     const EXPECTED: &'static str =
-        "auto, none, reader, worker, client, contributor, operator or admin";
+        "auto, none, reader, worker, client, contributor, maintainer, operator or admin";
 
     fn from_text(text: &str) -> Option<Self> {
         match text.to_ascii_lowercase().as_str() {

@@ -89,7 +89,9 @@ impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let code = self.0.code;
         let body = ErrorBody { error: *self.0 };
-        let mut response = (status(code), Json(body)).into_response();
+        let mut response = (status(code), Json(&body)).into_response();
+        // For the audit log.
+        response.extensions_mut().insert(body.error);
         if code == ErrorCode::Unauthenticated {
             let challenge = HeaderValue::from_static("Bearer");
             response

@@ -36,7 +36,7 @@ pub struct Session {
 pub struct HubRights {
     /// Name of a task hub, or the beginning of names with `*` at its end.
     pub hubs: String,
-    /// The rights there: `read`, `start`, `manage` and `work`.
+    /// The rights there: `read`, `start`, `manage`, `work` and `configure`.
     pub rights: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ pub struct KeyList {
 pub struct KeyCreation {
     /// Name of the new key, for people.
     pub name: String,
-    /// `reader`, `worker`, `client`, `contributor`, `operator` or `admin`.
+    /// `reader`, `worker`, `client`, `contributor`, `maintainer`, `operator` or `admin`.
     pub role: String,
     /// The task hubs in which the role applies: names, or beginnings with `*` at their end.
     #[serde(default)]

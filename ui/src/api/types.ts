@@ -16,9 +16,9 @@ export type ActionName = keyof Schema.Actions;
 /** The values of one figure over time; `null` for steps without a measurement. */
 export type Values = (number | null)[];
 
-export type HubRight = "read" | "start" | "manage" | "work";
+export type HubRight = "read" | "start" | "manage" | "work" | "configure";
 export type ClusterRight = "observe" | "operate" | "own";
-export type Role = "reader" | "worker" | "client" | "contributor" | "operator" | "admin";
+export type Role = "reader" | "worker" | "client" | "contributor" | "maintainer" | "operator" | "admin";
 
 /** `T`, of which these optional fields are present. */
 export type With<T, Field extends keyof T> = T & Required<Pick<T, Field>>;

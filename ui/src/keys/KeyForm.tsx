@@ -14,6 +14,7 @@ const ROLES: [role: Role, title: string][] = [
   ["reader", "reader: sees instances"],
   ["client", "client: starts instances and sees them"],
   ["worker", "worker: takes work items"],
+  ["maintainer", "maintainer: a contributor that also sets the limits of task queues"],
   ["operator", "operator: operates the cluster, sees no payloads"],
   ["admin", "admin: everything"],
 ];

@@ -17,7 +17,7 @@ const READER: Session = { ...NOBODY, hubRights: [{ hubs: "*", rights: ["read"] }
 const OPEN: Session = {
   ...NOBODY,
   clusterRights: ["observe", "operate", "own"],
-  hubRights: [{ hubs: "*", rights: ["read", "start", "manage", "work"] }],
+  hubRights: [{ hubs: "*", rights: ["read", "start", "manage", "work", "configure"] }],
 };
 const PACKER: Session = {
   subject: "the key packer",

@@ -4,7 +4,7 @@ import type { ClusterRight, HubRight, Key, Role, Session } from "../api/types";
 /** The right that an action needs: in a task hub, or on the cluster. `or` is a right that is enough, too. */
 export type Need = { right: HubRight; hub: string; or?: ClusterRight } | { right: ClusterRight };
 
-const HUB_RIGHTS: HubRight[] = ["read", "start", "manage", "work"];
+const HUB_RIGHTS: HubRight[] = ["read", "start", "manage", "work", "configure"];
 const CLUSTER_RIGHTS: ClusterRight[] = ["observe", "operate", "own"];
 
 /** The rights of each role, as in docs/reference/rights.md. */
@@ -12,7 +12,8 @@ export const ROLES: Record<Role, (HubRight | ClusterRight)[]> = {
   reader: ["read"],
   worker: ["work"],
   client: ["read", "start"],
-  contributor: HUB_RIGHTS,
+  contributor: ["read", "start", "manage", "work"],
+  maintainer: HUB_RIGHTS,
   operator: ["observe", "operate"],
   admin: [...HUB_RIGHTS, ...CLUSTER_RIGHTS],
 };

@@ -12,7 +12,7 @@ import { type Column, DataTable } from "../parts/DataTable";
 import { Loaded } from "../parts/ErrorNote";
 import { Figure } from "../parts/Figure";
 import { Time } from "../parts/Time";
-import { type Asked, QueueButtons, QueueDialog } from "../queues/Actions";
+import { type Asked, QueueButtons, QueueDialog, toConfigure } from "../queues/Actions";
 import { Instances, Unreachable, Use } from "../queues/Figures";
 import { PauseDialog, PauseState, toPause, useHubPause } from "../queues/Pause";
 import { QueueForm } from "../queues/QueueForm";
@@ -38,7 +38,7 @@ export function QueuesPage() {
         >
           Pause task hub…
         </ChangeButton>
-        <ChangeButton needs={{ right: "operate" }} tone="primary" onClick={() => setAsked("new")}>
+        <ChangeButton needs={toConfigure(hub)} tone="primary" onClick={() => setAsked("new")}>
           New task queue…
         </ChangeButton>
       </header>

@@ -5,6 +5,7 @@ import { useDeletion } from "../api/deletions";
 import type { Queue, QueuesChanged } from "../api/types";
 import { command } from "../logic/cli";
 import { plural } from "../logic/numbers";
+import type { Need } from "../logic/rights";
 import { ChangeButton } from "../parts/Button";
 import { ChangeDialog } from "./ChangeDialog";
 import { PauseDialog, type PauseVerb, toPause } from "./Pause";
@@ -23,10 +24,12 @@ interface Props {
   inRow?: boolean;
 }
 
+export const toConfigure = (hub: string): Need => ({ right: "configure", hub, or: "operate" });
+
 export function QueueButtons({ hub, queue, ask, inRow }: Props) {
   const button = (verb: Asked["verb"], title: string) => (
     <ChangeButton
-      needs={verb === "edit" || verb === "delete" ? { right: "operate" } : toPause(hub)}
+      needs={verb === "edit" || verb === "delete" ? toConfigure(hub) : toPause(hub)}
       {...(inRow && { tone: "plain", tiny: true, "aria-label": `${title} ${queue.name}` })}
       onClick={() => ask({ queue, verb })}
     >

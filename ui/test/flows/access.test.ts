@@ -136,7 +136,7 @@ const MISSING: [path: string, button: string, reason: string][] = [
   ["/hubs/default/entities/%40customer%40nordlicht-bikes", "Signal…", "This needs the right “start”"],
   ["/hubs/default/schedules", "Pause", "This needs the right “manage” in task hub default."],
   ["/hubs/default/queues", "Pause payments", "This needs the right “manage” in task hub default, or “operate”."],
-  ["/hubs/default/queues", "New task queue…", "This needs the right “operate”."],
+  ["/hubs/default/queues", "New task queue…", "This needs the right “configure” in task hub default, or “operate”."],
   ["/hubs", "New hub…", "This needs the right “operate”."],
   ["/hubs", "Delete billing", "This needs the right “own”."],
 ];

@@ -116,6 +116,7 @@ test("a paused task hub is shown on its pages, and resumed from there", async ()
 test.each([
   ["reader", { Pause: false, Edit: false, Delete: false }, "acme"],
   ["contributor", { Pause: true, Edit: false, Delete: false }, "acme"],
+  ["maintainer", { Pause: true, Edit: true, Delete: true }, "acme"],
   ["operator", { Pause: true, Edit: true, Delete: true }, "This needs the right “read” in task hub default."],
 ] as const)("the actions and tenants of the role %s", async (role, allowed, tenants) => {
   world.server.shop.access.anonymous = role;

@@ -26,7 +26,7 @@ pub enum KeyCommand {
     Create {
         /// Name of the key, such as that of the program that uses it
         name: String,
-        /// Role of its holder: reader, worker, client, contributor, operator or admin; most programs need contributor
+        /// Role of its holder: reader, worker, client, contributor, maintainer, operator or admin; most programs need contributor
         #[arg(long)]
         role: Role,
         /// Task hub in which the role applies, or the beginning of names with `*`; can be repeated [default: all]

@@ -6,7 +6,7 @@ use longhaul_proto::sidecar::{CreateTaskHubRequest, CreateTaskHubResponse};
 use tonic::{Request, Status};
 
 use super::TaskHubService;
-use crate::caller::Rights;
+use crate::caller::{Audit, Rights};
 use crate::hubs::Existing;
 use crate::metadata;
 
@@ -18,6 +18,7 @@ pub(super) async fn call(
     let named = metadata::task_hub(request.metadata())?;
     let name = named.unwrap_or_else(|| dependencies.config.default_hub.clone());
     if request.get_ref().recreate_if_exists {
+        Audit::of(&request).object("create or replace", || format!("task hub {name}"));
         Rights::of(&request).need(Right::Own, "replacing a task hub")?;
     }
     let existing = match request.get_ref().recreate_if_exists {

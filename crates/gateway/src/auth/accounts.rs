@@ -107,6 +107,11 @@ impl NodeAccounts {
     }
 
     async fn put(&self, new: NewKey, record: KeyRecord) -> Result<api::NewKey, AccountError> {
+        if record.role == Role::Maintainer {
+            // Nodes of release 0.3 would stop at a role that they do not know.
+            let known = self.require(Feature::MaintainerKeys).await;
+            known.map_err(|refusal| AccountError::FailedPrecondition(refusal.to_string()))?;
+        }
         let key = described(&record, false);
         self.change(Command::PutKey(record)).await?;
         Ok(api::NewKey {

@@ -7,6 +7,7 @@
 //! Lines go to `auth.audit_file`, or else to the node's log, whose level does not affect them.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -71,8 +72,23 @@ pub(super) enum Outcome {
     Ok,
     /// Its credential was not accepted, or lacks a right.
     Refused(String),
-    /// It has failed with this status.
+    /// It has failed for this reason.
     Failed(String),
+}
+
+impl Outcome {
+    /// Returns the failure with an error code of gRPC or of the HTTP API, in words such as `not found`. The message of the error
+    /// is left out, because it may quote a payload.
+    pub(super) fn failed(code: impl fmt::Debug) -> Self {
+        let mut words = String::new();
+        for letter in format!("{code:?}").chars() {
+            if letter.is_ascii_uppercase() && !words.is_empty() {
+                words.push(' ');
+            }
+            words.push(letter.to_ascii_lowercase());
+        }
+        Self::Failed(words)
+    }
 }
 
 /// A call in progress. If it is dropped before its end, its outcome is logged as unknown, so that a caller cannot hide a
@@ -111,7 +127,7 @@ impl AuditedCall {
             Outcome::Refused(reason) => ("refusal", reason),
             _ if !audit.includes(route.rule, &changes, credential) => return,
             Outcome::Ok => ("call", "ok".to_owned()),
-            Outcome::Failed(status) => ("call", status),
+            Outcome::Failed(reason) => ("call", reason),
         };
         let identity = signed_in
             .as_ref()
@@ -132,7 +148,7 @@ impl AuditedCall {
             forwarded_for: self.origin.forwarded_for.as_deref(),
             call: &self.name,
             hub: &route.hub,
-            action: None,
+            action: route.rule.audit.action(),
             instance: route.instance.as_deref(),
             object: None,
             outcome: &outcome,
@@ -193,7 +209,7 @@ impl AuditLog {
     /// Returns whether a call that was not refused gets a line.
     fn includes(&self, rule: Rule, changes: &[Change], credential: CredentialKind) -> bool {
         match rule.audit {
-            Audited::Always => true,
+            Audited::Always(_) => true,
             Audited::IfItChanges
                 if !changes.is_empty() || credential == CredentialKind::Session =>
             {

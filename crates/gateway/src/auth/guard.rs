@@ -261,9 +261,7 @@ where
                 Some(status) if status.code() == Code::PermissionDenied => {
                     Outcome::Refused(status.message().to_owned())
                 }
-                Some(status) if status.code() != Code::Ok => {
-                    Outcome::Failed(status.code().description().to_owned())
-                }
+                Some(status) if status.code() != Code::Ok => Outcome::failed(status.code()),
                 _ => Outcome::Ok,
             });
             Ok(response)

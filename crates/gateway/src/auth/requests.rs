@@ -132,13 +132,25 @@ impl SignedIn {
     /// Writes the request to the audit log if it belongs there, and completes the headers of its response.
     pub(super) fn end<B>(self, response: &mut axum::http::Response<B>) {
         let status = response.status();
+        // Only the errors of the HTTP API have this.
+        let error = response.extensions().get::<longhaul_http_types::Error>();
+        let in_words = || {
+            status
+                .canonical_reason()
+                .unwrap_or(status.as_str())
+                .to_ascii_lowercase()
+        };
         self.audited.end(match status {
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Outcome::Refused(
-                self.error
-                    .map_or_else(|| status.as_str().to_owned(), |error| error.to_string()),
-            ),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                let reason = self.error.map(|error| error.to_string());
+                let reason = reason.or_else(|| error.map(|error| error.message.clone()));
+                Outcome::Refused(reason.unwrap_or_else(in_words))
+            }
             _ if status.is_success() || status.is_redirection() => Outcome::Ok,
-            _ => Outcome::Failed(status.as_str().to_owned()),
+            _ => error.map_or_else(
+                || Outcome::Failed(in_words()),
+                |error| Outcome::failed(error.code),
+            ),
         });
         let headers = response.headers_mut();
         // Tokens, keys and payloads must not stay in a cache. The dashboard's files say otherwise themselves.

@@ -93,6 +93,14 @@ pub(super) async fn apply(
         for queue in before.all().filter(|_| request.prune) {
             change.queues.entry(queue.name.clone()).or_insert(None);
         }
+        if mode == Mode::Store {
+            // Noted before the change is stored, so that the names are logged even if the caller leaves.
+            let pruned = change.queues.iter().filter(|(_, after)| after.is_none());
+            crate::audit::notes().objects(
+                "delete",
+                pruned.map(|(name, _)| format!("task queue {name}")),
+            );
+        }
         Ok(change)
     };
     answer(queues::change(&dashboard, &hub, mode, decide).await?)

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 
 use super::issuer::{Issuer, claims};
 use super::{Guarded, one_header, start_instance, until};
+use crate::node::operating::{on, text};
 use crate::node::support::new_dir;
 
 struct AuditFile(TempDir);
@@ -30,6 +31,12 @@ impl AuditFile {
 
     /// Waits for a line whose fields contain these texts, and then rotates the file.
     async fn has(&self, expected: &[(&str, &str)]) {
+        self.wait_for(expected).await;
+        std::fs::remove_file(self.path()).expect("removed");
+    }
+
+    /// Waits for a line whose fields contain these texts.
+    async fn wait_for(&self, expected: &[(&str, &str)]) {
         let fits = |line: &Value| {
             expected
                 .iter()
@@ -38,7 +45,6 @@ impl AuditFile {
         let found = until(async || self.lines().iter().any(fits).then_some(()));
         let found = tokio::time::timeout(std::time::Duration::from_secs(30), found).await;
         assert!(found.is_ok(), "no {expected:?} in {:#?}", self.lines());
-        std::fs::remove_file(self.path()).expect("removed");
     }
 }
 
@@ -198,4 +204,103 @@ async fn a_node_that_lets_everyone_in_logs_changes_too() {
             .has(&[("action", "terminate"), ("subject", subject)])
             .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_pruned_task_queue_has_a_line() {
+    const QUEUES: &str = "/api/v1/hubs/default/queues";
+    let audit = AuditFile(new_dir());
+    let node = Guarded::start(|config| config.auth.audit_file.0 = Some(audit.path())).await;
+    let three = json!({ "queues": { "imports": {}, "mail": {}, "payments": {} } });
+    let apply = async || {
+        node.ask(Some(&node.admin), Method::POST, QUEUES, Some(three.clone()))
+            .await
+    };
+    until(async || apply().await.0.is_success().then_some(())).await;
+    for dry_run in [true, false] {
+        let one = json!({ "queues": { "mail": {} }, "prune": true, "dryRun": dry_run });
+        node.as_admin(Method::POST, QUEUES, one).await;
+    }
+    node.as_admin(Method::DELETE, "/api/v1/sessions", json!({}))
+        .await;
+    audit.wait_for(&[("action", "end all sessions")]).await;
+
+    let deletions = audit
+        .lines()
+        .into_iter()
+        .filter(|line| line["action"] == "delete");
+    let deletions: Vec<Value> = deletions
+        .map(|line| json!([line["hub"], line["object"], line["outcome"]]))
+        .collect();
+    assert_eq!(
+        deletions,
+        [
+            json!(["default", "task queue imports", "ok"]),
+            json!(["default", "task queue payments", "ok"])
+        ]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lines_have_an_action_and_an_outcome_in_words() {
+    let (audit, backups) = (AuditFile(new_dir()), new_dir());
+    let node = Guarded::start(|config| config.auth.audit_file.0 = Some(audit.path())).await;
+    let key_file = audit.0.path().join("admin.key");
+    std::fs::write(&key_file, &node.admin).expect("written");
+    let backup = [
+        "backup",
+        "create",
+        &text(backups.path()),
+        "--key-file",
+        &text(&key_file),
+    ];
+    assert_eq!(on(&node.node, &backup).await, 0);
+    audit
+        .has(&[
+            ("call", "Admin/Backup"),
+            ("action", "back up"),
+            ("outcome", "ok"),
+        ])
+        .await;
+
+    let client = node.client(&node.admin, "default").await;
+    client
+        .terminate("missing", None, Reach::Instance)
+        .await
+        .expect_err("not found");
+    audit.wait_for(&[("call", "TerminateInstance")]).await;
+    assert_eq!(audit.lines()[0]["outcome"], "not found");
+
+    for (path, body, action, outcome) in [
+        (
+            "/default/orchestrations/missing/terminate",
+            json!({}),
+            "terminate",
+            "not found",
+        ),
+        (
+            "/default/schedules/missing/pause",
+            json!({}),
+            "pause",
+            "not found",
+        ),
+        (
+            "/default/queues/mail",
+            json!({ "concurrency": "many" }),
+            "change",
+            "invalid argument",
+        ),
+        ("", json!({ "name": "default" }), "create", "already exists"),
+    ] {
+        let path = format!("/api/v1/hubs{path}");
+        node.ask(Some(&node.admin), Method::POST, &path, Some(body))
+            .await;
+        audit
+            .has(&[("call", &path), ("action", action), ("outcome", outcome)])
+            .await;
+    }
+    node.ask(None, Method::GET, "/api/v1/keys", None).await;
+    audit
+        .has(&[("message", "refusal"), ("outcome", "needs a credential")])
+        .await;
 }

@@ -121,3 +121,43 @@ async fn keys_lock_outs_and_settings_of_hubs_hold_after_a_restore() {
         1
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_maintainer_sets_limits_in_its_own_task_hub_only() {
+    let node = Guarded::start(|config| config.hubs.dynamic = false).await;
+    node.as_admin(Method::POST, "/api/v1/hubs", json!({ "name": "orders" }))
+        .await;
+    let team = node.key("team", "maintainer", &["orders"], None).await;
+    let program = node.key("shop", "contributor", &["orders"], None).await;
+    for (key, path, status) in [
+        (&team, "hubs/orders/queues/payments", StatusCode::OK),
+        (
+            &program,
+            "hubs/orders/queues/payments",
+            StatusCode::FORBIDDEN,
+        ),
+        (&team, "hubs/default/queues/payments", StatusCode::FORBIDDEN),
+        (&team, "hubs/default/pause", StatusCode::FORBIDDEN),
+        (&team, "cluster/nodes/1/state", StatusCode::FORBIDDEN),
+    ] {
+        let (path, limit) = (format!("/api/v1/{path}"), json!({ "concurrency": 5 }));
+        let (found, answer) = node.ask(Some(key), Method::POST, &path, Some(limit)).await;
+        assert_eq!(found, status, "{path}: {answer}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_key_of_a_maintainer_is_stored_while_release_0_3_may_have_to_read_it() {
+    let node =
+        Guarded::start(|config| config.node.compatible_with = longhaul_types::Release::V0_3).await;
+    node.key("shop", "contributor", &["orders"], None).await;
+    let team = json!({ "name": "team", "role": "maintainer", "hubs": ["orders"] });
+    let (status, refusal) = node
+        .ask(Some(&node.admin), Method::POST, "/api/v1/keys", Some(team))
+        .await;
+    assert_eq!(status, StatusCode::CONFLICT, "{refusal}");
+    assert!(
+        refusal.to_string().contains("finish the upgrade"),
+        "{refusal}"
+    );
+}
