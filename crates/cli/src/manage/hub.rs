@@ -1,6 +1,7 @@
 //! `longhaul hub`: lists, shows, creates, changes, pauses and deletes task hubs.
 
 use clap::Subcommand;
+use longhaul_auth::{HubPattern, Right};
 use longhaul_http_types::{
     Confirmation, Hub, HubChange, HubCreation, HubList, PauseRequest, encoded,
 };
@@ -103,10 +104,14 @@ pub(super) async fn execute(
             let path = format!("{HUBS}/{}", encoded(&name));
             // A server of an earlier release counts the instances only for this call.
             let counting = format!("{path}/orchestrations/counts");
+            let may_count = may_read(&api, &name).await;
             let look = async |clock| {
-                let counts = api.get(&counting, &[]).await?;
+                let counts = match may_count {
+                    true => Some(api.get(&counting, &[]).await?),
+                    false => None,
+                };
                 let mut hub: Hub = api.get(&path, &[]).await?;
-                hub.summary.counts = Some(counts);
+                hub.summary.counts = counts.or(hub.summary.counts);
                 let table = one(&hub, &clock);
                 Ok(shown(&hub, table))
             };
@@ -169,6 +174,23 @@ pub(super) async fn execute(
     Ok(Outcome::Done)
 }
 
+/// Returns whether the caller has the right `read` in a task hub. It asks, because the audit log would record a refused attempt.
+async fn may_read(api: &Api, hub: &str) -> bool {
+    let Ok(caller) = api
+        .get::<longhaul_http_types::Session>("/api/v1/session", &[])
+        .await
+    else {
+        // Release 0.1 has no rights. Any other failure shows in the next request.
+        return true;
+    };
+    caller.hub_rights.iter().any(|it| {
+        it.hubs
+            .parse::<HubPattern>()
+            .is_ok_and(|hubs| hubs.fits(hub))
+            && it.rights.iter().any(|right| right == Right::Read.name())
+    })
+}
+
 fn list(hubs: &HubList) -> Document {
     let rows = hubs.items.iter().map(|hub| {
         let summary = &hub.summary;
@@ -204,6 +226,7 @@ fn one(hub: &Hub, clock: &Clock) -> Document {
         .map(|(status, count)| format!("{count} {}", status.name().to_lowercase()))
         .collect();
     let instances = match counts.is_empty() {
+        true if summary.counts.is_none() => "not counted".to_owned(),
         true => "none".to_owned(),
         false => format!("{} (with sub-orchestrations)", counts.join(", ")),
     };

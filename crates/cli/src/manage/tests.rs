@@ -2,6 +2,7 @@
 
 mod batches;
 mod every;
+mod hubs;
 mod selecting;
 mod server;
 mod tail;
