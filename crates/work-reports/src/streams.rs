@@ -28,3 +28,11 @@ pub fn filters(stream: &WorkerStream) -> Option<Filters> {
         entities: named(&filters.entities),
     })
 }
+
+/// Returns the filters that name work, for people. Because filters without any name accept all work, SDKs that want none send a
+/// placeholder: Go's a name that begins with a zero byte, and Rust's an empty one.
+pub fn without_placeholders(filters: &[StreamFilter]) -> impl Iterator<Item = &StreamFilter> {
+    filters
+        .iter()
+        .filter(|it| !it.name.is_empty() && !it.name.starts_with('\0'))
+}

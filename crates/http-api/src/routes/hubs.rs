@@ -13,6 +13,7 @@ use longhaul_http_types::{
 use longhaul_partition::RetentionAges;
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::{HubId, HubName};
+use longhaul_work_reports::streams::without_placeholders;
 
 use super::{Answer, Done, answer, overview};
 use crate::json::Body;
@@ -169,7 +170,7 @@ pub(super) async fn names(
             &filters.entities,
         ];
         for (kind, filters) in kinds.into_iter().enumerate() {
-            for filter in filters {
+            for filter in without_placeholders(filters) {
                 known.add(
                     kind,
                     &filter.name,

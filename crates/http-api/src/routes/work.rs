@@ -7,7 +7,7 @@ use longhaul_http_types::{
 };
 use longhaul_partition::WorkSelector;
 use longhaul_proto::admin::v1 as admin;
-use longhaul_work_reports::streams::accepts;
+use longhaul_work_reports::streams::{accepts, without_placeholders};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -150,8 +150,7 @@ fn worker(stream: &admin::WorkerStream) -> Worker {
 
 fn filters(filters: &admin::StreamFilters) -> WorkerFilters {
     let named = |filters: &[admin::StreamFilter]| {
-        let filters = filters.iter();
-        filters
+        without_placeholders(filters)
             .map(|filter| NameFilter {
                 name: filter.name.clone(),
                 versions: Some(filter.versions.clone()).filter(|versions| !versions.is_empty()),
@@ -162,5 +161,25 @@ fn filters(filters: &admin::StreamFilters) -> WorkerFilters {
         orchestrations: named(&filters.orchestrations),
         activities: named(&filters.activities),
         entities: named(&filters.entities),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn placeholders_for_no_work_are_not_shown_as_names() {
+        let named = |name: &str| admin::StreamFilter {
+            name: name.to_owned(),
+            versions: Vec::new(),
+        };
+        let shown = filters(&admin::StreamFilters {
+            orchestrations: vec![named("\0none")],
+            activities: vec![named("Charge")],
+            entities: vec![named("")],
+        });
+        let names = [shown.orchestrations, shown.activities, shown.entities].concat();
+        assert_eq!(Vec::from_iter(names.iter().map(|it| &it.name)), ["Charge"]);
     }
 }
