@@ -142,11 +142,26 @@ impl Reclaimer {
             is_complete &= tokio::time::timeout(catch_up, purged).await.is_ok();
             is_complete &= self.compact(&partition).await;
         }
+        is_complete &= self.erase_old_keys().await;
         self.files.wal.scrub();
         while self.files.wal.is_scrubbing() {
             sleep(POLL / 10).await;
         }
         is_complete
+    }
+
+    /// Removes the ids of purged instances from the store's description of its files. Returns false if it has to be repeated.
+    async fn erase_old_keys(&self) -> bool {
+        let store = self.files.store.clone();
+        let erased = self
+            .files
+            .blocking
+            .run(move || store.erase_old_keys())
+            .await;
+        if let Ok(Err(fault)) = &erased {
+            tracing::warn!(%fault, "cannot erase the ids of purged instances; the erasure is repeated");
+        }
+        matches!(erased, Ok(Ok(())))
     }
 
     async fn compact(&self, partition: &Partition) -> bool {

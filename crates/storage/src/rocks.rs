@@ -13,6 +13,7 @@
 
 mod disk_full;
 mod halves;
+mod manifest;
 mod node_metadata;
 mod options;
 mod rows;
@@ -239,14 +240,13 @@ impl Store for RocksStore {
 
     fn compact(&self, partition: PartitionId) -> bool {
         if let Some(family) = self.family_of(partition) {
-            let mut options = CompactOptions::default();
-            options.set_exclusive_manual_compaction(false);
-            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-            self.database
-                .db
-                .compact_range_cf_opt(&family, None::<&[u8]>, None::<&[u8]>, &options);
+            self.database.compact(&family);
         }
         !self.database.ends_compactions.load(Ordering::Relaxed) && !self.lacks_room()
+    }
+
+    fn erase_old_keys(&self) -> Result<(), TableFault> {
+        self.database.replace_manifest()
     }
 
     fn end_compactions(&self) {
@@ -267,6 +267,15 @@ impl Database {
         self.db
             .cf_handle(name)
             .ok_or_else(|| fault(name, "the column family does not exist"))
+    }
+
+    /// Rewrites all files of a column family.
+    fn compact(&self, family: &Arc<BoundColumnFamily<'_>>) {
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        self.db
+            .compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
     }
 
     /// Returns the next incarnation of a partition. Its number is higher than that of the current one and of all that

@@ -183,6 +183,15 @@ pub trait Store: Send + Sync {
         true
     }
 
+    /// Removes the keys of files that no longer exist from the store's own bookkeeping. Call it after [`Store::compact`] to erase
+    /// removed keys, too. Blocks.
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken or closing.
+    fn erase_old_keys(&self) -> Result<(), TableFault> {
+        Ok(())
+    }
+
     /// Makes present and future calls of [`Store::compact`] return early. Nothing can be flushed afterwards.
     fn end_compactions(&self) {}
 

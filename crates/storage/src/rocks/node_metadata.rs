@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `f`, any bytes | what the caller stores |
 //! | `p`, partition u16 | `CurrentIncarnation` |
+//! | `z`, repeated | none: it is only ever deleted, see [`super::manifest`] |
 
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
@@ -48,6 +49,15 @@ impl Database {
         let mut batch = WriteBatch::new();
         batch.put_cf(&self.family(FAMILY)?, key, value);
         self.write_facts(&batch)
+    }
+
+    /// Writes a file whose first and last key has `key_bytes` bytes, and compacts it away. No fact changes.
+    pub(super) fn write_and_drop_long_key(&self, key_bytes: usize) -> Result<(), TableFault> {
+        let (mut batch, family) = (WriteBatch::new(), self.family(FAMILY)?);
+        batch.delete_cf(&family, vec![b'z'; key_bytes]);
+        self.write_facts(&batch)?;
+        self.compact(&family);
+        Ok(())
     }
 
     fn write_facts(&self, batch: &WriteBatch) -> Result<(), TableFault> {

@@ -16,6 +16,8 @@ const BLOCK_BYTES: usize = 8 << 10;
 const USUAL_WRITE_BUFFER_BYTES: u64 = 16 << 20;
 const LOG_FILE_BYTES: usize = 4 << 20;
 const LOG_FILES: usize = 2;
+/// RocksDB replaces its manifest once that has this size, and six times the size with which it began. The default is 1 GiB.
+const MANIFEST_BYTES_MIN: usize = 1 << 20;
 /// Small, because the facts of a node are a few small rows.
 const FACTS_WRITE_BUFFER_BYTES: usize = 64 << 10;
 /// A file is compacted early if half of this many consecutive rows in it are removals.
@@ -59,6 +61,7 @@ impl Tuning {
         options.set_log_level(LogLevel::Warn);
         options.set_keep_log_file_num(LOG_FILES);
         options.set_max_log_file_size(LOG_FILE_BYTES);
+        options.set_max_manifest_file_size(MANIFEST_BYTES_MIN);
         // Writes large files back continuously, because a single burst would delay the node's log.
         options.set_bytes_per_sync(1 << 20);
         options

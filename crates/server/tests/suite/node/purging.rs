@@ -77,10 +77,11 @@ async fn purged_data_leaves_all_files() {
     });
     let node = node.await.expect("starts");
     let client = connect_to(&node, "default").await;
-    create(&client, "a", purged).await;
+    // The id has the text, too, because ids often name a person.
+    create(&client, purged, purged).await;
     create(&client, "b", kept).await;
     assert!(contains(dir.path(), purged));
-    terminate_and_purge(&client, "a").await;
+    terminate_and_purge(&client, purged).await;
     let is_erased = async || {
         // tidy: erasure follows the clock of the node, and each look reads all files
         tokio::time::sleep(Duration::from_secs(1)).await;
