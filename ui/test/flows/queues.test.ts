@@ -2,6 +2,7 @@
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { TaskQueues } from "../fake/queues";
+import { waiting } from "../fake/phrase";
 import { findings } from "../support/axe";
 import { answerAfterReload, openWorld, visit, type Visit, type World } from "../support/browser";
 import { misfits } from "../support/layout";
@@ -129,12 +130,9 @@ test.each([
 test("the reason of a limited instance has a link to its task queue, and the exact command", async () => {
   const text = "Activity ChargeCard has waited 41s in task queue payments, which allows 20 at a time.";
   const line = "longhaul queue set payments --concurrency 40";
-  world.server.shop.find("order-48213").why = {
-    summary: text,
-    waiting: true,
-    severity: "ok",
-    reasons: [{ kind: "limited", severity: "ok", text, queue: "payments", advice: `to raise the limit: ${line}` }],
-  };
+  world.server.shop.find("order-48213").why = waiting([
+    { kind: "limited", text, queue: "payments", advice: `to raise the limit: \`${line}\`` },
+  ]);
   const page = await open(`${HUB}/orchestrations/order-48213`);
   const why = page.getByRole("region", { name: "Why it is waiting" });
   expect(await why.locator("code").innerText()).toBe(line);
