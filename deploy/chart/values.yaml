@@ -34,7 +34,8 @@ auth:
   # who reaches the Service may do everything.
   anonymous: none
 
-  # Pods can sign in with the token of their service account, so that there is no key to distribute.
+  # Pods can sign in with the token of their service account, so that there is no key to distribute. The Service then has
+  # port 443, too. examples/manifests/signed-in-program.yaml shows such a pod.
   kubernetes:
     # Roles of service accounts, such as {serviceAccount: "shop:*", role: contributor, hubs: ["orders*"]}. `shop:*` stands
     # for all service accounts of the namespace `shop`. Without `hubs`, the role applies in all task hubs.

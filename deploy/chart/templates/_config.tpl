@@ -23,19 +23,19 @@
 {{- define "longhaul.config" -}}
 {{- $files := "/etc/longhaul" -}}
 {{- $auth := dict "anonymous" .Values.auth.anonymous "admin_key_file" (printf "%s/admin.key" $files) -}}
+{{- $grants := list -}}
 {{- with .Values.auth.kubernetes -}}
 {{- if .grants -}}
   {{- $account := "/var/run/secrets/kubernetes.io/serviceaccount" -}}
   {{- $issuer := dict "issuer" .issuer "audience" (list .audience) "keys" "https://kubernetes.default.svc/openid/v1/jwks"
       "authorities" (printf "%s/ca.crt" $account) "token_file" (printf "%s/token" $account) -}}
-  {{- $grants := list -}}
   {{- range .grants -}}
     {{- $grant := dict "role" .role "issuer" "kubernetes" "subject" (printf "system:serviceaccount:%s" .serviceAccount) -}}
-    {{- with .hubs }}{{ $_ := set $grant "hubs" . }}{{ end -}}
+    {{- $all := ternary list (list "*") (has .role (list "operator" "admin")) -}}
+    {{- with default $all .hubs }}{{ $_ := set $grant "hubs" . }}{{ end -}}
     {{- $grants = append $grants $grant -}}
   {{- end -}}
   {{- $_ := set $auth "issuers" (dict "kubernetes" $issuer) -}}
-  {{- $_ := set $auth "grants" $grants -}}
 {{- end -}}
 {{- end -}}
 {{- $any := ternary "[::]" "0.0.0.0" (default false .Values.ipv6) -}}
@@ -55,6 +55,8 @@
     "auth" $auth -}}
 {{- with include "longhaul.backupSettings" . | fromJson }}{{ $_ := set $config "backup" . }}{{ end -}}
 {{- $config = mergeOverwrite $config (deepCopy .Values.config) -}}
+{{- /* The grants for pods add to those of .Values.config. A merge would keep only one of the lists. */ -}}
+{{- with $grants }}{{ $_ := set $config.auth "grants" (concat . (default list $config.auth.grants)) }}{{ end -}}
 {{- /* Task queues need their task hubs. Names ignore case. The setting stays as it is if none is missing, so that no node restarts. */ -}}
 {{- range $hub := keys (default dict .Values.queues) | sortAlpha -}}
   {{- $created := dig "hubs" "create" (list "default") $config -}}

@@ -25,6 +25,10 @@ spec:
   ports:
     - { name: grpc, port: 8080, targetPort: grpc{{ if ne .Values.tls.mode "required" }}, appProtocol: kubernetes.io/h2c{{ end }} }
     - { name: dashboard, port: 8082, targetPort: dashboard }
+    {{- if and .Values.auth.kubernetes.grants (ne .Values.tls.mode "none") }}
+    # Pods exchange their tokens here. Azure's library for .NET does that only on this port.
+    - { name: https, port: 443, targetPort: grpc }
+    {{- end }}
 ---
 # For the nodes: a name for each. They must find each other before they are ready.
 apiVersion: v1

@@ -33,6 +33,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of its responses.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
+/// The media types of a discovery document.
+const DISCOVERY_TYPES: &str = "application/json";
+/// The media types of keys. The API server of Kubernetes serves only the first, and others only the second. Source: RFC 7517,
+/// section 8.5.
+const KEYS_TYPES: &str = "application/jwk-set+json, application/json";
+
 const UP: &str = "longhaul_issuer_up";
 
 /// The issuers whose tokens are accepted, by name.
@@ -243,8 +249,11 @@ impl Issuer {
     async fn fetch_now(&self) -> anyhow::Result<IssuerKeys> {
         let json = match &self.settings.keys {
             Some(place) if !place.contains("://") => text_file::read_trimmed(place).await?.into(),
-            Some(url) => self.get(url).await?,
-            None => self.get(&self.discover().await?.jwks_uri).await?,
+            Some(url) => self.get(url, KEYS_TYPES).await?,
+            None => {
+                self.get(&self.discover().await?.jwks_uri, KEYS_TYPES)
+                    .await?
+            }
         };
         let keys = IssuerKeys::parse(&json).map_err(anyhow::Error::msg)?;
         let copy = self.copy.lock().clone();
@@ -269,7 +278,7 @@ impl Issuer {
     pub(super) async fn discover(&self) -> anyhow::Result<Discovery> {
         let issuer = self.checks.issuer.trim_end_matches('/');
         let url = format!("{issuer}/.well-known/openid-configuration");
-        let found: Discovery = serde_json::from_slice(&self.get(&url).await?)
+        let found: Discovery = serde_json::from_slice(&self.get(&url, DISCOVERY_TYPES).await?)
             .with_context(|| format!("{url} is not a discovery document"))?;
         ensure!(
             found.issuer == self.checks.issuer,
@@ -280,8 +289,8 @@ impl Issuer {
         Ok(found)
     }
 
-    async fn get(&self, url: &str) -> anyhow::Result<Bytes> {
-        let mut request = Request::get(url).header(header::ACCEPT, "application/json");
+    async fn get(&self, url: &str, accepted: &str) -> anyhow::Result<Bytes> {
+        let mut request = Request::get(url).header(header::ACCEPT, accepted);
         if let Some(file) = &self.settings.token_file {
             let token = text_file::read_trimmed(file).await?;
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));

@@ -1,5 +1,6 @@
 //! A small issuer of tokens: discovery, keys, ES256 signatures, and the endpoints for a sign-in. It is as strict as the
-//! specifications allow: it takes the client's secret only in a header, and has groups only in UserInfo.
+//! specifications allow: it takes the client's secret only in a header, has groups only in UserInfo, and serves its keys only under
+//! their own media type, as Kubernetes does.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -62,9 +63,12 @@ impl Issuer {
             user_info: Arc::default(),
         };
         let (keys, down) = (issuer.keys.clone(), issuer.down.clone());
-        let jwks = move || {
+        let jwks = move |headers: HeaderMap| {
+            let accepted = headers.get("accept").and_then(|it| it.to_str().ok());
+            let is_accepted = accepted.is_none_or(|it| it.contains("application/jwk-set+json"));
             let answer = match down.load(Ordering::Relaxed) {
                 true => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+                false if !is_accepted => StatusCode::NOT_ACCEPTABLE.into_response(),
                 false => set(&keys.lock().expect("whole")),
             };
             async { answer }

@@ -1,0 +1,42 @@
+# A program that signs in with the token of its service account, for the namespace `shop` of ../workload-identity.yaml.
+# docs/operate/kubernetes.md creates the ConfigMap `longhaul-ca`.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: packer
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: packer
+spec:
+  selector:
+    matchLabels: { app: packer }
+  template:
+    metadata:
+      labels: { app: packer }
+    spec:
+      serviceAccountName: packer
+      containers:
+        - name: packer
+          image: registry.example/packer:1.0
+          env:
+            - name: DURABLE_TASK_SCHEDULER_CONNECTION_STRING
+              value: Endpoint=https://longhaul.default:8080;TaskHub=orders;Authentication=WorkloadIdentity
+            # Azure's library exchanges the pod's token for an access token there. It needs a client id, which has no meaning here.
+            - { name: AZURE_AUTHORITY_HOST, value: "https://longhaul.default" }
+            - { name: AZURE_TENANT_ID, value: adfs }
+            - { name: AZURE_CLIENT_ID, value: packer }
+            - { name: AZURE_FEDERATED_TOKEN_FILE, value: /var/run/longhaul/token }
+            # These are for Python. docs/operate/security.md has the variables with which other languages trust an authority.
+            - { name: GRPC_DEFAULT_SSL_ROOTS_FILE_PATH, value: /var/run/longhaul/ca.crt }
+            - { name: REQUESTS_CA_BUNDLE, value: /var/run/longhaul/ca.crt }
+          volumeMounts:
+            - { name: longhaul, mountPath: /var/run/longhaul, readOnly: true }
+      volumes:
+        - name: longhaul
+          projected:
+            sources:
+              # Kubernetes renews the token in this file.
+              - serviceAccountToken: { path: token, audience: longhaul }
+              - configMap: { name: longhaul-ca }
