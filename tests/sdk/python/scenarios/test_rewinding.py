@@ -321,17 +321,12 @@ def test_what_the_failure_left_unfinished_is_taken_up_again(hub: Hub):
     worker.finish(activities["broken"], failureDetails=raw.failure("broken").failure.failureDetails)
     batch = worker.batch(entity)
     worker.answer(worker.turn(instance_id), raw.complete(5, status=raw.FAILED))
-    # Their results arrive when the orchestration has failed, and are dropped.
-    worker.finish(activities["slow"], '"dropped"')
-    worker.commit(batch, raw.success('"dropped"'), state="1")
+    # Their results arrive when the orchestration has failed, and are kept.
+    worker.finish(activities["slow"], '"late"')
+    worker.commit(batch, raw.success('"late"'), state="1")
     hub.holds(entity, 1)
     hub.rewind(instance_id)
     arrived: Counter[str] = Counter()
-    turn = worker.turn(instance_id)
-    arrived.update(turn.new()[1:])
-    worker.answer(turn)
-    worker.finish(worker.activity(instance_id), '"slow again"')
-    worker.commit(worker.batch(entity), raw.success('"asked again"'), state="2")
     while arrived.total() < 3:
         turn = worker.turn(instance_id)
         arrived.update(turn.new()[1:])
