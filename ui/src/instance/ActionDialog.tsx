@@ -87,7 +87,7 @@ const ABOUT: Record<ActionName, About> = {
   rewind: {
     title: "Rewind",
     verb: "Rewind",
-    means: "What failed runs again. Successful steps keep their results, unless you choose an earlier step.",
+    means: "What failed runs again. Successful steps keep their results, unless they are listed below.",
     fields: ["reason"],
     path: "rewind",
     body: withStep,

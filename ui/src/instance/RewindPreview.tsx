@@ -4,7 +4,7 @@ import { count, plural } from "../logic/numbers";
 import { InstanceLink } from "./WhyPanel";
 
 export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) {
-  const { activities, subOrchestrations, kept, more } = plan;
+  const { activities, subOrchestrations, kept, more, unchecked, failedAncestor } = plan;
   const again = activities.length + subOrchestrations.length + (more ?? 0);
   return (
     <div className="stack" role="group" aria-label="What runs again">
@@ -14,14 +14,33 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
         </strong>{" "}
         {kept > 0 && `${plural(kept, "result")} will be kept.`}
       </p>
+      {subOrchestrations.some((one) => one.startsAgain !== undefined) && (
+        <div className="note warning">A sub-orchestration that starts again repeats its successful steps, too.</div>
+      )}
+      {unchecked !== undefined && (
+        <div className="note warning">Not checked, and may start again: {plural(unchecked, "sub-orchestration")}.</div>
+      )}
+      {failedAncestor !== undefined && (
+        <div className="note">
+          <span>
+            <InstanceLink hub={hub} id={failedAncestor} /> has failed with it, and stays failed. A rewind of that one
+            includes this one.
+          </span>
+        </div>
+      )}
       {again > 0 && (
         <ul className="sample">
           {activities.map((one) => (
             <Again key={one.taskId} kind="activity" one={one} />
           ))}
           {subOrchestrations.map((one) => (
-            <Again key={one.taskId} kind="sub-orchestration" one={one}>
+            <Again key={`${one.instanceId} ${one.taskId}`} kind="sub-orchestration" one={one}>
               <InstanceLink hub={hub} id={one.instanceId} />
+              {one.startsAgain !== undefined && (
+                <div>
+                  <strong>Starts again from its beginning:</strong> {one.startsAgain}.
+                </div>
+              )}
             </Again>
           ))}
           {more !== undefined && more > 0 && <li className="faint">and {count(more)} more</li>}

@@ -15,7 +15,7 @@ export const BULK_ACTIONS: Record<BatchAction, About> = {
   rewind: {
     title: "Retry",
     means:
-      "Failed orchestrations are rewound: what failed runs again, with the same ids. Activities and sub-orchestrations that succeeded keep their results and do not run again. Repair the cause first.",
+      "Failed orchestrations are rewound: what failed runs again, with the same ids. Activities and sub-orchestrations that succeeded keep their results and do not run again; only a sub-orchestration that was purged, terminated or replaced starts from its beginning. Repair the cause first.",
   },
   restart: {
     title: "Start again",

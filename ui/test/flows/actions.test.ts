@@ -56,6 +56,21 @@ test("disabled actions show the reason to mouse and keyboard users", async () =>
   await close();
 });
 
+test("the dialog of a rewind says which child starts again, and which ancestor stays failed", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, at("charge-48199"));
+  const child = { taskId: 1, name: "Fulfil", instanceId: "fulfil-1", startsAgain: "it was purged" };
+  await page.route("**/rewind-plan*", async (route) => {
+    const plan = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...plan, subOrchestrations: [child], failedAncestor: "import-1" } });
+  });
+  await page.getByRole("group", { name: "Actions" }).getByRole("button", { name: "Rewind" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText("Starts again from its beginning: it was purged.").waitFor();
+  await dialog.getByText("repeats its successful steps").waitFor();
+  await dialog.getByRole("link", { name: "import-1" }).waitFor();
+  await close();
+});
+
 test("rewind, then restart under a new id, then purge", async () => {
   const { page, close } = await visit(world.browser, world.server.url, at("charge-48199"));
   await act(page, "Rewind");
