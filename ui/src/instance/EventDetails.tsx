@@ -32,7 +32,7 @@ export function EventDetails({ hub, event, events, onClose }: Props) {
       </div>
       <dl className="facts">
         <Fact name={verb(title)}>
-          <Time at={asked.timestamp} clock />
+          <Time at={asked.timestamp} millis />
         </Fact>
         {answered && <Answered asked={asked} answered={answered} />}
         {"version" in asked && asked.version && <Fact name="Version">{asked.version}</Fact>}
@@ -54,7 +54,7 @@ function Answered({ asked, answered }: { asked: HistoryEvent; answered: HistoryE
   return (
     <>
       <Fact name={verb(describe(answered).title)}>
-        <Time at={answered.timestamp} clock />
+        <Time at={answered.timestamp} millis />
       </Fact>
       {attempt.queued !== undefined ? (
         <>

@@ -13,6 +13,7 @@ import { ErrorNote, Loading } from "../parts/ErrorNote";
 import { Check, TextField } from "../parts/Field";
 import { StatusSign } from "../parts/Status";
 import { BULK_ACTIONS } from "./bulkActions";
+import { TermWarnings } from "./Terms";
 
 export type Which = { instanceIds: string[] } | { q: string; root: boolean; asOf: string; zone?: string };
 
@@ -153,6 +154,7 @@ function Plan({ plan }: { plan: BatchPlan }) {
         {!plan.complete && " Only these were counted, but the job takes all matches."}
         {plan.matches > plan.eligible && " The others are skipped, because their status does not allow it."}
       </p>
+      <TermWarnings terms={plan.terms} />
       <ul className="sample">
         {plan.sample.map((row) => (
           <li key={row.instanceId} className="line">

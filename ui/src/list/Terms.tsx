@@ -7,29 +7,44 @@ import type { Show } from "./Filter";
 export function Terms({ terms, show }: { terms: Term[]; show: Show }) {
   if (terms.length === 0) return null;
   return (
-    <div className="chips">
-      {terms.map((one, index) => {
-        const label = labelOf(one);
-        return (
-          <span key={index} className="chip">
-            <span className="clip" title={label}>
-              {label}
+    <>
+      <div className="chips">
+        {terms.map((one, index) => {
+          const label = labelOf(one);
+          return (
+            <span key={index} className="chip">
+              <span className="clip" title={label}>
+                {label}
+              </span>
+              <button
+                type="button"
+                aria-label={`Remove filter: ${label}`}
+                onClick={() => show({ q: without(terms, index) })}
+              >
+                ×
+              </button>
             </span>
-            <button
-              type="button"
-              aria-label={`Remove filter: ${label}`}
-              onClick={() => show({ q: without(terms, index) })}
-            >
-              ×
-            </button>
-          </span>
-        );
-      })}
-      {terms.length > 1 && (
-        <button type="button" className="quiet small" onClick={() => show({ q: "" })}>
-          Clear all
-        </button>
-      )}
-    </div>
+          );
+        })}
+        {terms.length > 1 && (
+          <button type="button" className="quiet small" onClick={() => show({ q: "" })}>
+            Clear all
+          </button>
+        )}
+      </div>
+      <TermWarnings terms={terms} />
+    </>
+  );
+}
+
+/** The server's warnings about terms that may be meant otherwise than they were read. */
+export function TermWarnings({ terms }: { terms: Term[] }) {
+  return terms.map(
+    ({ warning }, index) =>
+      warning && (
+        <p key={index} className="note warning wrap" role="status">
+          {warning}
+        </p>
+      ),
   );
 }

@@ -15,6 +15,7 @@ test("values with special characters are quoted", () => {
   expect(term("name", "OrderFlow")).toBe("name:OrderFlow");
   expect(term("name", "a,b")).toBe('name:"a,b"');
   expect(term("name", 'say "hi" \\o/')).toBe('name:"say \\"hi\\" \\\\o/"');
+  for (const value of ["'a'", "a|b", "-a", "<Main>", ""]) expect(term("name", value)).toBe(`name:"${value}"`);
   expect(beginning("id", "order-4")).toBe("id:order-4*");
   expect(beginning("id", "my order")).toBe('id:"my order"*');
 });
@@ -41,6 +42,13 @@ test("texts in quotes are no terms", () => {
   expect(statusesOf(q)).toEqual(["running"]);
   expect(withField(q, "status")).toBe('error:"bad status:failed here"');
   expect(withField('name:"open', "status", "status:failed")).toBe('name:"open status:failed');
+});
+
+test("a pasted time and a value in other quotes are one term", () => {
+  for (const time of ["2026-12-18 01:45:00 UTC", "2026-12-18 01:45:00.007+01:00", "'2026-12-18 01:45 CET'"]) {
+    expect(withField(`a created>${time} -name:A`, "created")).toBe("a -name:A");
+  }
+  expect(statusesOf("-error:“bad status:failed here” error:can't status:running")).toEqual(["running"]);
 });
 
 test("a term is added once", () => {

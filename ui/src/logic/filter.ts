@@ -1,9 +1,14 @@
 /** Reads and writes filter texts, such as `status:failed name:Order* created>-1h`. The server parses them. */
 import type { Order, Term } from "../api/types";
 
-/** Splits a filter text at spaces outside of quotes. */
+const PASTED_TIME = /-?(?:created|ended)[<>]=?[\d-]{10}\s+\d\d?:\S+(?:\s+(?:UTC|[+-]\d\d)[+\d:-]*(?!\S))?/;
+const OTHER_QUOTES = /[^\s"]*?[:=<>,]['‘“„«`].*?['’”“»`](?=[\s,*]|$)\S*/;
+const PLAIN = /(?:[^\s"]|"(?:[^"\\]|\\.)*"|")+/;
+const WORD = new RegExp([PASTED_TIME, OTHER_QUOTES, PLAIN].map(({ source }) => source).join("|"), "gis");
+
+/** Splits a filter text at spaces outside of quotes and times. */
 export function words(q: string): string[] {
-  return q.match(/(?:[^\s"]|"(?:[^"\\]|\\.)*"|")+/gs) ?? [];
+  return q.match(WORD) ?? [];
 }
 
 /** Returns the field of a word in lower case, such as `status` or `-status`; undefined for the beginning of an id. */
@@ -11,9 +16,9 @@ export function fieldOf(word: string): string | undefined {
   return /^(-?\w+)[:=<>]/.exec(word)?.[1]!.toLowerCase();
 }
 
-/** Returns a term for an exact value, quoted if necessary. */
+/** Returns a term for an exact value, quoted unless it is a plain word. */
 export function term(field: string, value: string): string {
-  return `${field}:${/[\s",*\\]/.test(value) ? `"${value.replace(/["\\]/g, "\\$&")}"` : value}`;
+  return `${field}:${/^[\p{L}\d][\p{L}\d._-]*$/u.test(value) ? value : `"${value.replace(/["\\]/g, "\\$&")}"`}`;
 }
 
 /** Removes quotes and escapes from a word of a filter text. */

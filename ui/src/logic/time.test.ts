@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { absolute, duration, exact, interval, relative, tickLabels } from "./time";
+import { absolute, duration, exact, fieldOfPrinted, interval, relative, tickLabels, zoned } from "./time";
 
 test.each([
   [-5, "<1 ms"],
@@ -30,6 +30,18 @@ test("a moment is written out to the second, or to the millisecond", () => {
 
 test("an exact time names its time zone", () => {
   expect(exact(Date.UTC(2026, 11, 18, 1, 45, 0, 7), "utc")).toBe("2026-12-18 01:45:00.007 UTC");
+});
+
+test("a printed time can be pasted into a date field", () => {
+  const at = Date.UTC(2026, 11, 18, 1, 45, 0, 7);
+  expect(zoned(at, "utc")).toBe("2026-12-18 01:45:00 UTC");
+  const elsewhere = ["2026-12-18 07:15:00+05:30", "2026-12-17 20:45:00.007 UTC-05:00", "2026-12-18T01:45:00.007Z"];
+  for (const text of [zoned(at, "local"), zoned(at, "utc", true), exact(at, "local"), ...elsewhere]) {
+    expect(fieldOfPrinted(text, "utc"), text).toBe("2026-12-18T01:45");
+  }
+  for (const text of ["2026-12-18 01:45:00", "2026-13-18 01:45:00 UTC", "2026-12-18 01:45:00 CST"]) {
+    expect(fieldOfPrinted(text, "utc"), text).toBeUndefined();
+  }
 });
 
 test("an interval has the longest unit that fits evenly", () => {

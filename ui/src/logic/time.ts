@@ -63,6 +63,24 @@ export function exact(at: number, style: TimeStyle): string {
   return `${absolute(at, style, true)} UTC${difference === "+00:00" ? "" : difference}`;
 }
 
+/** Formats a time as the command line does, such as `2026-12-18 01:45:00+01:00` or `2026-12-18 00:45:00 UTC`. */
+export function zoned(at: number, style: TimeStyle, millis = false): string {
+  return absolute(at, style, millis) + zoneSuffix(at, style);
+}
+
+/** Returns what follows a time of day to name its zone: the offset, or a space and `UTC`. */
+export function zoneSuffix(at: number, style: TimeStyle): string {
+  const difference = offset(at, style);
+  return difference === "+00:00" ? " UTC" : difference;
+}
+
+/** Returns the value of a date field for a time that the dashboard or the command line has printed, if the text is one. */
+export function fieldOfPrinted(text: string, style: TimeStyle): string | undefined {
+  const found = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::[\d.]+)? ?(?:Z|UTC|(?:UTC)?([+-]\d\d:\d\d))$/.exec(text.trim());
+  const at = found ? Date.parse(`${found[1]}T${found[2]}${found[3] ?? "Z"}`) : NaN;
+  return Number.isNaN(at) ? undefined : absolute(at, style).slice(0, 16).replace(" ", "T");
+}
+
 /** Formats a time as `2026-12-18 01:45:00`, in the browser's time zone or in UTC, optionally with milliseconds. */
 export function absolute(at: number, style: TimeStyle, millis = false): string {
   const shifted = style === "utc" ? at : at - new Date(at).getTimezoneOffset() * MINUTE;

@@ -15,7 +15,7 @@ import { ANY_ATTENTION } from "../logic/filter";
 import { compact, count, latency } from "../logic/numbers";
 import { minutesOf } from "../logic/periods";
 import { usePreference } from "../logic/preferences";
-import { absolute, type TimeStyle } from "../logic/time";
+import { absolute, type TimeStyle, zoneSuffix } from "../logic/time";
 import { Names } from "../overview/Names";
 import { Operation } from "../overview/Operation";
 import { Chart, type Line } from "../parts/Chart";
@@ -221,9 +221,9 @@ function knownPart(series: Overview["series"], since: number): Overview["series"
   return { ...(Object.fromEntries(known) as Overview["series"]), from: begin };
 }
 
-/** Formats a time as `14:03` if it is today, else with its date. */
+/** Formats a time as `14:03+01:00` if it is today, else with its date. */
 function clockOrDate(at: number, style: TimeStyle): string {
-  const text = absolute(at, style).slice(0, 16);
+  const text = absolute(at, style).slice(0, 16) + zoneSuffix(at, style);
   return text.slice(0, 10) === absolute(serverNow(), style).slice(0, 10) ? text.slice(11) : text;
 }
 

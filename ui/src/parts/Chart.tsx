@@ -4,7 +4,7 @@ import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import type { Values } from "../api/types";
 import { usePreference } from "../logic/preferences";
-import { absolute, tickLabels, type TimeStyle } from "../logic/time";
+import { tickLabels, type TimeStyle, zoned } from "../logic/time";
 
 export interface Line {
   label: string;
@@ -60,7 +60,7 @@ export function Chart({ title, lines, from, stepSeconds, format }: Props) {
     const one = line.values[at];
     return one === null || one === undefined ? "–" : format(one);
   };
-  const time = hovered === undefined ? "" : absolute((data[0][hovered] as number) * 1_000, style).slice(11);
+  const time = hovered === undefined ? "" : zoned((data[0][hovered] as number) * 1_000, style).slice(11);
   return (
     <figure className="chart">
       <figcaption>

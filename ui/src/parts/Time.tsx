@@ -1,27 +1,24 @@
-/** A time in the user's preferred format: relative, local or UTC. The tooltip has the exact time in the same zone. */
+/** A time in the user's preferred format: relative, or local or UTC with its zone. The tooltip has the exact time. */
 import { usePreference } from "../logic/preferences";
-import { absolute, duration, exact, relative } from "../logic/time";
+import { duration, exact, relative, zoned } from "../logic/time";
 import { useNow } from "./useNow";
 
 interface Props {
   at: string | undefined;
   /** Always shows the exact time with milliseconds. */
   millis?: boolean;
-  /** Always shows the exact time without the date. */
-  clock?: boolean;
 }
 
-export function Time({ at, millis = false, clock = false }: Props) {
+export function Time({ at, millis = false }: Props) {
   const style = usePreference("time");
-  const isExact = millis || clock;
-  const moving = style === "relative" && !isExact;
+  const moving = style === "relative" && !millis;
   const now = useNow(moving && at !== undefined);
   if (at === undefined) return <span className="faint">–</span>;
   const moment = Date.parse(at);
   if (Number.isNaN(moment)) return <span>{at}</span>;
   return (
     <time dateTime={at} title={exact(moment, style)}>
-      {moving ? relative(moment, now) : absolute(moment, style, isExact).slice(clock ? 11 : 0)}
+      {moving ? relative(moment, now) : zoned(moment, style, millis)}
     </time>
   );
 }

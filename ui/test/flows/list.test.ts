@@ -170,6 +170,32 @@ test("a period can have a beginning and an end, in the reader's time zone", asyn
   await close();
 });
 
+test("a time that was printed in another zone can be pasted into a date field", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, LIST, { zone: "America/New_York" });
+  await page.getByLabel("Filter", { exact: true }).fill("2026-07-01 15:30:00.120+02:00");
+  await page.keyboard.press("ControlOrMeta+A");
+  await page.keyboard.press("ControlOrMeta+X");
+  await page.getByLabel("Created").selectOption("range…");
+  const from = page.getByRole("dialog").getByLabel("From");
+  await from.press("ControlOrMeta+V");
+  await expect.poll(() => from.inputValue()).toBe("2026-07-01T09:30");
+  await close();
+});
+
+test("a warning about a term is shown with the list", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, LIST);
+  await page.route(/\/(orchestrations|counts|breakdown)\?.*q=/, async (route) => {
+    const json = await (await route.fetch()).json();
+    for (const term of json.terms ?? []) term.warning = "the comma is part of the value";
+    await route.fulfill({ json });
+  });
+  await page.getByLabel("Filter", { exact: true }).fill("-error:500,503");
+  await page.keyboard.press("Enter");
+  await page.getByRole("status").getByText("the comma is part of the value").waitFor();
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  await close();
+});
+
 test("two selected orchestrations can be compared", async () => {
   const { page, close } = await visit(world.browser, world.server.url, LIST);
   const selected = page.getByRole("region", { name: "Selected orchestrations" });

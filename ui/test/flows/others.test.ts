@@ -90,7 +90,9 @@ test("the overview links to problems, and its period is in the URL", async () =>
   await page.getByText("Rates and latencies are known since").waitFor({ state: "detached" });
   await page.getByLabel("Period").selectOption("last hour");
   await expect.poll(() => page.url()).toMatch(/period=-1h$/);
-  await page.getByText(/Rates and latencies are known since \d\d:\d\d\. The server keeps/).waitFor();
+  await page
+    .getByText(/Rates and latencies are known since \d\d:\d\d( UTC|[+-]\d\d:\d\d)\. The server keeps/)
+    .waitFor();
   await page.locator(".oldest").getByRole("link", { name: "invoices-2026-11" }).click();
   await page.getByText("but none accepts it").first().waitFor();
   await close();
@@ -163,7 +165,7 @@ test("theme and time format are stored", async () => {
   await page.getByLabel("Times", { exact: true }).selectOption("utc");
   await page.reload();
   await page
-    .locator("main tbody time", { hasText: /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d$/ })
+    .locator("main tbody time", { hasText: /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d( UTC|[+-]\d\d:\d\d)$/ })
     .first()
     .waitFor();
   expect(await page.evaluate("getComputedStyle(document.documentElement).colorScheme")).toBe("dark");
