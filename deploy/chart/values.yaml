@@ -171,7 +171,7 @@ backup:
 restore:
   # The `backup.url` of the old cluster.
   url: ""
-  # The time to restore from there, such as "2026-12-25T09:14:00Z". By default, the newest safe time.
+  # The time to restore from there, with its zone, such as "2026-12-25 10:14:00+01:00". By default, the newest safe time.
   at: ""
   # The id of the old cluster or its beginning, in quotes, if the URL has several.
   cluster: ""

@@ -289,6 +289,13 @@ def test_a_new_cluster_is_restored_from_a_bucket_or_a_claim(restore: dict[str, A
         assert ("backups" in [it["name"] for it in volumes]) == ("claimName" in restore)
 
 
+@pytest.mark.parametrize(("zone", "warns"), [("", True), (" UTC", False), ("-05:00", False)])
+def test_a_time_to_restore_without_a_zone_gets_a_warning(zone: str, warns: bool):
+    values = json.dumps({"restore": {"url": BUCKET, "at": f"2026-12-25 09:14:00.120{zone}"}})
+    printed = run("helm", "install", "longhaul", str(CHART), "--dry-run=client", "--values=-", given=values)
+    assert ("restore.at has no zone" in printed) == warns
+
+
 def test_a_restore_ends_with_its_url():
     assert node_pod(render(restore={"url": "", "at": "2026-12-25T09:14:00Z", "paused": True})) == node_pod(render(restore={}))
 
