@@ -16,6 +16,7 @@ import { FormDialog } from "../parts/Dialog";
 import { Loaded } from "../parts/ErrorNote";
 import { Check } from "../parts/Field";
 import { Figure } from "../parts/Figure";
+import { StateSize } from "../parts/StateSize";
 import { Time } from "../parts/Time";
 
 const route = getRouteApi("/hubs/$hub/entities");
@@ -53,7 +54,7 @@ export function EntitiesPage() {
                 columns={columns}
                 rows={items}
                 rowKey={(entity) => entity.id}
-                hidden={items.some(({ state }) => state) ? [] : ["state"]}
+                hidden={items.some(({ state }) => state) ? [] : ["state", "size"]}
               />
               <div className="pager small">
                 <span className="soft grow">{plural(items.length, "entity", "entities")}</span>
@@ -139,6 +140,13 @@ function entityColumns(hub: string): Column<Entity>[] {
       title: "State",
       wide: true,
       cell: (entity) => <span className="mono soft">{readable(entity.state?.text ?? "").slice(0, 200)}</span>,
+    },
+    {
+      id: "size",
+      title: "Size",
+      number: true,
+      value: (entity) => entity.size?.bytes ?? 0,
+      cell: (entity) => <StateSize size={entity.size} />,
     },
     {
       id: "backlog",

@@ -1,9 +1,10 @@
-/** The page of one entity: its state, lock and pending operations. */
+/** The page of one entity: its state, lock, pending operations and failures. */
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useState } from "react";
 import { change, path } from "../api/client";
 import { entity } from "../api/queries";
+import type { Entity } from "../api/types";
 import { Fact } from "../instance/InstanceFacts";
 import { InstanceLink, WhyPanel } from "../instance/WhyPanel";
 import { command, inputOptions } from "../logic/cli";
@@ -14,8 +15,10 @@ import { ChangeButton } from "../parts/Button";
 import { Copy } from "../parts/Copy";
 import { FormDialog } from "../parts/Dialog";
 import { Loaded } from "../parts/ErrorNote";
+import { FailureChain } from "../parts/FailureChain";
 import { JsonField, TextField } from "../parts/Field";
 import { PayloadView } from "../parts/PayloadView";
+import { StateSize } from "../parts/StateSize";
 import { Time } from "../parts/Time";
 import { TimeField } from "../parts/TimeField";
 
@@ -27,7 +30,7 @@ export function EntityPage() {
   const [signaling, setSignaling] = useState(false);
   return (
     <Loaded query={query}>
-      {({ name, key, state, backlog, lockedBy, modifiedAt }) => (
+      {({ name, key, state, size, failed, dropped, backlog, lockedBy, modifiedAt }) => (
         <>
           <div className="instance-head">
             <nav aria-label="Breadcrumb" className="crumbs">
@@ -55,6 +58,11 @@ export function EntityPage() {
           <div className="instance">
             <PayloadView title="State" payload={state} />
             <dl className="facts">
+              {size && (
+                <Fact name="Size">
+                  <StateSize size={size} />
+                </Fact>
+              )}
               <Fact name="Pending operations">{count(backlog)}</Fact>
               <Fact name="Locked by">
                 {lockedBy ? <InstanceLink hub={hub} id={lockedBy} /> : <span className="faint">not locked</span>}
@@ -64,10 +72,28 @@ export function EntityPage() {
               </Fact>
             </dl>
           </div>
+          <Failures title="Dropped signals" failures={dropped} />
+          <Failures title="Failed operations" failures={failed} />
           {signaling && <SignalDialog hub={hub} id={id} onClose={() => setSignaling(false)} />}
         </>
       )}
     </Loaded>
+  );
+}
+
+function Failures({ title, failures }: { title: string; failures: Entity["failed"] }) {
+  if (!failures) return null;
+  return (
+    <section aria-label={title}>
+      <div className="section-head">
+        <h2>{title}</h2>
+        <span className="soft wrap">
+          {count(failures.count)} in all, last <span className="mono">{failures.lastOperation}</span>,{" "}
+          <Time at={failures.lastAt} />
+        </span>
+      </div>
+      <FailureChain failure={failures.lastError} />
+    </section>
   );
 }
 

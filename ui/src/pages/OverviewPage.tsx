@@ -273,7 +273,11 @@ const FAILING: Column<FailingName>[] = [
     value: (row) => row.last,
     cell: (row) =>
       row.lastInstance ? (
-        <Link to="/hubs/$hub/orchestrations/$id" params={{ hub: row.hub, id: row.lastInstance }} data-row>
+        <Link
+          to={row.kind === "entity" ? "/hubs/$hub/entities/$id" : "/hubs/$hub/orchestrations/$id"}
+          params={{ hub: row.hub, id: row.lastInstance }}
+          data-row
+        >
           <Time at={row.last} />
         </Link>
       ) : (

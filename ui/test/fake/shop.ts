@@ -293,6 +293,15 @@ function seedEntities(now: number): Entity[] {
       { limit: 1000, open: [48213], since: "2021-04-02" },
       { lockedBy: "order-48213", backlog: 3 },
     ),
+    entity("chat", "ann", ["Hello"], {
+      size: { bytes: 1_000_000, limit: 1_048_576, nearLimit: true },
+      dropped: {
+        count: 4,
+        lastAt: iso(now - 60_000),
+        lastOperation: "say",
+        lastError: { type: "InvalidEntityAnswer", message: "entityState has 1100000 bytes" },
+      },
+    }),
     ...Array.from({ length: 70 }, (_, n) =>
       entity(
         "counter",
