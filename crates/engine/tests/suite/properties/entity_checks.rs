@@ -24,7 +24,11 @@ pub(super) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
         }
         // It may have been deleted and created again.
         let new = new.filter(|new| new.created_at == old.created_at);
-        let cause = Cause::of(key, command, outcome);
+        let cause = match Cause::of(key, command, outcome) {
+            // Such a purge only deletes the entity's failures.
+            Cause::Purge if old.is_empty() => Cause::Other,
+            cause => cause,
+        };
         state_changes_by_batches_alone(key, old, new, cause);
         if cause != Cause::Purge {
             operations_stay_in_order(key, old, new, cause);

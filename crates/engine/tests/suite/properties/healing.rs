@@ -22,7 +22,9 @@ impl World {
             if self.nothing_outstanding() {
                 return;
             }
-            self.cluster.pass(Duration::from_secs(70));
+            // The record of an entity stays for up to a day after a failure.
+            let seconds = if round > SETTLING_ROUNDS { 3600 } else { 70 };
+            self.cluster.pass(Duration::from_secs(seconds));
             for from in 0..2 {
                 self.deliver(from, self.received(from), 3);
                 self.ack(from, 0);
