@@ -59,7 +59,10 @@ impl Cluster<'_> {
                 NodeRef::Id(id) => {
                     format!("no member of the cluster has id {id}; ids of removed nodes are never reused")
                 }
-                NodeRef::Name(name) => format!("no member of the cluster is named {name}"),
+                NodeRef::Name(name) => {
+                    let name = longhaul_types::excerpt::of(name);
+                    format!("no member of the cluster is named {name}")
+                }
             })
         })
     }

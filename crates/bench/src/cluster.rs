@@ -45,7 +45,7 @@ pub struct ClusterArgs {
     parts: Vec<Part>,
 
     /// Length of each measurement; there is one for each side of a ratio
-    #[arg(short, long, default_value = "20s", value_parser = humantime::parse_duration)]
+    #[arg(short, long, default_value = "20s", value_parser = longhaul_cli::typed::duration)]
     duration: Duration,
 
     /// Number of times that each part is measured
@@ -53,7 +53,7 @@ pub struct ClusterArgs {
     rounds: NonZeroUsize,
 
     /// Time before each measurement, under load or idle as during the measurement
-    #[arg(short, long, default_value = "5s", value_parser = humantime::parse_duration)]
+    #[arg(short, long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     warmup: Duration,
 
     /// Number of hello5 orchestrations in flight in the parts that measure throughput
@@ -69,11 +69,11 @@ pub struct ClusterArgs {
     workers: NonZeroUsize,
 
     /// Time that every message between two nodes takes longer, in each direction
-    #[arg(long, default_value = "0s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "0s", value_parser = longhaul_cli::typed::duration)]
     link_delay: Duration,
 
     /// Interval between transfers of leadership in the part `moves`
-    #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "1s", value_parser = longhaul_cli::typed::duration)]
     move_every: Duration,
 
     /// Number of log entries that are written while a node is down, in the part `catch-up`
@@ -81,7 +81,7 @@ pub struct ClusterArgs {
     entries: NonZeroU64,
 
     /// Maximum time for one orchestration; a longer one counts as an error
-    #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "60s", value_parser = longhaul_cli::typed::duration)]
     timeout: Duration,
 
     /// Number of threads of this process [default: one per two cores, because the servers need the others]

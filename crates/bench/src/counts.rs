@@ -117,7 +117,7 @@ pub(super) async fn run(args: CountsArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn positive_duration(text: &str) -> Result<Duration, String> {
-    let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let duration = longhaul_cli::typed::duration(text)?;
     match duration.is_zero() {
         true => Err("round trips are counted by their delay, so it must be above 0s".to_owned()),
         false => Ok(duration),

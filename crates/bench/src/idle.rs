@@ -16,7 +16,7 @@ use super::{
 #[derive(Debug, Args)]
 pub struct IdleArgs {
     /// Length of the measurement
-    #[arg(short, long, default_value = "10s", value_parser = humantime::parse_duration)]
+    #[arg(short, long, default_value = "10s", value_parser = longhaul_cli::typed::duration)]
     duration: Duration,
 
     #[command(flatten)]

@@ -48,7 +48,7 @@ pub struct RestartArgs {
     signal: Signal,
 
     /// Time to wait before each reading of the server's memory
-    #[arg(long, default_value = "3s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "3s", value_parser = longhaul_cli::typed::duration)]
     settle: Duration,
 
     #[command(flatten)]

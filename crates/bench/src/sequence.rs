@@ -62,15 +62,15 @@ pub struct SequenceArgs {
     rounds: NonZeroUsize,
 
     /// Time to wait after each series, so that its CPU time includes the server's background work
-    #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "1s", value_parser = longhaul_cli::typed::duration)]
     settle: Duration,
 
     /// Maximum time for one orchestration; a longer one is an error
-    #[arg(long, default_value = "10m", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "10m", value_parser = longhaul_cli::typed::duration)]
     timeout: Duration,
 
     /// Time for measuring an empty gRPC call, the unit in which CPU time is reported; 0s skips it
-    #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     unit_duration: Duration,
 
     #[command(flatten)]

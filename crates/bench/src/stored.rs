@@ -84,7 +84,7 @@ pub struct StoredArgs {
     rate: Option<f64>,
 
     /// Length of each measurement; there are five in each round
-    #[arg(short, long, default_value = "20s", value_parser = humantime::parse_duration)]
+    #[arg(short, long, default_value = "20s", value_parser = longhaul_cli::typed::duration)]
     duration: Duration,
 
     /// Number of rounds, each of which measures both nodes
@@ -92,15 +92,15 @@ pub struct StoredArgs {
     rounds: NonZeroUsize,
 
     /// Time under load before each measurement
-    #[arg(short, long, default_value = "5s", value_parser = humantime::parse_duration)]
+    #[arg(short, long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     warmup: Duration,
 
     /// Time to wait after storing the instances, for the server's background work
-    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "10s", value_parser = longhaul_cli::typed::duration)]
     settle: Duration,
 
     /// Maximum time for one orchestration or call; a longer one counts as an error
-    #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "60s", value_parser = longhaul_cli::typed::duration)]
     timeout: Duration,
 
     /// Number of instances per page when listing
@@ -121,7 +121,7 @@ pub struct StoredArgs {
 
     /// Time for measuring an empty gRPC call, the unit in which CPU time is reported, with each measurement; 0s skips
     /// it
-    #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     unit_duration: Duration,
 
     /// Number of threads of this process, in addition to two for queries [default: one per two cores, because the

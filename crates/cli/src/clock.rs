@@ -27,7 +27,7 @@ impl Clock {
 
     /// Returns a time with its time zone.
     pub(crate) fn time(&self, time: Time) -> String {
-        self.zone.format(time, "%Y-%m-%d %H:%M:%S %Z")
+        self.zone.write(time)
     }
 
     /// Returns a time with its age.
@@ -36,9 +36,9 @@ impl Clock {
         format!("{} ({}{ago})", self.time(time), self.age(time))
     }
 
-    /// Returns a time with milliseconds, for lists of events.
+    /// Returns a time with milliseconds and its time zone, for lists of events.
     pub(crate) fn moment(&self, time: Time) -> String {
-        self.zone.format(time, "%Y-%m-%d %H:%M:%S%.3f")
+        self.zone.write_with_millis(time)
     }
 }
 
@@ -54,10 +54,10 @@ mod tests {
         };
         let at = |text: &str| text.parse::<Time>().expect("a time");
         let past = clock.time_and_age(at("2026-12-24T11:00:00Z"));
-        assert_eq!(past, "2026-12-24 12:00:00 CET (1h ago)");
+        assert_eq!(past, "2026-12-24 12:00:00+01:00 (1h ago)");
         let coming = clock.time_and_age(at("2026-12-24T12:05:00Z"));
-        assert_eq!(coming, "2026-12-24 13:05:00 CET (in 5m)");
+        assert_eq!(coming, "2026-12-24 13:05:00+01:00 (in 5m)");
         let moment = clock.moment(at("2026-12-24T11:00:00.123456Z"));
-        assert_eq!(moment, "2026-12-24 12:00:00.123");
+        assert_eq!(moment, "2026-12-24 12:00:00.123+01:00");
     }
 }

@@ -3,6 +3,8 @@
 use std::future::Future;
 use std::process::ExitCode;
 
+use longhaul_types::excerpt;
+
 use crate::text::lines;
 
 /// The outcome of a command that succeeded.
@@ -76,8 +78,9 @@ impl Failure {
         Self::new(FailureKind::Failed, message)
     }
 
+    /// Creates the failure for an invalid input, of which a long message keeps only the beginning.
     pub(crate) fn mistyped(message: impl Into<String>) -> Self {
-        Self::new(FailureKind::Mistyped, message)
+        Self::new(FailureKind::Mistyped, excerpt::message(&message.into()))
     }
 }
 

@@ -28,6 +28,7 @@ mod target;
 pub mod terminal;
 mod text;
 mod text_file;
+pub mod typed;
 
 pub use credentials::SignInArgs;
 pub use output::Output;

@@ -27,7 +27,7 @@ pub struct ProbeArgs {
     url: Option<Endpoint>,
 
     /// How long the node may take to answer
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "2s")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "2s")]
     timeout: Duration,
 }
 

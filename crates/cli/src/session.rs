@@ -224,18 +224,31 @@ impl Session<'_> {
             self.tell(what);
             return Ok(());
         };
-        self.clear_bar();
-        write!(self.progress, "{}. Continue? [y/N] ", one_line(what))?;
+        self.ask_to_continue(what)?;
         let typed = tokio::task::spawn_blocking(answers).await;
-        match typed
-            .expect("reading does not panic")?
-            .trim()
-            .to_lowercase()
-            .as_str()
-        {
-            "y" | "yes" => Ok(()),
-            _ => Err(Failure::new(FailureKind::Refused, "nothing was changed")),
-        }
+        check_agreement(&typed.expect("reading does not panic")?)
+    }
+
+    /// Does the same outside of an async runtime, while the command line is parsed.
+    pub(crate) fn agree_blocking(&mut self, what: &str) -> Result<(), Failure> {
+        let Some(answers) = self.answers else {
+            self.tell(what);
+            return Ok(());
+        };
+        self.ask_to_continue(what)?;
+        check_agreement(&answers()?)
+    }
+
+    fn ask_to_continue(&mut self, what: &str) -> io::Result<()> {
+        self.clear_bar();
+        write!(self.progress, "{}. Continue? [y/N] ", one_line(what))
+    }
+}
+
+fn check_agreement(typed: &str) -> Result<(), Failure> {
+    match typed.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::new(FailureKind::Refused, "nothing was changed")),
     }
 }
 
@@ -286,6 +299,23 @@ impl<'a> Session<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_user_is_asked_and_a_script_is_told() {
+        let cases: [(Option<Answers>, _, _); 3] = [
+            (None, true, "odd\n"),
+            (Some(|| Ok("Y\n".to_owned())), true, "odd. Continue? [y/N] "),
+            (Some(|| Ok("\n".to_owned())), false, "odd. Continue? [y/N] "),
+        ];
+        for (answers, continues, said) in cases {
+            let (mut results, mut progress) = (Vec::new(), Vec::new());
+            let mut session = Session::of_test(&mut results, &mut progress);
+            session.answers = answers;
+            assert_eq!(session.agree_blocking("odd").is_ok(), continues);
+            drop(session);
+            assert_eq!(String::from_utf8_lossy(&progress), said);
+        }
+    }
 
     #[test]
     fn a_bar_is_redrawn_in_place_and_cleared_before_other_output() {

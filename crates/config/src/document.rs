@@ -173,7 +173,8 @@ longhaul config show --origin                  # prints all values, and where ea
 longhaul config schema > longhaul.schema.json  # for editors: write `#:schema ./longhaul.schema.json` at the top of the file
 ```
 
-Durations are written as `500ms`, `30s` or `2h`, sizes as `64MiB`, `512KiB` or `4096B`.
+Durations are written as `500ms`, `30s`, `1h30m` or `7days`, sizes as `64MiB`, `512KiB` or `4096B`. `5M` is read as five
+months, with a warning: write `5m` or `5months`.
 [`config/default.toml`](../../config/default.toml) is a file with every key and its default;
 [`config/dev.toml`](../../config/dev.toml) and [`config/single-node.toml`](../../config/single-node.toml) are short examples.
 

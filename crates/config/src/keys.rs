@@ -14,6 +14,8 @@ pub(super) struct Key {
     pub(super) doc: &'static str,
     /// Accepted values, as the end of "is not …".
     pub(super) expected: &'static str,
+    /// Whether its value is a duration, or has some.
+    pub(super) has_durations: bool,
     /// Returns the limit of its value, if it has one.
     pub(super) limit: fn() -> Option<Limit<Config>>,
     pub(super) set_text: fn(&mut Config, &str) -> Option<()>,
@@ -123,6 +125,7 @@ macro_rules! settings {
                 path: concat!(stringify!($section), ".", stringify!($key)),
                 doc: concat!($($doc),+).trim_ascii(),
                 expected: <$Value as $crate::Value>::EXPECTED,
+                has_durations: <$Value as $crate::Value>::HAS_DURATIONS,
                 limit: || None$(.or_else(|| {
                     let limit: $crate::limit::Limit<$Value> = $limit;
                     let admits = move |config: &Config| (limit.admits)(&config.$section.$key);

@@ -121,6 +121,7 @@ impl fmt::Display for Age {
 
 impl Value for Age {
     const EXPECTED: &'static str = "a duration or never; write it as 30days, 12h, 0s or never";
+    const HAS_DURATIONS: bool = true;
 
     fn from_text(text: &str) -> Option<Self> {
         match text.eq_ignore_ascii_case("never") {
@@ -137,6 +138,7 @@ impl Value for Age {
 impl Value for OwnAge {
     const EXPECTED: &'static str =
         "a duration, never or default; write it as 30days, 12h, 0s, never or default";
+    const HAS_DURATIONS: bool = true;
 
     fn from_text(text: &str) -> Option<Self> {
         match text.eq_ignore_ascii_case("default") {
@@ -240,6 +242,7 @@ impl Value for HubAges {
     const EXPECTED: &'static str = "a table of task hubs with their ages, such as \
          { orders = \"7days\", audit = { default_after = \"never\", failed_after = \"90days\" } }, in the environment \
          orders=7days,audit=never,audit:failed_after=90days";
+    const HAS_DURATIONS: bool = true;
 
     fn from_text(text: &str) -> Option<Self> {
         Self::parse(text)

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use longhaul_types::{duration, excerpt};
 use toml::de::{DeTable, DeValue};
 
 use super::keys::{self, Key};
@@ -18,8 +19,8 @@ use super::{Config, ConfigError, misspelt, otel};
 pub struct Loaded {
     /// The values.
     pub config: Config,
-    /// Messages about environment variables that are ignored. They are no errors, because the variables may be meant
-    /// for other programs.
+    /// Messages about values that may be meant otherwise, and about environment variables that are ignored. These are no
+    /// errors, because the variables may be meant for other programs.
     pub warnings: Vec<Problem>,
     origins: BTreeMap<&'static str, Origin>,
 }
@@ -174,7 +175,7 @@ impl Loaded {
             Err(error) => {
                 let mut error_text = error.to_string();
                 // The parser's text quotes the line.
-                if may_have_secret(&error_text) {
+                if may_have_secret(&error_text) || excerpt::message(&error_text) != error_text {
                     let before = error.span().and_then(|span| text.get(..span.start));
                     let line = before.unwrap_or_default().matches('\n').count() + 1;
                     error_text = format!("TOML parse error at line {line}: {}", error.message());
@@ -211,6 +212,7 @@ impl Loaded {
                 match keys::find(&name_path) {
                     Some(key) => {
                         let set = (key.set_toml)(&mut self.config, value.get_ref());
+                        self.warn_of_durations(key, &origin, strings(value.get_ref()));
                         self.settle(key, set, origin, &shown(value.get_ref()), problems);
                     }
                     None => {
@@ -311,7 +313,17 @@ impl Loaded {
     ) {
         let set = (key.set_text)(&mut self.config, value);
         let origin = Origin::Variable(variable.to_owned());
+        let values = value.split(',').filter_map(|it| it.rsplit('=').next());
+        self.warn_of_durations(key, &origin, values.collect());
         self.settle(key, set, origin, &format!("{value:?}"), problems);
+    }
+
+    /// Adds a warning for each of the texts in a value that is an ambiguous duration, such as `5M`.
+    fn warn_of_durations(&mut self, key: &Key, origin: &Origin, texts: Vec<&str>) {
+        let texts = texts.into_iter().filter(|_| key.has_durations);
+        let warnings = texts.filter_map(|text| duration::parse_compatibly(text).ok()?.warning);
+        self.warnings
+            .extend(warnings.map(|it| Problem(format!("{origin}: {}: {it}", key.path))));
     }
 
     fn settle(
@@ -335,17 +347,20 @@ impl Loaded {
                 )));
             }
             None => problems.push(Problem(format!(
-                "{origin}: {}: {value} is not {}",
-                key.path, key.expected
+                "{origin}: {}: {} is not {}",
+                key.path,
+                excerpt::of(value),
+                key.expected
             ))),
         }
     }
 }
 
 fn unknown(place: &Origin, name: &str, known: impl Iterator<Item = String>) -> Problem {
+    let name = excerpt::of(name);
     Problem(format!(
         "{place}: there is no {name}{}",
-        did_you_mean(name, known)
+        did_you_mean(&name, known)
     ))
 }
 
@@ -354,6 +369,17 @@ fn may_have_secret(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     let names = ["secret", "password", "token", "_key", "sas"];
     text.contains("://") && text.contains(['@', '?']) || names.iter().any(|it| text.contains(it))
+}
+
+/// Returns the strings in a value and in its tables.
+fn strings<'a>(value: &'a DeValue<'_>) -> Vec<&'a str> {
+    match value.as_table() {
+        Some(table) => table
+            .values()
+            .flat_map(|it| strings(it.get_ref()))
+            .collect(),
+        None => Vec::from_iter(value.as_str()),
+    }
 }
 
 /// Returns a value as it is shown in messages.
@@ -372,6 +398,70 @@ fn shown(value: &DeValue<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse(text: &str, variables: &[(&str, &str)]) -> Result<Loaded, ConfigError> {
+        let variables = variables
+            .iter()
+            .map(|(name, value)| (format!("LONGHAUL_{name}"), (*value).to_owned()));
+        Loaded::parse(Config::server(), Path::new("a.toml"), text, variables)
+    }
+
+    #[test]
+    fn ambiguous_durations_keep_their_meaning_with_a_warning() {
+        for (text, variables, place) in [
+            (
+                "[backup]\nkeep = '6M'",
+                &[][..],
+                "a.toml, line 2: backup.keep",
+            ),
+            (
+                "[retention]\ndefault_after = '6M'",
+                &[],
+                "retention.default_after",
+            ),
+            (
+                "[retention]\nfailed_after = '6M'",
+                &[],
+                "retention.failed_after",
+            ),
+            (
+                "[retention.hubs.a]\nfailed_after = '6M'",
+                &[],
+                "retention.hubs",
+            ),
+            (
+                "",
+                &[("RETENTION__HUBS", "a=1d,b=6M")],
+                "LONGHAUL_RETENTION__HUBS: retention.hubs",
+            ),
+        ] {
+            let loaded = parse(text, variables).expect(place);
+            let expected = format!("{place}: \"6M\" is read as 6months");
+            assert!(
+                matches!(&*loaded.warnings, [it] if it.0.contains(&expected)),
+                "{:?}",
+                loaded.warnings
+            );
+            assert!(loaded.show(false).contains("\"6months\""), "{place}");
+        }
+        let unrelated = parse("[node]\ndata_dir = '6M'", &[]).expect("valid");
+        assert_eq!(unrelated.warnings, []);
+    }
+
+    #[test]
+    fn errors_quote_only_the_beginning_of_a_value() {
+        let long = "x".repeat(10_000);
+        for line in [
+            format!("keep = '{long}'"),
+            format!("{long} = 1"),
+            format!("keep = {long}"),
+        ] {
+            let error = parse(&format!("[backup]\n{line}"), &[])
+                .expect_err("invalid")
+                .to_string();
+            assert!(error.contains("line 2") && error.len() < 500, "{error}");
+        }
+    }
 
     #[test]
     fn errors_show_no_credentials() {

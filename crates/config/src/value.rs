@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use longhaul_types::HubName;
+use longhaul_types::{HubName, duration};
 use toml::de::DeValue;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -15,6 +15,9 @@ use crate::{ListenAddress, OptionalAddress};
 pub trait Value: Sized {
     /// Describes accepted values, as the end of "is not …".
     const EXPECTED: &'static str;
+
+    /// Whether a value is a duration, or has some.
+    const HAS_DURATIONS: bool = false;
 
     /// Parses the value of a flag or an environment variable.
     fn from_text(text: &str) -> Option<Self>;
@@ -143,9 +146,11 @@ impl Value for MemorySize {
 
 impl Value for Duration {
     const EXPECTED: &'static str = "a duration; write it as 500ms, 30s or 2h";
+    const HAS_DURATIONS: bool = true;
 
     fn from_text(text: &str) -> Option<Self> {
-        humantime::parse_duration(text).ok()
+        let reading = duration::parse_compatibly(text);
+        reading.map(|it| it.duration).ok()
     }
 
     fn to_toml(&self) -> String {

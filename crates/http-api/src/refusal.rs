@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use longhaul_http_types::{Error, ErrorBody, ErrorCode};
 use longhaul_routing::ReadError;
+use longhaul_types::excerpt;
 use tonic::{Code, Status};
 
 /// An error response.
@@ -16,10 +17,11 @@ pub(crate) struct Refusal(Box<Error>);
 const RETRY_SECONDS: u16 = 1;
 
 impl Refusal {
+    /// Creates a refusal. A long message is shortened, because those of libraries quote whole values.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self(Box::new(Error {
             code,
-            message: message.into(),
+            message: excerpt::message(&message.into()).into_owned(),
             hint: None,
             field: None,
         }))
@@ -44,14 +46,14 @@ impl Refusal {
     /// Adds advice on how to solve the problem.
     #[must_use]
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.0.hint = Some(hint.into());
+        self.0.hint = Some(excerpt::message(&hint.into()).into_owned());
         self
     }
 
     /// Adds the name of the parameter or field that caused the error.
     #[must_use]
     pub(crate) fn about(mut self, field: &str) -> Self {
-        self.0.field = Some(field.to_owned());
+        self.0.field = Some(excerpt::of(field).into_owned());
         self
     }
 
@@ -147,6 +149,11 @@ impl From<JsonRejection> for Refusal {
     fn from(rejection: JsonRejection) -> Self {
         match rejection {
             JsonRejection::MissingJsonContentType(_) => Self::not_json(),
+            rejection if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
+                Self::invalid("the body of the request is too large").hint(
+                    "a start, an event or a signal has at most limits.message, and any other request 2 MiB",
+                )
+            }
             rejection => Self::invalid(rejection.body_text()),
         }
     }

@@ -30,6 +30,7 @@ pub struct Orchestrations {
 }
 
 /// A term of a filter.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Term {
     /// Field that the term tests.
@@ -38,6 +39,8 @@ pub struct Term {
     pub text: String,
     /// The term as readable text.
     pub label: String,
+    /// Present if the term may be meant otherwise than it was read. It says how to write it clearly.
+    pub warning: Option<String>,
 }
 
 /// A field that filters can test.

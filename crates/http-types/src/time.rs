@@ -2,10 +2,13 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::Zone;
 
 /// A timestamp in RFC 3339 format, in UTC.
 #[derive(
@@ -54,6 +57,18 @@ impl Time {
         (seconds, rest)
     }
 
+    /// Returns the time that is later by a duration, or the latest one.
+    #[must_use]
+    pub fn plus(self, duration: Duration) -> Self {
+        Self(self.0.checked_add(duration).unwrap_or(Timestamp::MAX))
+    }
+
+    /// Returns the time that is earlier by a duration, or the earliest one.
+    #[must_use]
+    pub fn minus(self, duration: Duration) -> Self {
+        Self(self.0.checked_sub(duration).unwrap_or(Timestamp::MIN))
+    }
+
     /// Returns milliseconds since 1970.
     #[must_use]
     pub fn milliseconds(self) -> i64 {
@@ -77,8 +92,8 @@ impl FromStr for Time {
     type Err = InvalidTime;
 
     fn from_str(text: &str) -> Result<Self, InvalidTime> {
-        let parsed = text.parse().map(Self);
-        parsed.map_err(|_| InvalidTime(text.to_owned()))
+        let parsed = Zone::default().read_zoned(text);
+        parsed.ok_or_else(|| InvalidTime(text.to_owned()))
     }
 }
 
@@ -129,6 +144,9 @@ mod tests {
         let offset: Time = "2026-12-18T03:45:00+02:00".parse().expect("a time");
         assert_eq!(offset, Time::new(1_797_558_300, 0));
         assert!("yesterday".parse::<Time>().is_err());
+        assert!("2026-12-18 01:45:00".parse::<Time>().is_err());
         assert!(Time::new(i64::MAX, 0) > offset);
+        assert_eq!(offset.plus(Duration::MAX), Time::new(i64::MAX, 0));
+        assert_eq!(offset.minus(Duration::MAX), Time::new(i64::MIN, 0));
     }
 }

@@ -1,5 +1,7 @@
 //! Time zones, in which people name days and read times.
 
+mod written;
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -45,15 +47,7 @@ impl Zone {
     /// and a time that they skip is as much later as the gap is long.
     #[must_use]
     pub fn at(&self, day: Date, time: &str) -> Option<Time> {
-        // The parser would ignore an offset, and it needs two digits for the hour.
-        let (hour, rest) = time.split_once(':').filter(|(hour, _)| !hour.is_empty())?;
-        if !time
-            .chars()
-            .all(|it| it.is_ascii_digit() || ":.".contains(it))
-        {
-            return None;
-        }
-        let time = format!("{hour:0>2}:{rest}").parse().ok()?;
+        let time = written::time_of_day(time)?;
         self.0
             .to_timestamp(day.to_datetime(time))
             .ok()
@@ -64,13 +58,6 @@ impl Zone {
     #[must_use]
     pub fn date(&self, time: Time) -> Date {
         self.0.to_datetime(time.into()).date()
-    }
-
-    /// Formats a time for people, with the directives of `strftime`.
-    #[must_use]
-    pub fn format(&self, time: Time, directives: &str) -> String {
-        let zoned = jiff::Timestamp::from(time).to_zoned(self.0.clone());
-        zoned.strftime(directives).to_string()
     }
 }
 
@@ -117,7 +104,6 @@ mod tests {
             berlin.date(at("2026-12-23T23:30:00Z")).to_string(),
             "2026-12-24"
         );
-        assert_eq!(berlin.format(at("2026-12-23T23:30:00Z"), "%H:%M"), "00:30");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use longhaul_cluster::catalog::{HubSetting, Keep};
 use longhaul_config::{AGE_MAX, Age, ByteCount, Value};
 use longhaul_http_api::HubRefusal;
 use longhaul_http_types::HubChange;
+use longhaul_types::{duration, excerpt};
 
 /// The value by which a setting follows the configuration of the nodes again.
 const DEFAULT: &str = "default";
@@ -54,7 +55,8 @@ fn unless_default<T>(
 fn payload_bytes(text: &str, message_max: ByteCount) -> Result<u64, String> {
     match ByteCount::from_text(text) {
         None | Some(ByteCount(0)) => Err(format!(
-            "`{text}` is not a limit for payloads; write it as 16MiB, 512KiB or {DEFAULT}"
+            "`{}` is not a limit for payloads; write it as 16MiB, 512KiB or {DEFAULT}",
+            excerpt::of(text)
         )),
         Some(size) if size >= message_max => Err(format!(
             "the limit for payloads must be below limits.message, which is {message_max}; raise that on all nodes first"
@@ -64,13 +66,20 @@ fn payload_bytes(text: &str, message_max: ByteCount) -> Result<u64, String> {
 }
 
 fn retention(text: &str) -> Result<Keep, String> {
+    if let Some(warning) = duration::parse_compatibly(text)
+        .ok()
+        .and_then(|it| it.warning)
+    {
+        tracing::warn!("the retention of a task hub is ambiguous: {warning}");
+    }
     match Age::from_text(text) {
         Some(Age::Never) => Ok(Keep::Forever),
         Some(Age::After(age)) if age <= AGE_MAX && age.subsec_nanos() == 0 => {
             Ok(Keep::Seconds(age.as_secs()))
         }
         _ => Err(format!(
-            "`{text}` is not a retention time; write whole seconds up to 100 years, as 30days or 12h, or never or {DEFAULT}"
+            "`{}` is not a retention time; write whole seconds up to 100 years, as 30days or 12h, or never or {DEFAULT}",
+            excerpt::of(text)
         )),
     }
 }

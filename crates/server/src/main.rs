@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser};
 use longhaul_backup::Place;
 use longhaul_cli::{kubernetes, manage, operate, probe};
@@ -12,6 +13,7 @@ use longhaul_server::args::{
 use longhaul_server::{
     cluster_init, kubernetes_credentials, recover_command, restore_command, run, standby_command,
 };
+use longhaul_types::excerpt;
 
 /// Buffers are often allocated on one thread and freed on another. With glibc's malloc, this causes contention and
 /// memory that is never returned to the system.
@@ -19,7 +21,8 @@ use longhaul_server::{
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    let executed = execute(Cli::parse().command);
+    let cli = Cli::try_parse().unwrap_or_else(|error| shortened(error).exit());
+    let executed = execute(cli.command);
     longhaul_telemetry::log_queue::flush();
     match executed {
         Ok(code) => code,
@@ -28,6 +31,25 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Returns the error with only the beginning of the word that was refused.
+fn shortened(mut error: clap::Error) -> clap::Error {
+    for kind in [
+        ContextKind::InvalidValue,
+        ContextKind::InvalidArg,
+        ContextKind::InvalidSubcommand,
+    ] {
+        if let Some(ContextValue::String(word)) = error.get(kind) {
+            let beginning = excerpt::of(word).into_owned();
+            if beginning != *word {
+                // The advice repeats the word.
+                error.remove(ContextKind::Suggested);
+                error.insert(kind, ContextValue::String(beginning));
+            }
+        }
+    }
+    error
 }
 
 fn execute(command: Command) -> anyhow::Result<ExitCode> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use longhaul_gateway::keda_calls::{KEY, TASK_HUB};
 use longhaul_http_types::Load;
 use longhaul_partition::{WorkKind, WorkSelector};
-use longhaul_types::{HubName, InvalidHubName};
+use longhaul_types::{HubName, InvalidHubName, duration, excerpt};
 
 /// Kind of work.
 const KIND: &str = "workItemType";
@@ -140,7 +140,7 @@ fn kind(text: &str) -> Result<Option<WorkKind>, InvalidTrigger> {
     let found = found.map(|(_, kind)| *kind);
     found.ok_or_else(|| InvalidTrigger::Value {
         key: KIND,
-        found: text.to_owned(),
+        found: excerpt::of(text).into_owned(),
         value: "Orchestration, Activity, Entity or All",
     })
 }
@@ -155,7 +155,7 @@ fn per_worker(text: Option<&str>) -> Result<u32, InvalidTrigger> {
     let number = text.parse::<u32>().ok().filter(|number| *number > 0);
     number.ok_or_else(|| InvalidTrigger::Value {
         key: PER_WORKER,
-        found: text.to_owned(),
+        found: excerpt::of(text).into_owned(),
         value: VALUE,
     })
 }
@@ -163,20 +163,21 @@ fn per_worker(text: Option<&str>) -> Result<u32, InvalidTrigger> {
 /// Reads a duration such as `30s`. KEDA writes its own as numbers of seconds, so a number alone is valid, too.
 fn duration(text: &str) -> Result<Duration, InvalidTrigger> {
     let seconds = text.parse().map(Duration::from_secs).ok();
-    let duration = seconds.or_else(|| humantime::parse_duration(text).ok());
+    let duration = seconds.or_else(|| duration::parse(text).ok());
     duration.ok_or_else(|| InvalidTrigger::Value {
         key: ACTIVATION_AGE,
-        found: text.to_owned(),
+        found: excerpt::of(text).into_owned(),
         value: "a duration, such as 30s or 5m",
     })
 }
 
 fn unknown(key: &str) -> InvalidTrigger {
+    let key = excerpt::of(key);
     let nearest = KEYS.into_iter().min_by_key(|known| {
         strsim::damerau_levenshtein(&key.to_lowercase(), &known.to_lowercase())
     });
     InvalidTrigger::Unknown {
-        found: key.to_owned(),
+        found: key.into_owned(),
         nearest: nearest.expect("there are some"),
     }
 }

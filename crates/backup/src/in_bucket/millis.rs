@@ -5,7 +5,7 @@ use std::ops::{Add, Sub};
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use longhaul_http_types::Time;
+use longhaul_http_types::{InvalidTime, Time};
 use longhaul_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +24,12 @@ impl Millis {
     #[must_use]
     pub fn unless_zero(millis: u64) -> Option<Self> {
         (millis > 0).then_some(Self(millis))
+    }
+
+    /// Returns the time, unless it is before 1970.
+    #[must_use]
+    pub fn of(time: Time) -> Option<Self> {
+        time.milliseconds().try_into().ok().map(Self)
     }
 
     /// Returns how much later this is than `earlier`.
@@ -80,44 +86,10 @@ impl fmt::Display for Millis {
 }
 
 impl FromStr for Millis {
-    type Err = &'static str;
+    type Err = InvalidTime;
 
-    /// Parses RFC 3339. A time without an offset is in UTC.
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let text = text.trim().trim_end_matches("UTC").trim_end();
-        let has_time_of_day = text.contains(':');
-        let time = text.parse().or_else(|_| format!("{text}Z").parse::<Time>());
-        let millis = time.ok().and_then(|it| it.milliseconds().try_into().ok());
-        millis.filter(|_| has_time_of_day).map(Self).ok_or(
-            "write a time such as '2026-12-25 09:14:00', which is in UTC, or 2026-12-25T10:14:00+01:00",
-        )
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_read_as_people_write_them() {
-        for text in [
-            "2026-12-25 09:14:00",
-            "2026-12-25 09:14",
-            "2026-12-25 09:14:00 UTC",
-            "2026-12-25T10:14:00+01:00",
-            "2026-12-25T09:14:00.000Z",
-        ] {
-            let time: Millis = text.parse().expect(text);
-            assert_eq!(time.to_string(), "2026-12-25T09:14:00.000Z");
-        }
-        for text in [
-            "",
-            "yesterday",
-            "2026-12-25",
-            "09:14",
-            "1960-01-01 00:00:00",
-        ] {
-            assert!(text.parse::<Millis>().is_err(), "{text}");
-        }
+    /// Parses a time with its zone.
+    fn from_str(text: &str) -> Result<Self, InvalidTime> {
+        Self::of(text.parse()?).ok_or_else(|| InvalidTime(text.to_owned()))
     }
 }

@@ -46,7 +46,7 @@ pub struct RunArgs {
 
     /// With --service backend: keep an instance in the worker's memory until it has received no message for this time,
     /// such as `10s` [default: do not keep it]
-    #[arg(long, value_name = "IDLE", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "IDLE", value_parser = longhaul_cli::typed::duration)]
     pub(super) extended_sessions: Option<Duration>,
 
     /// Number of orchestrations in flight; with --rate, the maximum
@@ -72,16 +72,16 @@ pub struct RunArgs {
     entities: Option<NonZeroUsize>,
 
     /// Length of the measurement
-    #[arg(short, long, default_value = "30s", value_parser = humantime::parse_duration)]
+    #[arg(short, long, default_value = "30s", value_parser = longhaul_cli::typed::duration)]
     pub(super) duration: Duration,
 
     /// Time under load before the measurement
-    #[arg(short, long, default_value = "3s", value_parser = humantime::parse_duration)]
+    #[arg(short, long, default_value = "3s", value_parser = longhaul_cli::typed::duration)]
     pub(super) warmup: Duration,
 
     /// Maximum time for one orchestration; a longer one counts as an error. Entities have the same time at the end to
     /// apply their queued operations
-    #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "60s", value_parser = longhaul_cli::typed::duration)]
     pub(super) timeout: Duration,
 
     /// Bytes to add to the input of every orchestration, and to the input and the result of every step
@@ -89,7 +89,7 @@ pub struct RunArgs {
     pub(super) payload_bytes: usize,
 
     /// Duration of each timer in the scenario `timers`
-    #[arg(long, default_value = "10ms", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "10ms", value_parser = longhaul_cli::typed::duration)]
     pub(super) timer_delay: Duration,
 
     /// Run only the client; start the worker in another process with --worker-only
@@ -121,7 +121,7 @@ pub struct RunArgs {
     threads: Option<NonZeroUsize>,
 
     /// Time for measuring an empty gRPC call, the unit in which CPU time is reported; 0s skips it
-    #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     pub(super) unit_duration: Duration,
 
     /// Output format

@@ -46,7 +46,7 @@ pub(crate) struct ScratchArgs {
 
 /// Parses a value within the range of the setting `wal.sync_delay`.
 fn sync_delay(text: &str) -> anyhow::Result<Duration> {
-    let delay = humantime::parse_duration(text)?;
+    let delay = longhaul_cli::typed::duration(text).map_err(anyhow::Error::msg)?;
     ensure!(
         delay <= Duration::from_secs(1),
         "a sync may take at most 1s longer"

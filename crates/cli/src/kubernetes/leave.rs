@@ -36,7 +36,7 @@ pub struct LeaveArgs {
     stateful_set: String,
 
     /// Stop waiting for the other nodes after this time; the pod's `terminationGracePeriodSeconds` has to be longer
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "10m")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "10m")]
     timeout: Duration,
 
     /// Name of the pod, which is that of its node, too [default: $POD_NAME, or the name of the host]

@@ -100,7 +100,7 @@ pub struct CreateArgs {
 
     /// With --wait: stop waiting after this time, such as `5m`, and exit with 6 [default: no limit for the job; for its
     /// instances, until none has ended for 30s]
-    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 
     #[command(flatten)]
@@ -240,6 +240,14 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
             session.tell(missing);
         }
     }
+    let is_asked = !args.yes || (session.answers.is_some() && !args.all && request.q.is_some());
+    if args.yes && is_asked {
+        // `--yes` confirms the filter as the user has meant it, which the server may doubt.
+        let plan: BatchPlan = api.post(&path, &request).await?;
+        if let Some(warnings) = selection::warnings(&plan.terms) {
+            session.agree(&warnings.replace('\n', ". "), output).await?;
+        }
+    }
     if !args.yes {
         let plan: BatchPlan = api.post(&path, &request).await?;
         let is_decided = args.root
@@ -251,6 +259,9 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
             .then_some("Sub-orchestrations are included; --root leaves them out.");
         let text = planned(&plan, &request, note, &session.clock());
         session.say(output, shown(&plan, text))?;
+        if let Some(warnings) = selection::warnings(&plan.terms) {
+            session.tell(warnings);
+        }
         if args.dry_run {
             return Ok(Outcome::Done);
         }
@@ -277,6 +288,10 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     request.dry_run = None;
     request.confirm = Some(api.hub.clone());
     let job: Batch = api.post(&path, &request).await?;
+    let warnings = job.terms.as_deref().and_then(selection::warnings);
+    if let Some(warnings) = warnings.filter(|_| !is_asked) {
+        session.tell(warnings);
+    }
     if args.wait {
         return wait::until_ended(&api, job, args.timeout, output, session).await;
     }

@@ -36,7 +36,7 @@ pub enum EntityCommand {
         #[command(flatten)]
         input: Input,
         /// Time to run the operation: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: now]
-        #[arg(long, value_name = "TIME")]
+        #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
         at: Option<String>,
     },
     /// Remove entities without a state, and release locks held by orchestrations that have ended

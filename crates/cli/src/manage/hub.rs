@@ -46,7 +46,7 @@ pub enum HubCommand {
         #[arg(long, value_name = "SIZE", group = "settings")]
         payload_limit: Option<String>,
         /// Delete instances this long after their end, such as `7days`, or `never`; applies to ended instances at once
-        #[arg(long, value_name = "AGE", group = "settings")]
+        #[arg(long, value_name = "AGE", group = "settings", value_parser = crate::typed::maybe_duration)]
         retention: Option<String>,
         /// The server
         #[command(flatten)]

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use clap::Args;
-use longhaul_http_types::Time;
+use longhaul_http_types::{Time, Zone};
+use longhaul_types::{duration, excerpt};
 
 use crate::exit_code::Failure;
 use crate::text_file;
@@ -44,20 +45,17 @@ impl Input {
     }
 }
 
-/// Parses a time: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now.
+/// Parses a time with its zone, or a duration from now, such as `10m`.
 pub(super) fn time(text: &str, now: Time) -> Result<Time, Failure> {
-    if let Ok(time) = text.parse() {
-        return Ok(time);
-    }
-    let later = humantime::parse_duration(text.trim_start_matches('+'));
-    let later = later.map_err(|_| {
+    let later = || duration::parse_compatibly(text.trim_start_matches('+')).ok();
+    let time = Zone::of_system().read_zoned(text);
+    let time = time.or_else(|| later().map(|later| now.plus(later.duration)));
+    time.ok_or_else(|| {
         Failure::mistyped(format!(
-            "`{text}` is not a time; write 2026-12-18T10:00:00Z, or 10m for ten minutes from now"
+            "`{}` is not a time with a zone; write '2026-12-18 11:00:00+01:00', 2026-12-18T10:00:00Z, or 10m for ten minutes from now",
+            excerpt::of(text)
         ))
-    })?;
-    let (seconds, nanos) = now.parts();
-    let later = i64::try_from(later.as_secs()).unwrap_or(i64::MAX);
-    Ok(Time::new(seconds.saturating_add(later), nanos))
+    })
 }
 
 /// Parses a tag, `key=value`.
@@ -88,6 +86,9 @@ mod tests {
         let now: Time = "2026-12-18T12:00:00Z".parse().expect("a time");
         for (text, expected) in [
             ("2027-01-01T00:00:00Z", "2027-01-01T00:00:00.000Z"),
+            ("2027-01-01 00:00:00.120 UTC", "2027-01-01T00:00:00.120Z"),
+            ("2027-01-01 01:00:00+01:00", "2027-01-01T00:00:00.000Z"),
+            ("1500ms", "2026-12-18T12:00:01.500Z"),
             ("10m", "2026-12-18T12:10:00.000Z"),
             ("+1h 30m", "2026-12-18T13:30:00.000Z"),
         ] {
@@ -97,5 +98,6 @@ mod tests {
             );
         }
         assert!(time("tomorrow", now).is_err());
+        assert!(time("2027-01-01 00:00:00", now).is_err());
     }
 }

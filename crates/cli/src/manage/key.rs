@@ -33,7 +33,7 @@ pub enum KeyCommand {
         #[arg(long = "hub", value_name = "NAME")]
         hubs: Vec<HubPattern>,
         /// Time after which the key expires, as 90days [default: never]
-        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
         expires: Option<Duration>,
         /// Do not contact a server: print the key, and on standard error its entry for the file `auth.keys_file`
         #[arg(long)]
@@ -47,7 +47,7 @@ pub enum KeyCommand {
         /// Name of the key
         name: String,
         /// How long the old key stays valid
-        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "7days")]
+        #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "7days")]
         overlap: Duration,
         /// The server
         #[command(flatten)]

@@ -1,7 +1,12 @@
 //! Arguments that select instances.
 
+use std::cell::Cell;
+
 use clap::Args;
-use longhaul_http_types::shell_word;
+use longhaul_http_types::{Term, shell_word};
+
+use crate::document::Document;
+use crate::session::Session;
 
 /// A filter, and whether it applies to sub-orchestrations.
 #[derive(Debug, Args)]
@@ -42,6 +47,42 @@ pub(super) fn filter(text: &str) -> Result<String, String> {
             "this is an option, so the filter is missing; to leave out ids, write -id:order*"
                 .to_owned(),
         ),
+    }
+}
+
+/// Returns the server's warnings about the terms of a filter, one on each line.
+pub(super) fn warnings(terms: &[Term]) -> Option<String> {
+    let warnings = terms.iter().filter_map(|term| term.warning.as_ref());
+    let lines = Vec::from_iter(warnings.map(|warning| format!("warning: {warning}")));
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// Keeps the warnings about a filter until its result has been printed.
+pub(super) struct Warnings {
+    /// Whether the result is printed again and again, over what else is on the screen.
+    is_watched: bool,
+    noted: Cell<Option<String>>,
+}
+
+impl Warnings {
+    pub(super) fn new(is_watched: bool) -> Self {
+        let noted = Cell::default();
+        Self { is_watched, noted }
+    }
+
+    /// Notes the warnings of a result. They become part of a table that is watched.
+    pub(super) fn note(&self, terms: &[Term], table: &mut Document) {
+        match warnings(terms) {
+            Some(warnings) if self.is_watched => table.push(warnings + "\n"),
+            warnings => self.noted.set(warnings),
+        }
+    }
+
+    /// Prints them to standard error, where the reader sees them in every output format.
+    pub(super) fn tell(self, session: &mut Session<'_>) {
+        if let Some(warnings) = self.noted.into_inner() {
+            session.tell(warnings);
+        }
     }
 }
 

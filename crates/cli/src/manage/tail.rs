@@ -30,7 +30,7 @@ pub struct TailArgs {
     selection: Selection,
 
     /// Begin with what happened in this time before now, such as `10m`
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "0s")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "0s")]
     since: std::time::Duration,
 
     #[command(flatten)]
@@ -79,8 +79,15 @@ pub(super) async fn execute(args: TailArgs, session: &mut Session<'_>) -> Result
     let mut from: Option<Time> = None;
     loop {
         match find(&api, &args, from, since, session.clock()).await {
-            Ok((as_of, changes)) => {
+            Ok(Found {
+                as_of,
+                changes,
+                warnings,
+            }) => {
                 let is_first = from.is_none();
+                if let Some(warnings) = warnings.filter(|_| is_first) {
+                    session.tell(warnings);
+                }
                 for change in changes {
                     let is_old = is_first && change.time < earlier(as_of, since);
                     if printed.add(&change) && !is_old {
@@ -107,14 +114,23 @@ fn earlier(time: Time, seconds: i64) -> Time {
     Time::new(now.saturating_sub(seconds), nanos)
 }
 
-/// Returns the starts and ends since `from` in the order of their times, and the time of the search.
+/// The result of one search.
+struct Found {
+    as_of: Time,
+    /// In the order of their times.
+    changes: Vec<Change>,
+    /// The warnings about the filter.
+    warnings: Option<String>,
+}
+
+/// Returns the starts and ends since `from`.
 async fn find(
     api: &Api,
     args: &TailArgs,
     from: Option<Time>,
     since: i64,
     clock: Clock,
-) -> Result<(Time, Vec<Change>), Failure> {
+) -> Result<Found, Failure> {
     let path = api.in_hub(&["orchestrations"]);
     let zone = clock.zone_parameter();
     let bound = match from {
@@ -122,7 +138,7 @@ async fn find(
         None => format!("-{}s", since.saturating_add(OVERLAP_SECONDS)),
     };
     let mut changes = BTreeMap::new();
-    let mut as_of = None;
+    let (mut as_of, mut warnings) = (None, None);
     for field in ["created", "ended"] {
         let query = args.selection.filter_with(&format!("{field}>{bound}"));
         let mut cursor = String::new();
@@ -138,6 +154,7 @@ async fn find(
             let page: Orchestrations = api.get(&path, &parameters).await?;
             // The time of the first answer, so that nothing is missed that happens during the search.
             as_of.get_or_insert(page.as_of);
+            warnings = super::selection::warnings(&page.terms);
             for row in page.items {
                 let change = match field {
                     "created" => Some((row.created_at, "started".to_owned())),
@@ -156,15 +173,18 @@ async fn find(
             }
         }
     }
-    let as_of = as_of.expect("at least one page");
-    Ok((as_of, changes.into_values().collect()))
+    Ok(Found {
+        as_of: as_of.expect("at least one page"),
+        changes: changes.into_values().collect(),
+        warnings,
+    })
 }
 
 fn line(change: &Change, clock: &Clock) -> Document {
     let row = &change.row;
     let mut said = format!(
         "{}  {}  {}",
-        clock.zone.format(change.time, "%H:%M:%S"),
+        clock.time(change.time),
         row.instance_id,
         row.name
     );

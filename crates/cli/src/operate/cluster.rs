@@ -65,7 +65,7 @@ pub enum ClusterCommand {
     /// Stop all changes and upload the rest, so that a standby can take over without a loss; reads go on
     Seal {
         /// How long activities that run may take to end; the others run again at the new site
-        #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = crate::typed::duration)]
         wait: Duration,
 
         /// The cluster
@@ -80,7 +80,7 @@ pub enum ClusterCommand {
 #[derive(Debug, Args)]
 pub struct WaitArgs {
     /// Stop waiting after this time, such as `5m`, and exit with 6 [default: no limit]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 
     #[command(flatten)]

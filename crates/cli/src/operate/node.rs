@@ -56,7 +56,7 @@ pub struct Watched {
 
     /// With --wait: stop waiting after this time, such as `5m`, and exit with 6; the change continues [default: no
     /// limit]
-    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 }
 

@@ -57,8 +57,9 @@ pub(super) async fn call(
         .map_err(|error| status::of_propose_error(&error, Repeat::Doubles))?;
     if let (Reply::Refused, Some(step)) = (&reply, from) {
         return Err(Status::failed_precondition(format!(
-            "instance '{}' has not called an activity or sub-orchestration named '{step}'",
-            key.id
+            "instance '{}' has not called an activity or sub-orchestration named '{}'",
+            key.id,
+            longhaul_types::excerpt::of(&step)
         )));
     }
     status::of_reply(reply, &key.id)?;

@@ -5,6 +5,7 @@ use longhaul_engine::instance::Tags;
 use longhaul_engine::query::{Span, StatusSet};
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_proto::sidecar::OrchestrationStatus;
+use longhaul_types::excerpt::quoted;
 use longhaul_types::{HubId, HubName, InstanceId, InvalidHubName, InvalidInstanceId, Timestamp};
 use prost::Message;
 use std::time::Duration;
@@ -72,15 +73,6 @@ impl Row {
             }
         }
     }
-}
-
-/// Quotes a text and escapes its control characters. Cuts it first, because it may be very long.
-fn quoted(text: &str) -> String {
-    let end = text
-        .char_indices()
-        .nth(super::FOUND_CHARS_MAX)
-        .map_or(text.len(), |(end, _)| end);
-    format!("{:?}", &text[..end])
 }
 
 // === Texts and opaque parts ===

@@ -16,14 +16,11 @@ pub(crate) mod rules;
 
 use std::fmt;
 
+use longhaul_types::excerpt;
 use tonic::Status;
 
 use crate::rpc::Rpc;
 use rules::{Max, Rule};
-
-/// Maximum length of a caller's value in a message, in characters. It is short because gRPC sends the message in a
-/// header.
-const FOUND_CHARS_MAX: usize = 200;
 
 /// A field of some calls, with the rules for it.
 #[derive(Debug, PartialEq, Eq)]
@@ -76,7 +73,7 @@ impl Row {
         Refusal {
             row: self,
             rule,
-            found: shortened(found),
+            found: excerpt::of(&found.to_string()).into_owned(),
             max: match rule.max {
                 Max::Fixed(max) => Some(max),
                 Max::Nothing | Max::Setting(_) => None,
@@ -104,15 +101,6 @@ impl Refusal {
     pub(crate) fn is(&self, row: &'static Row, rule: &'static Rule) -> bool {
         self.row == row && self.rule == rule
     }
-}
-
-fn shortened(found: impl fmt::Display) -> String {
-    let mut text = found.to_string();
-    if let Some((end, _)) = text.char_indices().nth(FOUND_CHARS_MAX) {
-        text.truncate(end);
-        text.push('…');
-    }
-    text
 }
 
 impl fmt::Display for Refusal {

@@ -102,7 +102,7 @@ fn what_was_found_is_not_read_for_placeholders_and_is_cut() {
     let long = fields::ORCHESTRATION_ID.refuse(&rules::NO_INSTANCE, "ü".repeat(100_000));
     assert!(
         long.to_string()
-            .contains(&format!("'{}…'", "ü".repeat(FOUND_CHARS_MAX)))
+            .contains(&format!("'{}…'", "ü".repeat(200)))
     );
     assert_ne!(
         EVENT_NAME.refuse(&REQUIRED, ""),

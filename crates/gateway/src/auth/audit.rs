@@ -22,6 +22,7 @@ use longhaul_config::{Audit, Auth};
 use longhaul_http_types::Time;
 use longhaul_telemetry::log_queue::{self, Log};
 use longhaul_telemetry::logs::AUDIT_TARGET;
+use longhaul_types::excerpt;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -34,6 +35,8 @@ use super::requests::Origin;
 const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of refusals that are remembered for that.
 const REFUSALS_MAX: usize = 1_000;
+/// Maximum length of a field in the line of a call that has succeeded, in characters. The longest filter fits.
+const FIELD_CHARS_MAX: usize = 100_000;
 
 /// Writes the audit log.
 pub(super) struct AuditLog {
@@ -111,7 +114,7 @@ impl AuditedCall {
     fn log(&self, outcome: Outcome) {
         let Noted {
             route: Some(route),
-            changes,
+            mut changes,
             signed_in,
             refusal,
         } = self.notes.take()
@@ -123,8 +126,15 @@ impl AuditedCall {
             .caller
             .as_ref()
             .map_or(CredentialKind::None, |caller| caller.credential.kind);
-        let (message, outcome) = match refusal.map_or(outcome, Outcome::Refused) {
-            Outcome::Refused(reason) => ("refusal", reason),
+        let outcome = refusal.map_or(outcome, Outcome::Refused);
+        // The values of a call that has failed may be the reason, and then have any length.
+        let has_succeeded = matches!(outcome, Outcome::Ok);
+        let shortened = |text: &str| match has_succeeded {
+            true => excerpt::beginning(text, FIELD_CHARS_MAX).into_owned(),
+            false => excerpt::of(text).into_owned(),
+        };
+        let (message, outcome) = match outcome {
+            Outcome::Refused(reason) => ("refusal", excerpt::message(&reason).into_owned()),
             _ if !audit.includes(route.rule, &changes, credential) => return,
             Outcome::Ok => ("call", "ok".to_owned()),
             Outcome::Failed(reason) => ("call", reason),
@@ -134,10 +144,16 @@ impl AuditedCall {
             .or(self.caller.as_deref().map(Caller::identity));
         let identity = identity.unwrap_or(&Identity::Anonymous);
         let (subject, address) = (identity.to_string(), self.origin.address.to_string());
+        let (call, hub) = (shortened(&self.name), shortened(&route.hub));
         if message == "refusal"
-            && !audit.is_new_refusal(format!("{subject} {address} {} {}", self.name, route.hub))
+            && !audit.is_new_refusal(format!("{subject} {address} {call} {hub}"))
         {
             return;
+        }
+        let instance = route.instance.as_deref().map(shortened);
+        for change in &mut changes {
+            change.instance = change.instance.as_deref().map(shortened);
+            change.object = change.object.as_deref().map(shortened);
         }
         let line = Line {
             message,
@@ -146,10 +162,10 @@ impl AuditedCall {
             credential: credential.name(),
             address: &address,
             forwarded_for: self.origin.forwarded_for.as_deref(),
-            call: &self.name,
-            hub: &route.hub,
+            call: &call,
+            hub: &hub,
             action: route.rule.audit.action(),
-            instance: route.instance.as_deref(),
+            instance: instance.as_deref(),
             object: None,
             outcome: &outcome,
         };

@@ -282,7 +282,7 @@ impl Job {
 
 /// Parses the filter for display. It was validated when the job was created, so errors are ignored.
 fn terms(q: &str, root: bool, clock: &Clock) -> Vec<Term> {
-    let filter = Filter::parse(q, clock).unwrap_or_default();
+    let filter = Filter::parse_stored(q, clock).unwrap_or_default();
     // Some terms of the filter override `root`.
     let adds_root = root && filter.clone().of_roots() != filter;
     let mut terms = filter.terms;
@@ -291,6 +291,7 @@ fn terms(q: &str, root: bool, clock: &Clock) -> Vec<Term> {
             field: longhaul_http_types::Field::Root,
             text: "root:true".to_owned(),
             label: "without sub-orchestrations".to_owned(),
+            warning: None,
         });
     }
     terms

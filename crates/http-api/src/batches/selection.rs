@@ -72,8 +72,7 @@ pub(crate) fn filter(q: &str, root: bool, zone: &Zone, as_of: Time) -> Result<Fi
         now: as_of,
         zone: zone.clone(),
     };
-    let filter = Filter::parse(q, &clock);
-    let filter = filter.map_err(|bad| Refusal::invalid(bad.reason).about("q").hint(bad.hint))?;
+    let filter = Filter::parse_stored(q, &clock)?;
     let filter = if root { filter.of_roots() } else { filter };
     Ok(filter.existing_at(as_of))
 }

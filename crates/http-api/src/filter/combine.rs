@@ -25,6 +25,7 @@ impl Filter {
             field: parsed.field,
             text: word.written.clone(),
             label,
+            warning: None,
         });
         Ok(())
     }
@@ -66,7 +67,7 @@ impl Filter {
 
     fn exclude(&mut self, test: Test, word: &Word) -> Result<(), BadFilter> {
         // This happens with `-name:$NAME` in a script that has not set the variable.
-        if word.value.trim_matches(',').is_empty() {
+        if word.value.is_empty() || word.bare.trim_matches(',').is_empty() {
             let hint = "write what to leave out, such as -status:completed";
             return Err(bad(word, "the value is missing", hint));
         }

@@ -5,12 +5,16 @@
 //! └──────── term ─────┘                         └ negated term  └ prefix of the instance id
 //! ```
 //!
-//! An instance must match all terms. The dashboard, the command line and batch jobs use the same syntax.
+//! An instance must match all terms. The dashboard, the command line and batch jobs use the same syntax. `typed`
+//! checks what people type, and rewrites it into the plain syntax, which the other modules read.
 
 mod attention;
 mod combine;
+mod literals;
+mod quotes;
 mod terms;
 mod times;
+mod typed;
 mod words;
 
 use longhaul_engine::attention::Selector;
@@ -19,6 +23,7 @@ use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Tex
 use longhaul_http_types::{Status, Term, Time};
 use longhaul_types::{HubId, InstanceId};
 
+use crate::refusal::Refusal;
 use crate::render;
 pub(crate) use times::Clock;
 
@@ -53,17 +58,29 @@ pub(crate) struct BadFilter {
     pub(crate) hint: &'static str,
 }
 
+impl From<BadFilter> for Refusal {
+    fn from(BadFilter { reason, hint }: BadFilter) -> Self {
+        Self::invalid(reason).about("q").hint(hint)
+    }
+}
+
 impl Filter {
-    /// Parses a filter text.
+    /// Parses the filter of a batch job, which is in the plain syntax. It makes none of the checks of [`Filter::parse`],
+    /// because a job of an earlier release must continue with the instances that its plan has shown.
     ///
     /// # Errors
     /// A [`BadFilter`] that names the invalid term.
-    pub(crate) fn parse(text: &str, clock: &Clock) -> Result<Self, BadFilter> {
+    pub(crate) fn parse_stored(text: &str, clock: &Clock) -> Result<Self, BadFilter> {
         let mut filter = Self::default();
         for word in words::split(text)? {
             filter.take(&word, clock)?;
         }
         Ok(filter)
+    }
+
+    /// Returns the filter in the plain syntax.
+    pub(crate) fn text(&self) -> String {
+        Vec::from_iter(self.terms.iter().map(|term| &*term.text)).join(" ")
     }
 
     /// Leaves out sub-orchestrations, unless the text has a term `root` or `parent`.

@@ -3,7 +3,7 @@
 use longhaul_engine::attention::Reason;
 use longhaul_engine::search::{Condition, Parent, Tag, Text};
 use longhaul_http_types::{Field, Status};
-use longhaul_types::InstanceId;
+use longhaul_types::{InstanceId, excerpt};
 
 use super::times::{self, Clock};
 use super::words::{Operator, Word};
@@ -221,7 +221,7 @@ fn root(word: &Word) -> Result<Parsed, BadFilter> {
 
 pub(super) fn bad(word: &Word, reason: &str, hint: &'static str) -> BadFilter {
     BadFilter {
-        reason: format!("invalid term `{}`: {reason}", word.written),
+        reason: format!("invalid term `{}`: {reason}", excerpt::of(&word.written)),
         hint,
     }
 }

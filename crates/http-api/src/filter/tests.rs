@@ -323,7 +323,7 @@ fn errors_name_the_term_and_the_correct_syntax() {
         ("created:tomorrow", "not a valid time", "created>-1h"),
         ("created:-1h", "compare times", "created>-1h"),
         ("error:", "text is missing", "error:timeout"),
-        ("created>-1y", "not a valid time", "created>-1h"),
+        ("created>-1x", "not a valid time", "created>-1h"),
         ("name>x", "only `created`", "fields are"),
         ("a b", "only one id prefix", "remove one"),
         ("-state:running", "`-state:running`", "fields are"),

@@ -3,6 +3,7 @@
 use longhaul_engine::query::Span;
 use longhaul_engine::search::Condition;
 use longhaul_http_types::{Field, Time, Zone};
+use longhaul_types::duration;
 
 use super::BadFilter;
 use super::terms::{Parsed, Test, bad};
@@ -73,7 +74,8 @@ pub(super) fn duration(
     clock: &Clock,
 ) -> Result<Parsed, BadFilter> {
     let hint = "write duration>10s, duration<500ms or duration>1h30m";
-    let duration = humantime::parse_duration(&word.value)
+    let duration = duration::parse_compatibly(&word.value)
+        .map(|reading| reading.duration)
         .map_err(|_| bad(word, "this is not a valid duration", hint))?;
     let longer = Condition::LongerThan {
         duration,
@@ -114,41 +116,30 @@ fn time_of_day(value: &str, Clock { now, zone }: &Clock, begin: Option<Time>) ->
     Some(if is_today { today } else { yesterday })
 }
 
-/// Parses a time: relative to now as in `-90m`, a day, a timestamp, or a day with a local time.
-fn moment(value: &str, Clock { now, zone }: &Clock) -> Option<Moment> {
+/// Parses a time: relative to now as in `-90m`, a day, or a day with a time.
+fn moment(value: &str, clock: &Clock) -> Option<Moment> {
     if let Some(ago) = value.strip_prefix('-') {
-        let (digits, unit) = ago.split_at_checked(ago.len().checked_sub(1)?)?;
-        let count: i64 = digits.parse().ok()?;
-        let seconds = match unit {
-            "s" => 1,
-            "m" => 60,
-            "h" => 3_600,
-            "d" => 86_400,
-            "w" => 7 * 86_400,
-            _ => return None,
-        };
-        let (now, nanos) = now.parts();
-        let point = now.checked_sub(count.checked_mul(seconds)?)?;
-        return Some(Moment::Point(Time::new(point, nanos)));
+        return Some(Moment::Point(clock.now.minus(duration::parse(ago).ok()?)));
     }
-    let today = zone.date(*now);
-    let day = match value.to_ascii_lowercase().as_str() {
-        "today" => Some(today),
-        "yesterday" => today.yesterday().ok(),
-        _ if value.len() == "2026-12-01".len() => value.parse().ok(),
-        _ => None,
-    };
-    match day {
-        Some(day) => zone.day(day).map(|(from, to)| Moment::Day(from, to)),
-        None => value
-            .parse()
-            .ok()
-            .or_else(|| local(value, zone))
-            .map(Moment::Point),
-    }
+    let point = || clock.zone.read(value).map(Moment::Point);
+    day(value, clock)
+        .map(|(from, to)| Moment::Day(from, to))
+        .or_else(point)
 }
 
-fn local(value: &str, zone: &Zone) -> Option<Time> {
-    let (day, time) = value.split_once(['T', 't', ' '])?;
-    zone.at(day.parse().ok()?, time)
+/// Parses a day, and returns its beginning and its end.
+fn day(value: &str, Clock { now, zone }: &Clock) -> Option<(Time, Time)> {
+    let today = zone.date(*now);
+    zone.day(match value.to_ascii_lowercase().as_str() {
+        "today" => today,
+        "yesterday" => today.yesterday().ok()?,
+        _ if value.len() == "2026-12-01".len() => value.parse().ok()?,
+        _ => return None,
+    })
+}
+
+/// Returns the date of the next day, if the value is a day.
+pub(super) fn day_after(value: &str, clock: &Clock) -> Option<String> {
+    let (_, end) = day(value, clock)?;
+    Some(clock.zone.date(end).to_string())
 }

@@ -1,5 +1,7 @@
 //! Splits a filter text into terms.
 
+use longhaul_types::excerpt;
+
 use super::BadFilter;
 
 /// A term, split into field, operator and value.
@@ -17,6 +19,18 @@ pub(super) struct Word {
     pub(super) goes_on: bool,
     /// The value, split at commas outside of quotes.
     pub(super) alternatives: Vec<Alternative>,
+    /// The value as typed, with a single `"` in place of each part in quotes.
+    pub(super) bare: String,
+    /// Whether a `\` escapes a letter or a digit, as in a path of Windows.
+    pub(super) has_idle_escape: bool,
+}
+
+impl Word {
+    /// Returns whether its field is one of these.
+    pub(super) fn is_of(&self, fields: &[&str]) -> bool {
+        let field = self.field.as_ref();
+        field.is_some_and(|(field, _)| fields.iter().any(|it| it.eq_ignore_ascii_case(field)))
+    }
 }
 
 /// One of several comma-separated values.
@@ -48,24 +62,31 @@ pub(super) fn split(text: &str) -> Result<Vec<Word>, BadFilter> {
                 let next = characters.next();
                 reader.written.push(character);
                 reader.written.extend(next);
+                reader.has_idle_escape |= next.is_some_and(char::is_alphanumeric);
                 next.into_iter().for_each(|next| reader.put(next));
             }
             '"' => {
                 reader.written.push(character);
                 reader.is_quoted = !reader.is_quoted;
+                reader.bare.extend(reader.is_quoted.then_some(character));
             }
             _ if !reader.is_quoted && character.is_whitespace() => words.extend(reader.finish()),
             _ => reader.take(character),
         }
     }
     if reader.is_quoted {
-        return Err(BadFilter {
-            reason: format!("missing closing quote in `{}`", reader.written),
-            hint: "add a \" at the end",
-        });
+        return Err(unclosed(&reader.written));
     }
     words.extend(reader.finish());
     Ok(words)
+}
+
+/// Returns the error for a word whose quote is not closed.
+pub(super) fn unclosed(written: &str) -> BadFilter {
+    BadFilter {
+        reason: format!("missing closing quote in `{}`", excerpt::of(written)),
+        hint: "add a quote at the end of the value; put a value that begins with a quote in double quotes",
+    }
 }
 
 #[derive(Default)]
@@ -74,6 +95,8 @@ struct Reader {
     field: Option<(String, Operator)>,
     value: String,
     alternatives: Vec<Alternative>,
+    bare: String,
+    has_idle_escape: bool,
     is_quoted: bool,
 }
 
@@ -90,6 +113,7 @@ impl Reader {
         if begins {
             self.field = Some((std::mem::take(&mut self.value), operator));
             self.alternatives.clear();
+            self.bare.clear();
         } else if character == '=' && self.value.is_empty() && self.is_comparison() {
             // `>=` is `>`.
         } else {
@@ -104,6 +128,7 @@ impl Reader {
 
     fn put(&mut self, character: char) {
         self.value.push(character);
+        self.bare.extend((!self.is_quoted).then_some(character));
         if self.alternatives.is_empty() {
             self.alternatives.push(Alternative::default());
         }
@@ -122,6 +147,8 @@ impl Reader {
             mut field,
             mut value,
             mut alternatives,
+            bare,
+            has_idle_escape,
             ..
         } = std::mem::take(self);
         if written.is_empty() {
@@ -143,6 +170,8 @@ impl Reader {
             value,
             goes_on,
             alternatives,
+            bare,
+            has_idle_escape,
         })
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use longhaul_http_types::{QueueSettings, TenantSettings};
 use longhaul_limiter::{self as limiter, Definition, Invalid, Limits, Pause, Priority, Rate};
+use longhaul_types::duration;
 use serde_json::Value;
 
 use crate::refusal::Refusal;
@@ -132,13 +133,7 @@ pub(crate) fn parse(settings: QueueSettings, pause: Option<Pause>) -> Result<Def
 
 /// Reads a timeout. It is stored in whole milliseconds.
 fn timeout(text: &str) -> Result<Duration, Invalid> {
-    let wrong = |_| {
-        Invalid::new(
-            "timeout",
-            format!("{text:?} is not a duration; use a number and a unit, such as 30s, 2m or 1h"),
-        )
-    };
-    let timeout = humantime::parse_duration(text).map_err(wrong)?;
+    let timeout = duration::parse(text).map_err(|it| Invalid::new("timeout", it.to_string()))?;
     Ok(Duration::new(
         timeout.as_secs(),
         timeout.subsec_millis() * 1_000_000,
@@ -197,6 +192,12 @@ mod tests {
     }
 
     #[test]
+    fn a_timeout_of_months_that_is_stored_stays_when_other_settings_change() {
+        let changed = after(&[json!({"timeout": "5months"}), json!({"priority": 1})]);
+        assert_eq!(changed, Ok(json!({"timeout": "5months", "priority": 1})));
+    }
+
+    #[test]
     fn a_wrong_value_is_refused_with_the_right_form() {
         for (patch, expected) in [
             (json!({"rate": "fast"}), "100/s"),
@@ -208,6 +209,7 @@ mod tests {
             (json!({"concurency": 1}), "unknown field `concurency`"),
             (json!({"priority": 6}), "1, which goes first, to 5"),
             (json!({"timeout": "30"}), "such as 30s"),
+            (json!({"timeout": "5M"}), "such as 5m"),
             (json!({"timeout": "0s"}), "between 100ms and"),
             (json!({"rate": 100}), "for a rate"),
             (json!({"timeout": 30}), r#"field: Some("timeout")"#),

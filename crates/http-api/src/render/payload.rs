@@ -41,10 +41,7 @@ pub(crate) fn payload(
 
 /// Returns the first `characters` of a text, with an ellipsis if there are more.
 pub(crate) fn shortened(text: &str, characters: usize) -> String {
-    match text.char_indices().nth(characters) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
+    longhaul_types::excerpt::beginning(text, characters).into_owned()
 }
 
 /// Decodes a JSON string. Returns any other text unchanged, because SDKs send reasons in both forms.

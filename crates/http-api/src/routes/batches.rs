@@ -10,6 +10,7 @@ use longhaul_engine::search::{Direction, InstanceSearch, Tag, Text};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{
     Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchPlan, BatchRequest, ErrorCode,
+    Term,
 };
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, SkipGracefulOrchestrationTerminationsRequest,
@@ -22,6 +23,7 @@ use crate::attention;
 use crate::audit;
 use crate::batches::selection::Counted;
 use crate::batches::{self, HUB, HUB_TAG, Job, ORCHESTRATION, Operation, Target, selection};
+use crate::filter::{Clock, Filter};
 use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
@@ -51,8 +53,9 @@ pub(super) async fn create(
     if request.from.is_some() && request.action != BatchAction::Rewind {
         return Err(Refusal::invalid("from goes with the action rewind").about("from"));
     }
-    let mut target = target(&dashboard, &request)?;
+    let (mut target, terms) = target(&dashboard, &request)?;
     let (mut plan, matches) = plan(&dashboard, &hub, request.action, &target).await?;
+    plan.terms = terms;
     let respond = |status, value: serde_json::Result<serde_json::Value>| {
         (status, Json(value.expect("API types are serializable")))
     };
@@ -94,12 +97,16 @@ pub(super) async fn create(
         .start_instance(to_hub(HUB, start)?)
         .await?;
     let id = InstanceId::trusted(started.into_inner().instance_id);
-    let batch = read(&dashboard, &hub, client, id).await?.1;
+    let mut batch = read(&dashboard, &hub, client, id).await?.1;
+    // A job stores no warnings, because they are for the caller that creates it.
+    for (term, typed) in batch.terms.iter_mut().flatten().zip(plan.terms) {
+        term.warning = typed.warning;
+    }
     Ok(respond(StatusCode::ACCEPTED, serde_json::to_value(batch)))
 }
 
-/// Returns the selection of instances in a request.
-fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<Target, Refusal> {
+/// Returns the selection of instances in a request, and the terms of its filter.
+fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<Term>), Refusal> {
     let now = dashboard.now();
     let as_of = request.as_of.map_or(now, |as_of| as_of.min(now));
     let is_planned = request.as_of.is_some() || request.dry_run == Some(true);
@@ -117,27 +124,33 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<Target, Refus
             // An id that is listed twice would be restarted twice.
             let mut seen = BTreeSet::new();
             let ids: Vec<String> = ids.iter().filter(|id| seen.insert(*id)).cloned().collect();
-            Ok(Target::Listed {
+            let target = Target::Listed {
                 count: ids.len() as u64,
                 ids,
                 before: is_planned.then_some(as_of),
-            })
+            };
+            Ok((target, Vec::new()))
         }
         (None, q) => {
-            let q = q.clone().unwrap_or_default();
-            Ok(Target::Found {
-                q,
-                root: request.root.unwrap_or(false),
+            let clock = Clock {
+                now: as_of,
                 zone: orchestrations::zone(request.zone.as_deref())?,
+            };
+            let filter = Filter::parse(q.as_deref().unwrap_or_default(), &clock)?;
+            let target = Target::Found {
+                q: filter.text(),
+                root: request.root.unwrap_or(false),
+                zone: clock.zone,
                 before: as_of,
                 cursor: None,
                 counted: None,
-            })
+            };
+            Ok((target, filter.terms))
         }
     }
 }
 
-/// Counts the matching instances, as [`search::each`] finds them. Returns them beside a plan without a sample.
+/// Counts the matching instances, as [`search::each`] finds them. Returns them beside a plan without a sample and terms.
 async fn plan(
     dashboard: &Dashboard,
     hub: &Hub,
@@ -183,7 +196,6 @@ async fn plan(
             };
             let reached = search::each(dashboard, hub.id, &filter, count).await?;
             plan.complete = reached.is_none();
-            plan.terms = filter.terms;
         }
     }
     plan.matches = matches.len() as u64;

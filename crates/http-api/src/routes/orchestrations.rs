@@ -58,8 +58,7 @@ pub(super) fn filter(
         now: dashboard.now(),
         zone: zone(zone_name)?,
     };
-    let filter = Filter::parse(text.unwrap_or_default(), &clock);
-    let filter = filter.map_err(|bad| Refusal::invalid(bad.reason).about("q").hint(bad.hint))?;
+    let filter = Filter::parse(text.unwrap_or_default(), &clock)?;
     Ok(match root {
         Some(true) => filter.of_roots(),
         Some(false) | None => filter,

@@ -5,7 +5,7 @@ use longhaul_http_types::{
     StepOutcome, Term,
 };
 
-use super::super::selection::list_command;
+use super::super::selection::{Warnings, list_command};
 use super::{Api, CausesArgs, Identified, shown};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
@@ -20,6 +20,7 @@ pub(super) async fn causes(
     let api = Api::open_hub(&args.target)?;
     let path = api.in_hub(&["breakdown"]);
     let query = args.selection.filter_with("status:failed");
+    let warnings = Warnings::new(args.watch);
     let look = async |clock: Clock| {
         let parameters = [
             ("q", query.trim()),
@@ -37,10 +38,12 @@ pub(super) async fn causes(
         if of_roots && !args.selection.root {
             table.push("Sub-orchestrations are left out; --children includes them.\n");
         }
+        warnings.note(&found.terms, &mut table);
         Ok(shown(&found, table))
     };
     let output = args.target.target.output;
     session.show(output, args.watch, look).await?;
+    warnings.tell(session);
     Ok(Outcome::Done)
 }
 

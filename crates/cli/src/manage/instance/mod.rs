@@ -181,7 +181,7 @@ pub struct StartArgs {
     version: Option<String>,
 
     /// Start time: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: now]
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
     at: Option<String>,
 
     /// Tag to add to the instance; may be repeated
@@ -197,7 +197,7 @@ pub struct StartArgs {
     wait: bool,
 
     /// With --wait: stop waiting after this time, such as `5m`, and exit with 6 [default: no limit]
-    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<std::time::Duration>,
 
     #[command(flatten)]
@@ -215,7 +215,7 @@ pub struct WaitArgs {
     goal: Goal,
 
     /// Stop waiting after this time, such as `5m`, and exit with 6 [default: no limit]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
     timeout: Option<std::time::Duration>,
 }
 

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use longhaul_http_types::{History, Orchestration, Orchestrations, Why};
 
+use super::super::selection::Warnings;
 use super::super::wait::ended;
 use super::{Api, HistoryArgs, Identified, ListArgs, WaitArgs, Watched, shown, tables};
 use crate::clock::Clock;
@@ -19,14 +20,16 @@ const EVENTS_MAX: &str = "2000";
 pub(super) async fn list(args: ListArgs, session: &mut Session<'_>) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&args.target)?;
     let output = args.target.target.output;
-    let more = Cell::new(false);
+    let (more, warnings) = (Cell::new(false), Warnings::new(args.watch));
     let look = async |clock: Clock| {
         let found = find(&api, &args, &clock.zone_parameter()).await?;
         more.set(found.next.is_some());
-        let table = tables::list(&found, output == Output::Wide, &clock);
+        let mut table = tables::list(&found, output == Output::Wide, &clock);
+        warnings.note(&found.terms, &mut table);
         Ok(shown(&found, table))
     };
     session.show(output, args.watch, look).await?;
+    warnings.tell(session);
     // Print this to standard error, so that the reader notices the incomplete list in every output format.
     if more.get() {
         session.tell("there are more: raise --limit, or narrow --query");

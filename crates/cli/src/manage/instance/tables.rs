@@ -127,10 +127,11 @@ pub(in super::super) fn causes(failure: Option<&Failure>) -> impl Iterator<Item 
 /// `longhaul instance history`: one line per event.
 pub(super) fn events(events: &[HistoryEvent], clock: &Clock) -> Document {
     let mut text = Document::default();
+    let width = clock.moment(clock.now).len();
     for event in events {
         let time = event.timestamp.map(|time| clock.moment(time));
         let head = format!(
-            "{:>5}  {:23}  {:25}",
+            "{:>5}  {:width$}  {:25}",
             event.index,
             or_dash(time.as_deref()),
             kind(event)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use longhaul_http_types::QueueSettings;
+use longhaul_types::excerpt;
 use serde::Deserialize;
 
 use crate::exit_code::Failure;
@@ -22,13 +23,24 @@ pub(super) fn read(file: &Path) -> Result<BTreeMap<String, QueueSettings>, Failu
 }
 
 fn parse(text: &str) -> Result<BTreeMap<String, QueueSettings>, String> {
-    let file: File =
-        toml::from_str(text).map_err(|error| QueueSettings::explain(&error.to_string()))?;
+    let file: File = toml::from_str(text).map_err(|error| explain(&error, text))?;
     // With `--prune`, a file that is empty by mistake would delete all task queues.
     file.queues.ok_or_else(|| {
         "it has no table such as [queues.payments]; to define no task queue, write [queues]"
             .to_owned()
     })
+}
+
+/// Describes a mistake. The text of the parser quotes the whole line, and is used only if that is short.
+fn explain(error: &toml::de::Error, text: &str) -> String {
+    let whole = error.to_string();
+    if excerpt::message(&whole) == whole {
+        return QueueSettings::explain(&whole);
+    }
+    let before = error.span().and_then(|span| text.get(..span.start));
+    let line = before.unwrap_or_default().matches('\n').count() + 1;
+    let reason = QueueSettings::explain(&excerpt::message(error.message()));
+    format!("TOML parse error at line {line}: {reason}")
 }
 
 #[cfg(test)]
@@ -53,6 +65,14 @@ mod tests {
         assert_eq!(parse("[queues]"), Ok(BTreeMap::new()));
         for (text, expected) in [
             ("", "has no table"),
+            (
+                &format!("[queues.payments]\n{} = 1", "k".repeat(100_000)),
+                "line 2: unknown field `kkk",
+            ),
+            (
+                &format!("[queues.payments]\nrate = {}", "[".repeat(100_000)),
+                "line 2",
+            ),
             ("[queues.payments]\nrate = 100", r#"such as "100/s""#),
             ("[payments]", "unknown field `payments`"),
             ("[queues.payments]\nconcurency = 1", "line 2"),
@@ -63,6 +83,7 @@ mod tests {
         ] {
             let refused = parse(text).expect_err(text);
             assert!(refused.contains(expected), "{refused}");
+            assert!(refused.len() < 1_000, "{refused}");
         }
     }
 }

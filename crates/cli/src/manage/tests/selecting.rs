@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::every::looks;
 use super::server::FakeApi;
-use super::{Cli, typed};
+use super::{Cli, answered, typed};
 
 fn answer_to(line: &str) -> Value {
     looks()
@@ -14,6 +14,46 @@ fn answer_to(line: &str) -> Value {
         .find(|it| it.0 == line)
         .expect("there")
         .1
+}
+
+fn doubted() -> Value {
+    json!([{ "field": "id", "text": "-id:a,b", "label": "id is not a,b", "warning": "a comma" }])
+}
+
+#[tokio::test]
+async fn warnings_about_a_filter_go_to_standard_error() {
+    for command in ["instance list", "instance causes"] {
+        let api = FakeApi::start().await;
+        let mut answer = answer_to(command);
+        answer["terms"] = doubted();
+        answer["next"] = Value::Null;
+        api.answer(200, answer);
+        let line = format!("{command} -q -id:a,b -o json");
+        let ended = typed(&api, &Vec::from_iter(line.split(' '))).await;
+        assert_eq!((ended.code, &*ended.progress), (0, "warning: a comma\n"));
+    }
+}
+
+#[tokio::test]
+async fn a_doubted_filter_of_a_job_is_a_question_for_a_user_and_a_warning_for_a_script() {
+    let purge = ["batch", "create", "--op", "purge", "-q", "-id:a,b", "--yes"];
+    let api = FakeApi::start().await;
+    let plan =
+        json!({ "matches": 2, "complete": true, "eligible": 2, "sample": [], "terms": doubted() });
+    api.answer(200, plan);
+    let ended = answered(&api, &purge, Some(|| Ok("n".to_owned()))).await;
+    assert_eq!(ended.progress, "warning: a comma. Continue? [y/N] ");
+    assert_eq!((ended.code, api.asked().len()), (5, 1));
+
+    let api = FakeApi::start().await;
+    let now = "2026-12-18T12:00:00.000Z";
+    let job = json!({
+        "id": "b1", "hub": "default", "action": "purge", "state": "running", "createdAt": now, "updatedAt": now,
+        "done": 0, "skipped": 0, "failed": 0, "terms": doubted(),
+    });
+    api.answer(202, job);
+    let ended = typed(&api, &purge).await;
+    assert_eq!((ended.code, &*ended.progress), (0, "warning: a comma\n"));
 }
 
 #[test]

@@ -36,9 +36,9 @@ async fn each_start_and_end_is_printed_once_in_order() {
         json!({ "error": { "code": "invalid_argument", "message": "enough" } }),
     );
     let ended = typed(&api, &["tail", "-q", "name:OrderFlow"]).await;
-    let expected = "started     11:59:59  a  OrderFlow\n\
-                    started     12:00:00  b  OrderFlow\n\
-                    failed      12:00:01  a  OrderFlow  after 2.0 s  card declined\n";
+    let expected = "started     2026-12-18 11:59:59 UTC  a  OrderFlow\n\
+                    started     2026-12-18 12:00:00 UTC  b  OrderFlow\n\
+                    failed      2026-12-18 12:00:01 UTC  a  OrderFlow  after 2.0 s  card declined\n";
     assert_eq!(ended.results, expected, "{}", ended.message);
     let asked = api.asked();
     assert!(

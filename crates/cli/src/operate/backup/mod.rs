@@ -80,8 +80,8 @@ pub struct VerifyArgs {
 /// Chooses a backup in a bucket, and a time.
 #[derive(Debug, Default, Args)]
 pub struct BackupChoice {
-    /// Time to restore from a bucket, such as '2026-12-25 09:14:00' in UTC, or with an offset [default: the newest]
-    #[arg(long, value_name = "TIME")]
+    /// Time to restore from a bucket, with its zone, such as '2026-12-25 10:14:00+01:00' or '2026-12-25 09:14:00 UTC' [default: the newest]
+    #[arg(long, value_name = "TIME", value_parser = crate::typed::time_to_restore)]
     pub at: Option<Millis>,
 
     /// Beginning of the id that `backup list` shows, if the bucket has several clusters

@@ -40,6 +40,44 @@ fn dev_prints_how_to_connect_and_stops_cleanly() {
 }
 
 #[test]
+fn ambiguous_flags_of_a_script_get_a_warning_and_long_ones_a_short_refusal() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (bucket, long) = (
+        format!("file://{}", path_text(dir.path())),
+        "x".repeat(50_000),
+    );
+    let key = [
+        "key",
+        "create",
+        "app",
+        "--role",
+        "reader",
+        "--offline",
+        "--expires",
+    ];
+    let verify = ["backup", "verify", &bucket, "--at"];
+    for (command, value, code, says) in [
+        (&key[..], "6M", 0, "warning: \"6M\" is read as 6months"),
+        (&key, &long, 2, "such as 30s"),
+        (
+            &verify,
+            "2026-12-25 09:14",
+            1,
+            "04:14:00.000-05:00 in your time zone",
+        ),
+    ] {
+        let mut command = longhaul(&[command, &[value]].concat());
+        let output = command
+            .env("TZ", "America/New_York")
+            .output()
+            .expect("runs");
+        let error = String::from_utf8(output.stderr).expect("text");
+        assert_eq!(output.status.code(), Some(code), "{error}");
+        assert!(error.contains(says) && error.len() < 1_000, "{error}");
+    }
+}
+
+#[test]
 fn ephemeral_data_is_gone_afterwards() {
     let dir = tempfile::tempdir().expect("a directory");
     let args = ["dev", "--port", "0", "--dashboard-port", "0", "--ephemeral"];

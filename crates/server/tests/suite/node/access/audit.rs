@@ -299,6 +299,13 @@ async fn lines_have_an_action_and_an_outcome_in_words() {
             .has(&[("call", &path), ("action", action), ("outcome", outcome)])
             .await;
     }
+    let (path, long) = (
+        "/api/v1/hubs/default/queues/mail",
+        json!({ "rate": "9".repeat(10_000) }),
+    );
+    node.ask(Some(&node.admin), Method::POST, path, Some(long))
+        .await;
+    audit.has(&[("object", "999…")]).await;
     node.ask(None, Method::GET, "/api/v1/keys", None).await;
     audit
         .has(&[("message", "refusal"), ("outcome", "needs a credential")])

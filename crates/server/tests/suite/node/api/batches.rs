@@ -5,7 +5,7 @@ use std::time::Duration;
 use longhaul_server::server::Server;
 use serde_json::{Value, json};
 
-use super::{HUB, done, get, typed, until, work};
+use super::{HUB, done, get, post, typed, until, work};
 use crate::node::support::{connect_to, new_dir, start, start_in};
 
 async fn begin(node: &Server, name: &str, id: &str) {
@@ -39,6 +39,57 @@ async fn run(node: &Server, mut request: Value) -> Value {
     let job = until(node, &path, |it| it["state"] != "running").await;
     assert_eq!(job.get("interrupted"), None, "{job}");
     json!([job["expected"], job["done"], job["skipped"]])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_spares_what_its_filter_leaves_out_and_stores_the_plain_syntax() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    begin(&node, "A", "taken").await;
+    begin(&node, "My flow", "spared").await;
+    let q = "-name:'My flow' AND -input:a,b";
+    let request = json!({ "action": "terminate", "q": q, "confirm": "default" });
+    let job = done(&node, &format!("{HUB}/batches"), request).await;
+    assert!(job["terms"][1]["warning"].is_string(), "{job}");
+    let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
+    let job = until(&node, &path, |it| it["state"] != "running").await;
+    assert_eq!(job["terms"][0]["text"], "-name:\"My flow\"");
+    assert_eq!(job["done"], 1);
+    let spared = get(&node, &format!("{HUB}/orchestrations/spared")).await;
+    assert_eq!(spared["status"], "Pending");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn oversized_requests_get_short_refusals() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    let (long, too_long) = ("9".repeat(500_000), "9".repeat(3 << 20));
+    let job = |field: &str| json!({ "action": "purge", "dryRun": true, field: long });
+    for (path, body, says) in [
+        ("batches", job("q"), "at most 65536 bytes"),
+        ("batches", job("zone"), "Europe/Berlin"),
+        ("batches", job("asOf"), "with an offset"),
+        ("queues/crm", json!({ "rate": long }), "100/s"),
+        ("queues/crm", json!({ "timeout": long }), "30s"),
+        (
+            "queues/crm",
+            json!({ "activities": [long] }),
+            "1 to 256 bytes",
+        ),
+        ("queues/crm", json!({ &long: 1 }), "expected one of"),
+        ("queues/crm", json!({ "rate": too_long }), "2 MiB"),
+        (
+            "queues",
+            json!({ "queues": { "crm": { "rate": too_long } } }),
+            "2 MiB",
+        ),
+        ("settings", json!({ "retention": long }), "30days"),
+    ] {
+        let (status, answer) = post(&node, &format!("{HUB}/{path}"), body).await;
+        let answer = answer.to_string();
+        assert!(answer.len() < 2_000, "{says}: {} bytes", answer.len());
+        assert!(status == 400 && answer.contains(says), "{says}: {answer}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

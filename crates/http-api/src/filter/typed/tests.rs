@@ -1,0 +1,323 @@
+//! Filters in the spellings of other products, and filters that we print.
+
+use longhaul_engine::search::{Condition, InstanceSearch, Parent, Tag, Text};
+use longhaul_http_types::{Time, Zone};
+use longhaul_types::{HubId, InstanceId};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::*;
+
+const HUB: HubId = HubId(7);
+
+/// The beginnings of all terms whose values are chosen by users.
+const FREE_FIELDS: [&str; 9] = [
+    "id:",
+    "parent:",
+    "name:",
+    "version:",
+    "tag:team=",
+    "attention:retrying=",
+    "error:",
+    "custom:",
+    "input:",
+];
+
+fn clock() -> Clock {
+    Clock {
+        now: "2026-12-18T12:00:00Z".parse().expect("a time"),
+        zone: "Europe/Berlin".parse().expect("a zone"),
+    }
+}
+
+fn parse(text: &str) -> Filter {
+    Filter::parse(text, &clock()).expect(text)
+}
+
+fn warnings(filter: &Filter) -> Vec<String> {
+    Vec::from_iter(filter.terms.iter().filter_map(|it| it.warning.clone()))
+}
+
+fn selection(filter: &Filter) -> (InstanceSearch, Option<InstanceId>) {
+    (filter.wanted(HUB), filter.only().cloned())
+}
+
+#[test]
+fn spellings_with_one_meaning_become_the_plain_syntax() {
+    for (typed, plain) in [
+        ("-error:'can't pay' name:A", r#"-error:"can't pay" name:A"#),
+        (r#"input:'"a":"C:\b"'"#, r#"input:"\"a\":\"C:\\b\"""#),
+        ("name:'A b'*,‘C’", r#"name:"A b"*,"C""#),
+        ("tag:'a b'='c d'", r#"tag:"a b"="c d""#),
+        ("'order 1'", r#""order 1""#),
+        ("status:'failed'", r#"status:"failed""#),
+        (
+            "status:failed AND -error:x && a-1",
+            "status:failed -error:x a-1",
+        ),
+        ("-error:*declined*", "-error:declined*"),
+        ("input:*'a b'*", r#"input:"a b"*"#),
+        ("created<=2026-12-31", "created<2027-01-01"),
+        ("-ended<=yesterday", "-ended<2026-12-18"),
+        (
+            "created>=2026-12-01 09:14:00 UTC a-1",
+            r#"created>="2026-12-01 09:14:00 UTC" a-1"#,
+        ),
+        (
+            "-ended<2026-12-01 09:14:00.120+05:30 name:A",
+            r#"-ended<"2026-12-01 09:14:00.120+05:30" name:A"#,
+        ),
+        (
+            "ended<2026-12-01T09:14 CET",
+            r#"ended<"2026-12-01T09:14 CET""#,
+        ),
+    ] {
+        let filter = parse(typed);
+        assert_eq!((&*filter.text(), warnings(&filter)), (plain, vec![]));
+    }
+}
+
+#[test]
+fn the_plain_syntax_stays_as_it_is() {
+    for text in [
+        "error:can't",
+        "error:KeyError:'id'",
+        "error:timeout* order-17",
+        r#"error:"a,b *c* 'd'" order"#,
+        r#"input:"C:\\temp""#,
+        "AND",
+        "not",
+        "status:failed id:OR*",
+        "name:A,B* name:Shop.*",
+        "status:failed, name:A",
+        "id:a id:a",
+        "tag:token=YQ==",
+        "tag:url=https://example.com/a",
+        "created>-1h30m duration<2H",
+        "created>2026-12-01 ORD",
+    ] {
+        let filter = parse(text);
+        assert_eq!((&*filter.text(), warnings(&filter)), (text, vec![]));
+    }
+}
+
+#[test]
+fn every_field_reads_other_quotes_like_double_quotes() {
+    for field in FREE_FIELDS {
+        for sign in ["", "-"] {
+            let expected = parse(&format!("{sign}{field}\"a b\""));
+            for value in ["'a b'", "‘a b’", "“a b”", "„a b“", "«a b»", "`a b`"] {
+                assert_eq!(parse(&format!("{sign}{field}{value}")), expected);
+            }
+        }
+    }
+}
+
+#[test]
+fn no_field_takes_the_syntax_of_other_products_for_a_value_without_a_word() {
+    let values = [
+        "a,b",
+        "a*b",
+        "a?",
+        "%a%",
+        "a|b",
+        "a;b",
+        "!a",
+        "/a/",
+        "^a",
+        "=a",
+        "'a",
+        "a\u{200b}",
+        " a",
+        r#""C:\a""#,
+    ];
+    for field in FREE_FIELDS {
+        for (sign, value) in ["", "-"]
+            .iter()
+            .flat_map(|sign| values.map(|it| (sign, it)))
+        {
+            let text = format!("{sign}{field}{value}");
+            let is_understood = (field, value) == ("name:", "a,b");
+            if let Ok(filter) = Filter::parse(&text, &clock()) {
+                assert_eq!(warnings(&filter).is_empty(), is_understood, "{text}");
+            }
+        }
+    }
+}
+
+#[test]
+fn spellings_that_cannot_be_meant_as_they_would_be_read_are_refused() {
+    for (text, says, hint) in [
+        (
+            "error:a OR error:b",
+            "must match all",
+            "status:failed,terminated",
+        ),
+        (
+            "status:failed NOT error:a",
+            "does not negate",
+            "-error:declined",
+        ),
+        ("- error:a", "does not negate", "-error:declined"),
+        ("status: failed", "value is missing", "without a space"),
+        ("name: pay", "value is missing", "without a space"),
+        ("version:", "value is missing", "without a space"),
+        (
+            "-error:declined,timeout",
+            "no alternatives",
+            "repeat the term",
+        ),
+        ("-error:'a b','c'", "no alternatives", "repeat the term"),
+        ("-version:1,2", "no alternatives", "repeat the term"),
+        ("-version:1.*", "cannot end with *", "name:Order*"),
+        ("-parent:order*", "cannot end with *", "name:Order*"),
+        ("-tag:team*", "cannot end with *", "name:Order*"),
+        ("-name:A,*Test", "no wildcard", "name:Order*"),
+        ("*order*", "no wildcard", "name:Order*"),
+        ("-name==A", "no such operator", "field:value"),
+        ("tag:team!=pay", "no such operator", "-tag:team=pay"),
+        (r#"-input:{"a":1}"#, "its quotes", "single quotes"),
+        ("-error:'card declined", "missing closing quote", "add a"),
+        ("id:a id:b", "contradicts", "one filter for each"),
+        ("version:1 version:2", "contradicts", "one filter for each"),
+        ("parent:a parent:b", "contradicts", "one filter for each"),
+        ("created>-5M", "not a valid time", "created>-1h"),
+        ("created>--1h", "not a valid time", "created>-1h"),
+        (
+            "created>'2026-12-01 9:14 EST'",
+            "not a valid time",
+            "created>-1h",
+        ),
+    ] {
+        let refusal = Filter::parse(text, &clock()).expect_err(text);
+        assert!(refusal.reason.contains(says), "{text}: {refusal:?}");
+        assert!(refusal.hint.contains(hint), "{text}: {refusal:?}");
+    }
+}
+
+#[test]
+fn spellings_that_scripts_may_rely_on_keep_their_meaning_with_a_warning() {
+    for (text, says) in [
+        (
+            "input:[1,2]",
+            "`input:[1,2]`: ',' is read as part of the value",
+        ),
+        ("-id:a,b", "repeat the term"),
+        ("error:timeout.*", "the dot"),
+        ("tag:team:pay", "tag:team=pay"),
+        ("-tag:team=", "empty value"),
+        ("name:-A", "-name:Order"),
+        ("name: status:failed", "every name"),
+        ("name:\"\" a-1", "every name"),
+        ("duration>5M", "read as 5months"),
+        ("duration>1h 30m", "duration>1h30m"),
+        ("ended>11:00 PM", "23:00"),
+        ("ended>11:00 EST", "offset"),
+        ("error:card declined", "double quotes"),
+        ("name:A, B", "without spaces"),
+        ("status:failed -declined", "-error:declined"),
+        ("status:failed OR", "beginning of an id"),
+        ("\"status:failed -error:a\"", "without quotes"),
+        (
+            "status:failed status:terminated",
+            "status:failed,terminated",
+        ),
+    ] {
+        let filter = parse(text);
+        let warnings = warnings(&filter);
+        assert!(warnings.concat().contains(says), "{text}: {warnings:?}");
+        let stored = Filter::parse_stored(text, &clock()).expect(text);
+        assert_eq!(selection(&filter), selection(&stored), "{text}");
+    }
+}
+
+#[test]
+fn filters_have_limits_and_refusals_are_short() {
+    let terms = |count| "-input:a ".repeat(count);
+    let bytes = |count| format!("error:{}", "a".repeat(count - 6));
+    assert_eq!(parse(&terms(TERMS_MAX)).terms.len(), TERMS_MAX);
+    assert_eq!(parse(&bytes(BYTES_MAX)).terms.len(), 1);
+    let long = "a".repeat(50_000);
+    for (text, says) in [
+        (terms(TERMS_MAX + 1), "at most 1000 terms"),
+        (bytes(BYTES_MAX + 1), "at most 65536 bytes"),
+        (format!("status:{long}"), "…`: there is no such status"),
+        (format!("id:@{long}"), "reserved for entities"),
+        (format!("error:\"{long}"), "missing closing quote"),
+        (format!("error:'{long}"), "missing closing quote"),
+    ] {
+        let reason = Filter::parse(&text, &clock()).expect_err(says).reason;
+        assert!(reason.contains(says) && reason.len() < 600, "{reason}");
+    }
+}
+
+#[test]
+fn the_filters_of_jobs_of_earlier_releases_select_what_they_did() {
+    let stored = |text: &str| {
+        Filter::parse_stored(text, &clock())
+            .expect(text)
+            .wanted(HUB)
+    };
+    assert_eq!(stored("error:'a' error:b,c").errors, ["'a'", "b,c"]);
+    assert_eq!(stored("name:A OR name:B").id_prefix, "OR");
+    assert_eq!(stored("duration>5M"), stored("duration>5months"));
+    assert_eq!(
+        stored(&"-input:a ".repeat(TERMS_MAX + 1)).conditions.len(),
+        TERMS_MAX + 1
+    );
+}
+
+/// Returns texts that are made of the syntax of filters.
+fn filter_texts() -> impl Strategy<Value = String> {
+    let field = "-?(id|parent|name|version|tag|error|input)[:=]";
+    let value = "(a|b|'a b'|“b”|\"a,b\"|\"\\\\\"\"|[,*='])+";
+    let other = "AND|a|status:failed|created<=today|ended>2026-12-01 09:14|UTC|duration>5M";
+    let word = format!("({field}{value}|{other})").replace(")+", "){1,3}");
+    proptest::string::string_regex(&format!("{word}( {word}){{0,3}}")).expect("a pattern")
+}
+
+proptest! {
+    #[test]
+    fn the_terms_that_we_print_are_read_back_alike(typed in filter_texts()) {
+        if let Ok(filter) = Filter::parse(&typed, &clock()) {
+            let printed = filter.text();
+            let stored = Filter::parse_stored(&printed, &clock()).expect(&printed);
+            prop_assert_eq!(selection(&stored), selection(&filter));
+            prop_assert_eq!(selection(&parse(&printed)), selection(&filter));
+        }
+    }
+
+    #[test]
+    fn a_quoted_value_is_read_as_it_is(value in "[ab \"'“”\\\\,*:=<>!?|ö-]{1,8}") {
+        let quoted = quotes::quoted(&value);
+        let exact = || Text::Exact(value.clone());
+        for (field, condition) in [
+            ("id:", Condition::Id(exact())),
+            ("parent:", Condition::Parent(Parent::Is(InstanceId::trusted(&*value)))),
+            ("name:", Condition::Any(vec![Condition::Name(exact())])),
+            ("version:", Condition::Version(Some(value.clone()))),
+            ("tag:a=", Condition::Tag(Tag { key: "a".to_owned(), value: Some(exact()) })),
+            ("error:", Condition::Error(value.clone())),
+            ("custom:", Condition::Custom(value.clone())),
+            ("input:", Condition::Input(value.clone())),
+        ] {
+            let filter = parse(&format!("-{field}{quoted}"));
+            prop_assert_eq!(filter.wanted(HUB).conditions, [condition.negated()]);
+            prop_assert_eq!(warnings(&filter), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn a_printed_time_can_be_pasted_into_a_filter(
+        zone in select(vec!["UTC", "America/New_York", "Asia/Kathmandu"]),
+        seconds in 0..4_000_000_000_i64,
+        millis in 0..1_000_u32,
+        quote in select(vec!["", "'", "\""]),
+    ) {
+        let (zone, time) = (zone.parse::<Zone>().expect("a zone"), Time::new(seconds, millis * 1_000_000));
+        let printed = zone.write_with_millis(time);
+        let filter = parse(&format!("created>{quote}{printed}{quote} status:failed"));
+        prop_assert_eq!(filter.wanted(HUB).created.from, Some(crate::render::timestamp(time)));
+        prop_assert_eq!(filter.terms.len(), 2);
+    }
+}
