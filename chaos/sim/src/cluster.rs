@@ -28,5 +28,5 @@ mod task_queues;
 pub use backups::run_with_backup;
 pub use costs::{Costs, costs};
 pub use plan::Trouble;
-pub use simulation::{has_trouble, run};
+pub use simulation::{has_trouble, run, run_without_tokens};
 pub use task_queues::{Counted, run_limited};

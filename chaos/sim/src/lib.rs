@@ -38,4 +38,4 @@ mod workers;
 pub mod world;
 
 pub use sabotage::Sabotage;
-pub use simulation::{Outcome, run};
+pub use simulation::{Outcome, run, run_without_tokens};

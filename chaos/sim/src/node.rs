@@ -93,6 +93,9 @@ pub(crate) fn config(plan: &Plan) -> Config {
     config.work_items.early_turns = plan.early_turns;
     config.work_items.orchestration_lease_max = Duration::from_secs(30);
     config.work_items.entity_lease_max = Duration::from_secs(30);
+    if plan.without_tokens {
+        config.work_items.orchestration_patience = Duration::from_secs(1);
+    }
     config
 }
 

@@ -61,6 +61,8 @@ pub struct Plan {
     pub risks_stale_early_turns: bool,
     /// Number of instances that a new leader reads at a time.
     pub rebuild_page: usize,
+    /// Whether most workers echo no tokens, are slow, and run their items one after the other.
+    pub without_tokens: bool,
 }
 
 /// The script of one client. The client continues it whenever the node is up.
@@ -243,6 +245,7 @@ impl Plan {
             early_turns: rng.percent(80),
             risks_stale_early_turns: rng.percent(50),
             rebuild_page: rng.pick(&[1, 2, 512]),
+            without_tokens: false,
         }
     }
 }

@@ -63,6 +63,10 @@ pub enum Sabotage {
     HastyRetention,
     /// A completion is accepted for another lease of the same instance than its own.
     AnyToken,
+    /// An answer without a token counts for whichever turn of its instance is leased.
+    UnconfirmedAnswer,
+    /// A result without a token is recognised by the task id of its activity alone.
+    NoTaskAliases,
     /// Reads use a replica that does not lead.
     LocalRead,
     /// Only the last action of a turn is committed.

@@ -52,9 +52,26 @@ pub struct Outcome {
 /// Runs the plan of a seed; `echo` prints the trace.
 #[must_use]
 pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
+    run_plan(Plan::of(seed), sabotage, echo)
+}
+
+/// Does the same with workers that echo no completion tokens.
+#[must_use]
+pub fn run_without_tokens(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
+    run_plan(
+        Plan {
+            without_tokens: true,
+            ..Plan::of(seed)
+        },
+        sabotage,
+        echo,
+    )
+}
+
+fn run_plan(plan: Plan, sabotage: Sabotage, echo: bool) -> Outcome {
     let mut simulation = Simulation {
-        world: World::new(Plan::of(seed), sabotage, echo),
-        rng: Rng::new(seed, "simulation"),
+        rng: Rng::new(plan.seed, "simulation"),
+        world: World::new(plan, sabotage, echo),
         stories: Stories::default(),
         life: 0,
     };
@@ -104,7 +121,13 @@ impl Simulation {
 
     /// Runs a process that ends early.
     fn short_life(&mut self) {
-        let until = self.rng.millis(1, 6_000);
+        // Slow turns are looked for every 5 s.
+        let longest = if self.world.plan().without_tokens {
+            20_000
+        } else {
+            6_000
+        };
+        let until = self.rng.millis(1, longest);
         let fate = match self.rng.below(10) {
             0..3 => Fate::DiskStops(self.rng.below(500)),
             3 => Fate::SyncFails(self.rng.between(1, 60)),

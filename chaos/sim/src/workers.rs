@@ -1,6 +1,7 @@
 //! Workers whose streams end and open again, and whose handlers respond late, twice, in parts or not at all.
 
 mod batches;
+mod tokenless;
 mod worker_transport;
 
 use std::pin::Pin;
@@ -15,13 +16,14 @@ use longhaul_partition::{
 };
 use longhaul_routing::{ProposeError, Router};
 
-use crate::history::{self, Entry};
+use crate::history::Entry;
 use crate::orchestrations;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 use crate::trace_event::{AtWorker, Setback, TraceEvent};
 use crate::world::{HUB, World};
 
+pub(crate) use tokenless::Leases;
 use worker_transport::{Delivery, Handed, HandedTurn, Item, OrchestrationStep, Word};
 pub(crate) use worker_transport::{Locked, WorkerTransport};
 
@@ -47,37 +49,47 @@ enum Manner {
 impl Worker {
     /// Opens streams one after another, and handles their items.
     pub(crate) async fn live(mut self) {
+        let is_tokenless = self.world.plan().without_tokens && self.rng.percent(75);
         loop {
-            let mut limit = || u32::try_from(self.rng.between(1, 8)).expect("small");
-            let mut stream = self.router.worker_streams().open(StreamSpec {
-                hub: HUB,
-                worker_id: None,
-                limits: [limit(), limit(), limit()],
-                filters: None,
-                capabilities: Capabilities::default(),
-            });
-            let troubled = !self.world.healed() && self.world.plan().trouble > 0;
-            let ends = match troubled {
-                true => self.rng.millis(20, 4_000),
-                false => Duration::from_secs(1 << 30),
-            };
-            let ends = tokio::time::sleep(ends);
-            tokio::pin!(ends);
-            loop {
-                tokio::select! {
-                    biased;
-                    items = claim_all(&mut stream) => self.take(items),
-                    () = &mut ends => break,
-                }
+            match is_tokenless {
+                true => self.serve_in_order().await,
+                false => self.serve(Capabilities::default(), Self::spawn).await,
             }
-            drop(stream);
-            self.world.note(TraceEvent::Setback(Setback::StreamLost));
             let pause = self.rng.millis(0, 500);
             tokio::time::sleep(pause).await;
         }
     }
 
-    fn take(&mut self, items: Vec<Claimed>) {
+    /// Opens a stream, and passes each of its items to `start` with a handler, until the stream is lost.
+    async fn serve(&mut self, capabilities: Capabilities, mut start: impl FnMut(Self, Handed)) {
+        let mut limit = || u32::try_from(self.rng.between(1, 8)).expect("small");
+        let mut stream = self.router.worker_streams().open(StreamSpec {
+            hub: HUB,
+            worker_id: None,
+            limits: [limit(), limit(), limit()],
+            filters: None,
+            capabilities,
+        });
+        let plan = self.world.plan();
+        let ends = match !self.world.healed() && plan.trouble > 0 {
+            true if plan.without_tokens => self.rng.millis(20, 12_000),
+            true => self.rng.millis(20, 4_000),
+            false => Duration::from_secs(1 << 30),
+        };
+        let ends = tokio::time::sleep(ends);
+        tokio::pin!(ends);
+        loop {
+            tokio::select! {
+                biased;
+                items = claim_all(&mut stream) => self.take(items, &mut start),
+                () = &mut ends => break,
+            }
+        }
+        drop(stream);
+        self.world.note(TraceEvent::Setback(Setback::StreamLost));
+    }
+
+    fn take(&mut self, items: Vec<Claimed>, start: &mut impl FnMut(Self, Handed)) {
         for item in items {
             let handler = Self {
                 rng: Rng::new(self.rng.roll(), "handler"),
@@ -87,24 +99,31 @@ impl Worker {
                 Ok(handed) => handed,
                 Err(problem) => return self.world.broken("work items can be read", problem),
             };
-            let Handed {
-                delivery,
-                token,
-                item,
-            } = handed;
             let now = self.world.clock().elapsed();
             count(&self.world, AtWorker::ItemArrives(now));
-            match item {
-                Item::Turn(turn) => {
-                    tokio::spawn(handler.orchestrate(Turn::new(delivery, token, turn)));
-                }
-                Item::Batch(batch) => {
-                    tokio::spawn(handler.operate(delivery, token, batch));
-                }
-                Item::Activity(activity) => {
-                    let running = RunningActivity::begin(&self.world, activity.instance);
-                    tokio::spawn(handler.act(delivery, token, activity.input, running));
-                }
+            start(handler, handed);
+        }
+    }
+
+    /// Handles an item in a task of its own.
+    fn spawn(
+        self,
+        Handed {
+            delivery,
+            token,
+            item,
+        }: Handed,
+    ) {
+        match item {
+            Item::Turn(turn) => {
+                tokio::spawn(self.orchestrate(Turn::new(delivery, token, turn)));
+            }
+            Item::Batch(batch) => {
+                tokio::spawn(self.operate(delivery, token, batch));
+            }
+            Item::Activity(activity) => {
+                let running = RunningActivity::begin(&self.world, activity.instance);
+                tokio::spawn(self.act(delivery, token, activity.input, running));
             }
         }
     }
@@ -230,21 +249,7 @@ impl Worker {
             Manner::Forgets => return self.forget(),
             Manner::Properly | Manner::Twice | Manner::InParts => {}
         }
-        let brittle = input.ends_with('!') && !self.world.healed();
-        let chance = if brittle {
-            orchestrations::BRITTLE_PERCENT
-        } else {
-            self.world.plan().trouble / 4
-        };
-        let fails = self.rng.percent(chance);
-        let padding = self.world.plan().padding;
-        let result =
-            (!fails).then(|| orchestrations::activity_result(&input, delivery.number, padding));
-        let done = TraceEvent::ActivityDone {
-            delivery: delivery.number,
-            result: result.clone(),
-        };
-        self.note(delivery, done);
+        let result = self.run_activity(delivery, &input);
         let times = 1 + u32::from(manner == Manner::Twice);
         for time in 0..times {
             if time > 0 {
@@ -255,16 +260,32 @@ impl Worker {
         }
     }
 
-    async fn send_result(&mut self, delivery: Delivery, token: &str, result: Option<&str>) {
-        let result = match result {
-            Some(result) => ActivityResult::Completed(Some(result.to_owned().into())),
-            None => ActivityResult::Failed(failure()),
+    /// Returns the result of an activity, or `None` if it fails.
+    fn run_activity(&mut self, delivery: Delivery, input: &str) -> Option<String> {
+        let brittle = input.ends_with('!') && !self.world.healed();
+        let chance = if brittle {
+            orchestrations::BRITTLE_PERCENT
+        } else {
+            self.world.plan().trouble / 4
         };
+        let fails = self.rng.percent(chance);
+        let padding = self.world.plan().padding;
+        let result =
+            (!fails).then(|| orchestrations::activity_result(input, delivery.number, padding));
+        let done = TraceEvent::ActivityDone {
+            delivery: delivery.number,
+            result: result.clone(),
+        };
+        self.note(delivery, done);
+        result
+    }
+
+    async fn send_result(&mut self, delivery: Delivery, token: &str, result: Option<&str>) {
         self.say(
             delivery,
             token,
             WorkKind::Activity,
-            OrchestrationStep::Result(result),
+            OrchestrationStep::Result(result_of(result)),
         )
         .await;
     }
@@ -397,14 +418,9 @@ impl Turn {
         Self {
             delivery,
             token,
+            started: handed.started(),
             instance: handed.instance,
             execution: handed.execution,
-            started: Entry {
-                id: -1,
-                at: handed.started_at,
-                what: history::What::TurnStarted,
-                raw: bytes::Bytes::new(),
-            },
             past: handed.past,
             new: handed.new,
         }
@@ -434,8 +450,14 @@ fn answered(turn: &Turn, answer: &Answer) -> TraceEvent {
     }
 }
 
-fn failure() -> bytes::Bytes {
-    history_event::failure_details("Simulated", "random failure (seed)")
+fn result_of(result: Option<&str>) -> ActivityResult {
+    match result {
+        Some(result) => ActivityResult::Completed(Some(result.to_owned().into())),
+        None => ActivityResult::Failed(history_event::failure_details(
+            "Simulated",
+            "random failure (seed)",
+        )),
+    }
 }
 
 /// Removes all but the first entity from the lock set of each critical section.

@@ -17,7 +17,7 @@ use crate::invariants::{self, Invariant};
 use crate::plan::Plan;
 use crate::sabotage::Sabotage;
 use crate::trace_event::{Ending, InjectedFault, TraceEvent};
-use crate::workers::Locked;
+use crate::workers::{Leases, Locked};
 
 /// The task hub of all instances.
 pub const HUB: HubId = HubId(1);
@@ -45,6 +45,7 @@ struct Inner {
     healed: AtomicBool,
     /// Contents of messages between nodes.
     lockers: Mutex<Vec<Locked>>,
+    leases: Leases,
     reigns: Mutex<BTreeMap<PartitionId, LeaderTerm>>,
 }
 
@@ -135,6 +136,7 @@ impl World {
             numbers: AtomicU64::new(0),
             healed: AtomicBool::new(false),
             lockers: Mutex::default(),
+            leases: Leases::default(),
             reigns: Mutex::default(),
         }))
     }
@@ -203,6 +205,11 @@ impl World {
         let number = u64::from_le_bytes(message.try_into().ok()?);
         let number = usize::try_from(number).ok()?;
         self.0.lockers.lock().get(number).cloned()
+    }
+
+    /// Returns the leases that were given, if the plan has workers without tokens.
+    pub(crate) fn leases(&self) -> &Leases {
+        &self.0.leases
     }
 
     /// Returns the latest time that any node can have reached by its clock.

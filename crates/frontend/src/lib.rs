@@ -35,6 +35,7 @@ mod testing;
 mod to_proto;
 mod transport_errors;
 mod unserved;
+mod user_agent;
 mod validation;
 mod work_item;
 mod work_item_stream;

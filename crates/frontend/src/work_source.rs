@@ -120,11 +120,7 @@ async fn give_back(router: Router, hub: HubId, kind: WorkKind, token: String) {
     let request = ReleaseOrchestrationWorkItemRequest {
         completion_token: token,
     };
-    let answer = ForwardedCompletion {
-        hub,
-        kind,
-        message: request.encode_to_vec().into(),
-    };
+    let answer = ForwardedCompletion::new(hub, kind, request.encode_to_vec().into());
     if let Err(error) = client.complete(answer).await {
         // The item is offered again when the worker stream ends.
         tracing::debug!(

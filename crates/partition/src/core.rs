@@ -138,7 +138,8 @@ impl Shared {
             policy,
             seed,
         )
-        .descending_from(first);
+        .descending_from(first)
+        .succeeding(state.clock);
         let leader = Leader::new(
             term,
             dispatcher,

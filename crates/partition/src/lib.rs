@@ -48,6 +48,7 @@ pub mod testing;
 mod time;
 mod timers;
 mod token_mac;
+mod tokenless;
 mod transfer;
 mod waiters;
 mod worker_streams;
@@ -59,12 +60,12 @@ pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
 pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
 pub use dispatch::{
-    ANY_ENTITY, AbandonDelay, ActivityLease, Backlog, BatchLease, Capabilities, Claimed,
-    DispatchStats, DurationHistogram, EncodedItem, FailureCause, FailureSample, Filters, HeldWork,
-    HubStats, Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load,
-    NameFilter, NameStats, PartialTooLarge, QueueFigures, QueueStats, RECONNECT_MAX, StreamAddress,
-    StreamLease, StreamLeases, StreamSpec, TenantFigures, TerminalCounts, TurnLease, Urgency, Wait,
-    WorkKind, WorkSelector, WorkStats, WorkerName,
+    ANY_ENTITY, AbandonDelay, ActivityLease, Attribution, Backlog, BatchLease, Capabilities,
+    Claimed, DispatchStats, DurationHistogram, EncodedItem, FailureCause, FailureSample, Filters,
+    HeldWork, HubStats, Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder,
+    LeaseId, Load, NameFilter, NameStats, PartialTooLarge, QueueFigures, QueueStats, RECONNECT_MAX,
+    StreamAddress, StreamLease, StreamLeases, StreamSpec, TenantFigures, TerminalCounts,
+    TokenlessAnswer, TurnLease, Urgency, Wait, WorkKind, WorkSelector, WorkStats, WorkerName,
 };
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};

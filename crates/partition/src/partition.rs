@@ -21,8 +21,8 @@ use crate::clock::{fresh_execution, fresh_number};
 use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
 use crate::dispatch::{
-    AbandonDelay, ActivityLease, ActivityOut, ClaimRequest, Claimed, Class, Dispatcher, LeaseId,
-    Overlong, PartialTooLarge, Served, Share, StreamState, TurnLease, WorkKind,
+    AbandonDelay, ActivityLease, ActivityOut, BegunTurn, ClaimRequest, Claimed, Class, Dispatcher,
+    LeaseId, Overlong, PartialTooLarge, Served, Share, StreamState, TurnLease, WorkKind,
 };
 use crate::errors::{ProposeError, ReadError};
 use crate::waiters::WaitFor;
@@ -275,57 +275,35 @@ impl Partition {
     /// Begins the completion of a leased turn. Returns `None` if no turn is leased under this id.
     #[must_use]
     pub fn turn_lease(&self, id: LeaseId) -> Option<TurnLease> {
-        self.begin_turn(|_| Some(id))
-    }
-
-    /// Begins the completion of an instance's leased turn, for workers that do not echo completion tokens.
-    #[must_use]
-    pub fn turn_lease_of(&self, key: &InstanceKey) -> Option<TurnLease> {
-        self.begin_turn(|dispatcher| {
-            dispatcher.note_worker_without_tokens(key.hub);
-            dispatcher.leased_turn(key)
-        })
-    }
-
-    fn begin_turn(
-        &self,
-        find: impl FnOnce(&mut Dispatcher) -> Option<LeaseId>,
-    ) -> Option<TurnLease> {
-        let (id, begun) = self.shared.with_leader(|leader, _, _| {
-            let dispatcher = &mut leader.dispatcher;
-            Ok(find(dispatcher).and_then(|id| Some((id, dispatcher.begin_turn(id)?))))
+        let begun = self.shared.with_leader(|leader, _, _| {
+            leader.dispatcher.note_token(id);
+            Ok(leader.dispatcher.begin_turn(id))
         })??;
-        Some(TurnLease {
+        Some(self.guard_turn(begun))
+    }
+
+    /// Returns the lease of a turn whose completion has begun.
+    pub(crate) fn guard_turn(&self, begun: BegunTurn) -> TurnLease {
+        TurnLease {
             context: begun.context,
             earlier: begun.earlier,
             history: begun.history,
-            id,
-            guard: CompletionGuard::new(self.shared.clone(), id),
-        })
+            id: begun.id,
+            guard: CompletionGuard::new(self.shared.clone(), begun.id),
+        }
     }
 
     /// Begins the completion of a leased activity. An earlier leader may have given the lease, unless the activity has
     /// been leased again since. Returns `None` if the lease has ended.
     #[must_use]
     pub fn activity_lease(&self, key: &InstanceKey, id: LeaseId) -> Option<ActivityLease> {
-        self.begin_activity(key, |_| Some(id))
-    }
-
-    /// Begins the completion of a leased activity, for workers that do not echo completion tokens. Returns `None`
-    /// unless exactly one leased activity of the instance has this task id.
-    #[must_use]
-    pub fn activity_lease_of(&self, key: &InstanceKey, task_id: i32) -> Option<ActivityLease> {
         self.begin_activity(key, |dispatcher| {
-            dispatcher.note_worker_without_tokens(key.hub);
-            let lease = dispatcher.leased_activity(key, task_id);
-            if lease.is_none() {
-                dispatcher.note_late_answer_of(key, task_id);
-            }
-            lease
+            dispatcher.note_token(id);
+            Some(id)
         })
     }
 
-    fn begin_activity(
+    pub(crate) fn begin_activity(
         &self,
         key: &InstanceKey,
         find: impl FnOnce(&mut Dispatcher) -> Option<LeaseId>,
@@ -598,9 +576,14 @@ impl Partition {
         self.release_idle();
         let now = self.shared.now().at;
         let max = |kind| self.shared.config.lease_max(kind);
-        let overdue = self
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.overdue(now, max)));
+        let overdue = self.shared.with_leader(|leader, _, _| {
+            leader.dispatcher.expire_late_answers();
+            let overdue = leader.dispatcher.overdue(now, max);
+            for (lease, _) in &overdue {
+                leader.dispatcher.note_overdue(*lease);
+            }
+            Ok(overdue)
+        });
         for (lease, item) in overdue.unwrap_or_default() {
             tracing::warn!(
                 partition = %self.id(),

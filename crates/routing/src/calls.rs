@@ -90,6 +90,9 @@ pub(crate) trait Call: Clone + Send + Sync + 'static {
         lower
     }
 
+    /// Called before the call is sent again after an attempt that may have reached the present leader.
+    fn note_repetition(&mut self) {}
+
     fn encode(&self) -> Request;
 
     fn decode(message: Self::Message) -> Result<Self, Malformed>;

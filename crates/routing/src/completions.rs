@@ -14,6 +14,21 @@ pub struct ForwardedCompletion {
     pub kind: CompletionKind,
     /// The encoded request.
     pub message: Bytes,
+    /// Whether an earlier attempt may have reached the leader, which counts the answers without a token.
+    pub is_repeated: bool,
+}
+
+impl ForwardedCompletion {
+    /// Creates a completion that no leader has seen yet.
+    #[must_use]
+    pub fn new(hub: HubId, kind: CompletionKind, message: Bytes) -> Self {
+        Self {
+            hub,
+            kind,
+            message,
+            is_repeated: false,
+        }
+    }
 }
 
 /// The methods that workers call for a leased work item.

@@ -131,7 +131,7 @@ impl PartitionClient {
     async fn attempts<C: Call>(
         &self,
         scope: Scope,
-        call: C,
+        mut call: C,
         limit: RetryLimit,
     ) -> Result<C::Reply, Failure> {
         let partitions = &self.router.0.partitions;
@@ -156,6 +156,9 @@ impl PartitionClient {
                 (_, Ok(reply)) => return Ok(reply),
                 (asked, Err(failure)) => (asked, failure),
             };
+            if !matches!(failure, Failure::NotLeader { .. }) {
+                call.note_repetition();
+            }
             if let Failure::Moved(theirs) = &failure {
                 theirs.iter().for_each(|theirs| partitions.learn(theirs));
                 if target.halvings.is_some() && partitions.map().count() > map.count() {

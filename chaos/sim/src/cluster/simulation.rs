@@ -44,6 +44,14 @@ pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
     run_plan(plan, work, sabotage, echo)
 }
 
+/// Does the same with workers that echo no completion tokens.
+#[must_use]
+pub fn run_without_tokens(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
+    let (plan, mut work) = ClusterPlan::of(seed);
+    work.without_tokens = true;
+    run_plan(plan, work, sabotage, echo)
+}
+
 pub(super) fn run_plan(plan: ClusterPlan, work: Plan, sabotage: Sabotage, echo: bool) -> Outcome {
     if echo {
         eprintln!("{plan:#?}\n{work:#?}");

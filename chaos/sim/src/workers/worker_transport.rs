@@ -15,6 +15,7 @@ use longhaul_routing::claims::Encoder;
 use longhaul_routing::{CompletionHandler, CompletionKind, CompletionResult, ForwardedCompletion};
 use longhaul_types::Timestamp;
 
+use super::tokenless::TokenlessWord;
 use crate::clients::key_of;
 use crate::history::{self, Entry, Operation, What};
 use crate::sabotage::Sabotage;
@@ -28,6 +29,8 @@ pub(crate) enum Locked {
     Item(Box<Handed>),
     /// A worker's message on its way to the leader.
     Word(Box<Word>),
+    /// The same without a token.
+    Tokenless(Box<TokenlessWord>),
 }
 
 /// A work item as a worker gets it.
@@ -47,6 +50,16 @@ pub(crate) struct Delivery {
     pub(crate) stale: bool,
 }
 
+impl Delivery {
+    /// Records that a completion was accepted.
+    pub(super) fn note_taken(self, world: &World, moment: TraceEvent) {
+        match self.stale {
+            false => world.note(moment),
+            true => world.broken("deposed leaders commit nothing", moment.to_string()),
+        }
+    }
+}
+
 #[derive(Clone)]
 pub(crate) enum Item {
     Turn(HandedTurn),
@@ -63,6 +76,18 @@ pub(crate) struct HandedTurn {
     pub(crate) new: Vec<Entry>,
 }
 
+impl HandedTurn {
+    /// Returns the event that begins the turn.
+    pub(super) fn started(&self) -> Entry {
+        Entry {
+            id: -1,
+            at: self.started_at,
+            what: What::TurnStarted,
+            raw: Bytes::new(),
+        }
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct HandedBatch {
     pub(crate) entity: String,
@@ -76,6 +101,8 @@ pub(crate) struct HandedActivity {
     pub(crate) instance: String,
     pub(crate) execution: String,
     pub(crate) task: i32,
+    /// The task id in the work item.
+    pub(crate) task_or_alias: i32,
     pub(crate) input: String,
 }
 
@@ -128,10 +155,16 @@ impl Item {
                     .map(|state| String::from_utf8_lossy(state).into_owned()),
                 operations: decode_all(&batch.events, operation)?,
             }),
-            Claimed::Activity { key, activity, .. } => Self::Activity(HandedActivity {
+            Claimed::Activity {
+                key,
+                activity,
+                alias,
+                ..
+            } => Self::Activity(HandedActivity {
                 instance: key.id.to_string(),
                 execution: activity.execution.to_string(),
                 task: activity.task_id,
+                task_or_alias: alias.unwrap_or(activity.task_id),
                 input: input(history::decode(activity.event.clone())?)?,
             }),
             Claimed::Encoded(item) => return Err(format!("{:?} is encoded already", item.key)),
@@ -200,11 +233,7 @@ impl Word {
             OrchestrationStep::GivenBack(WorkKind::Activity, _) => CompletionKind::AbandonActivity,
             OrchestrationStep::GivenBack(WorkKind::Entity, _) => CompletionKind::AbandonBatch,
         };
-        ForwardedCompletion {
-            hub: HUB,
-            kind,
-            message: world.fill_locker(Locked::Word(Box::new(self))),
-        }
+        ForwardedCompletion::new(HUB, kind, world.fill_locker(Locked::Word(Box::new(self))))
     }
 
     /// Applies the message at the leader.
@@ -219,11 +248,8 @@ impl Word {
             lease,
             what,
         } = self;
-        let (delivery, stale) = (delivery.number, delivery.stale);
-        let taken = |moment: TraceEvent| match stale {
-            false => world.note(moment),
-            true => world.broken("deposed leaders commit nothing", moment.to_string()),
-        };
+        let taken = move |moment| delivery.note_taken(world, moment);
+        let delivery = delivery.number;
         match what {
             OrchestrationStep::Part(part) => {
                 if partition.turn_lease(lease).is_none() {
@@ -287,7 +313,7 @@ impl Word {
 
 /// Records a completion that came after its lease had ended. Only the leader knows whether a lease has ended, so this
 /// confirms the leadership by a read first.
-async fn unknown(
+pub(super) async fn unknown(
     world: &World,
     partition: &Partition,
     setback: Setback,
@@ -311,7 +337,7 @@ async fn judge_turn(
 ) -> Result<bool, ProposeError> {
     let mut turn = partition.turn_lease(lease);
     if world.sabotage() == Sabotage::AnyToken && turn.is_none() {
-        turn = partition.turn_lease_of(&key_of(instance));
+        turn = partition.any_turn_lease_of(&key_of(instance));
     }
     let Some(mut turn) = turn else {
         return unknown(world, partition, Setback::Stale)
@@ -425,11 +451,18 @@ impl WorkerTransport {
         if !stale {
             self.world.note(item.handed_out(number, late));
         }
-        Ok(Handed {
+        let handed = Handed {
             delivery: Delivery { number, stale },
             token: claimed.token().to_owned(),
             item,
-        })
+        };
+        if self.world.plan().without_tokens {
+            let lease = self
+                .partitions
+                .open_token(HUB, claimed.kind(), &handed.token);
+            self.world.leases().add(lease.expect("our token"), &handed);
+        }
+        Ok(handed)
     }
 
     fn leads(&self, claimed: &Claimed) -> bool {
@@ -462,6 +495,9 @@ impl CompletionHandler for WorkerTransport {
         async move {
             match world.open_locker(&answer.message) {
                 Some(Locked::Word(word)) => word.judge(&world, &partition).await?,
+                Some(Locked::Tokenless(word)) => {
+                    word.judge(&world, &partition, answer.is_repeated).await?
+                }
                 _ => {
                     let problem = format!("{answer:?} is none");
                     world.broken("answers can be read", problem);

@@ -13,6 +13,9 @@ const LIMITED_SHARE: u64 = 4;
 /// One seed in this many also runs with a backup.
 const BACKUP_SHARE: u64 = 5;
 
+/// One seed in this many also runs with workers that echo no tokens.
+const TOKENLESS_SHARE: u64 = 5;
+
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
 const REMEMBERED: [u64; 6] = [
     57, // A lost replica was never replaced, because another replica of its partition was to move first.
@@ -127,6 +130,25 @@ fn every_promise_is_kept_with_a_backup() {
         cluster::run_with_backup,
         &seeds,
         SEEDS / BACKUP_SHARE,
+        &must_happen,
+    );
+}
+
+#[test]
+fn every_promise_is_kept_without_tokens() {
+    let must_happen = [
+        "answer unconfirmed",
+        "item taken elsewhere",
+        "leadership transferred",
+        "partition split",
+        "links broken",
+    ];
+    let mut seeds = seeds(SEEDS);
+    seeds.retain(|seed| seed % TOKENLESS_SHARE == 2 || chosen_seed().is_some());
+    expect_kept(
+        cluster::run_without_tokens,
+        &seeds,
+        SEEDS / TOKENLESS_SHARE,
         &must_happen,
     );
 }

@@ -1,11 +1,14 @@
 //! Runs seeds of a single node, in each of which all promises must be kept.
 
-use longhaul_sim::{Sabotage, run};
+use longhaul_sim::{Sabotage, run, run_without_tokens};
 
-use crate::common::{expect_kept, seeds};
+use crate::common::{chosen_seed, expect_kept, seeds};
 
 /// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
 const SEEDS: u64 = 300;
+
+/// One seed in this many also runs with workers that echo no tokens.
+const TOKENLESS_SHARE: u64 = 3;
 
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
 const REMEMBERED: [u64; 2] = [
@@ -67,6 +70,25 @@ fn one_seed_gives_the_same_bytes_twice() {
 #[test]
 fn every_promise_is_kept() {
     expect_kept(run, &seeds(SEEDS), SEEDS, &MUST_HAPPEN);
+}
+
+#[test]
+fn every_promise_is_kept_without_tokens() {
+    let must_happen = [
+        "answer unconfirmed",
+        "answer stale",
+        "stream lost",
+        "restarted",
+        "rewound",
+    ];
+    let mut seeds = seeds(SEEDS);
+    seeds.retain(|seed| seed % TOKENLESS_SHARE == 0 || chosen_seed().is_some());
+    expect_kept(
+        run_without_tokens,
+        &seeds,
+        SEEDS / TOKENLESS_SHARE,
+        &must_happen,
+    );
 }
 
 #[test]

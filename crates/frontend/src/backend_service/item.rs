@@ -53,11 +53,7 @@ impl Item {
         kind: CompletionKind,
         message: &impl Message,
     ) -> Result<CompletionResult, Status> {
-        let answer = ForwardedCompletion {
-            hub: self.hub,
-            kind,
-            message: message.encode_to_vec().into(),
-        };
+        let answer = ForwardedCompletion::new(self.hub, kind, message.encode_to_vec().into());
         let told = self.client.complete(answer).await;
         told.map_err(|error| status::of_propose_error(&error, Repeat::Harmless))
     }

@@ -6,6 +6,7 @@ use longhaul_types::HubId;
 
 use crate::config::Config;
 use crate::limits::Limits;
+use crate::user_agent;
 use crate::validation::fields::{
     FILTER_ACTIVITIES, FILTER_ENTITIES, FILTER_ORCHESTRATIONS, WORK_ACTIVITIES, WORK_ENTITIES,
     WORK_TURNS,
@@ -63,18 +64,11 @@ pub(crate) fn session_spec(
             history_streaming: request.capabilities.contains(&history_streaming),
             computes_turns: false,
             message_bytes_max: sdk
-                .is_some_and(refuses_long_messages)
+                .is_some_and(user_agent::refuses_long_messages)
                 .then_some(config.work_item_bytes_max),
+            accepts_task_aliases: sdk.is_some_and(user_agent::hides_task_ids),
         },
     })
-}
-
-/// Returns whether the SDK's gRPC library receives at most 4 MiB by default. The one for Node.js has no limit.
-fn refuses_long_messages(sdk: &str) -> bool {
-    let languages = ["python/", "java/", "java-", "dotnet/", "go/"];
-    let name = sdk.trim_start_matches("durabletask-");
-    let name = name.trim_start_matches("grpc-");
-    languages.iter().any(|language| name.starts_with(language))
 }
 
 fn any_entity() -> NameFilter {

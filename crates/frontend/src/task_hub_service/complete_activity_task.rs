@@ -21,12 +21,16 @@ pub(super) async fn call(
     let hub = service.hub(request.metadata()).await?;
     let response = Box::new(request.into_inner());
     if let Some((client, lease)) = find(service, hub, &response)? {
-        let context = &service.completions;
+        let (context, task_id) = (&service.completions, response.task_id);
         let here = |partition: Partition, response| async move {
             complete(context, &partition, hub, lease, response).await
         };
         completion::run(&client, hub, CompletionKind::Activity, response, here).await?;
         service.end_stream_lease(lease);
+        if lease.is_none() {
+            let leases = service.dependencies.router.worker_streams().leases();
+            leases.answered_without_token(task_id);
+        }
     }
     Ok(CompleteTaskResponse {})
 }
@@ -63,7 +67,9 @@ pub(super) async fn complete(
         }
         None => {
             let id = InstanceId::trusted(response.instance_id.as_str());
-            partition.activity_lease_of(&InstanceKey::new(hub, id), response.task_id)
+            let key = InstanceKey::new(hub, id);
+            // Boxed, because it would enlarge the future of every call.
+            Box::pin(partition.activity_lease_of(&key, response.task_id)).await
         }
     };
     let Some(lease) = lease else {

@@ -5,9 +5,13 @@
 //!   last part, or the whole answer ──────────────────┴─► decided and committed as one
 //! ```
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+
 use longhaul_engine::InstanceKey;
 use longhaul_engine::turn::Answer;
-use longhaul_partition::{AbandonDelay, LeaseId, Partition, ProposeError, WorkKind};
+use longhaul_partition::{
+    AbandonDelay, Attribution, LeaseId, Partition, ProposeError, TokenlessAnswer, WorkKind,
+};
 use longhaul_proto::sidecar::{CompleteTaskResponse, OrchestratorResponse};
 use longhaul_routing::{CompletionKind, PartitionClient};
 use longhaul_types::{HubId, InstanceId};
@@ -31,7 +35,7 @@ pub(super) async fn call(
     if let Some((client, lease)) = find(service, hub, &response)? {
         let context = &service.completions;
         let here = |partition: Partition, response| async move {
-            complete(context, &partition, hub, lease, response).await
+            complete(context, &partition, hub, lease, response, false).await
         };
         completion::run(&client, hub, CompletionKind::Turn, response, here).await?;
     }
@@ -57,13 +61,15 @@ fn find(
     Ok(found.map(|(client, lease)| (client, Some(lease))))
 }
 
-/// Completes the turn, or buffers a part of its answer, if the turn is leased here.
+/// Completes the turn, or buffers a part of its answer, if the turn is leased here. `is_repeated` says whether this
+/// partition may have got the same call before.
 pub(super) async fn complete(
     context: &CompletionContext,
     partition: &Partition,
     hub: HubId,
     lease: Option<LeaseId>,
     response: Box<OrchestratorResponse>,
+    is_repeated: bool,
 ) -> Result<Completed<Box<OrchestratorResponse>>, ProposeError> {
     let lease = match (lease, part(&response)) {
         (Some(id), Part::LostHistory) => {
@@ -78,7 +84,15 @@ pub(super) async fn complete(
         (Some(id), Part::Last) => partition.turn_lease(id),
         (None, _) => {
             let id = InstanceId::trusted(response.instance_id.as_str());
-            partition.turn_lease_of(&InstanceKey::new(hub, id))
+            let answer = TokenlessAnswer {
+                digest: digest(&response),
+                is_repeated,
+            };
+            match partition.turn_lease_of(&InstanceKey::new(hub, id), answer) {
+                Attribution::Lease(lease) => Some(lease),
+                Attribution::Unconfirmed => return Ok(Completed::Yes),
+                Attribution::Late => None,
+            }
         }
     };
     let Some(mut lease) = lease else {
@@ -93,6 +107,18 @@ pub(super) async fn complete(
     let whole = from_proto::whole(whole, &context.limits_in(hub));
     partition.complete_turn(lease, whole).await?;
     Ok(Completed::Yes)
+}
+
+/// Returns a number that is equal for answers that decide the same. The Go SDK sends its actions in a random order.
+fn digest(response: &OrchestratorResponse) -> u64 {
+    let mut actions = Vec::from_iter(&response.actions);
+    actions.sort_by_key(|action| action.id);
+    let mut hasher = DefaultHasher::new();
+    response.custom_status.hash(&mut hasher);
+    for action in actions {
+        action.encode_to_vec().hash(&mut hasher);
+    }
+    hasher.finish()
 }
 
 /// The content of a call.
@@ -198,6 +224,35 @@ mod tests {
         ];
         for (response, expected) in cases {
             assert_eq!(part(&response), expected, "{response:?}");
+        }
+    }
+
+    #[test]
+    fn answers_agree_if_only_the_order_of_their_actions_differs() {
+        use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType::ScheduleTask;
+        use longhaul_proto::sidecar::{OrchestratorAction, ScheduleTaskAction};
+        let of = |inputs: &[(i32, &str)], custom_status: Option<&str>| {
+            let action = |(id, input): &(i32, &str)| OrchestratorAction {
+                id: *id,
+                orchestrator_action_type: Some(ScheduleTask(ScheduleTaskAction {
+                    input: Some((*input).to_owned()),
+                    ..Default::default()
+                })),
+            };
+            digest(&OrchestratorResponse {
+                actions: inputs.iter().map(action).collect(),
+                custom_status: custom_status.map(str::to_owned),
+                ..Default::default()
+            })
+        };
+        let answer = of(&[(0, "Ann"), (1, "Bob")], None);
+        assert_eq!(of(&[(1, "Bob"), (0, "Ann")], None), answer);
+        for other in [
+            of(&[(0, "Bob"), (1, "Ann")], None),
+            of(&[(0, "Ann")], None),
+            of(&[(0, "Ann"), (1, "Bob")], Some("paid")),
+        ] {
+            assert_ne!(other, answer);
         }
     }
 

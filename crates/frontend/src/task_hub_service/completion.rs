@@ -56,7 +56,12 @@ impl CompletionContext {
         partition: Partition,
         completion: ForwardedCompletion,
     ) -> Result<CompletionResult, ProposeError> {
-        let ForwardedCompletion { hub, kind, message } = completion;
+        let ForwardedCompletion {
+            hub,
+            kind,
+            message,
+            is_repeated,
+        } = completion;
         let work = kind.work_kind();
         let lease = |token: &str| self.partitions.open_token(hub, work, token);
         // Workers built on the older contract do not echo the token, and name the instance instead.
@@ -66,10 +71,17 @@ impl CompletionContext {
                 let response: Box<OrchestratorResponse> = decode(message)?;
                 let lease = lease(&response.completion_token);
                 if is_known(lease, &response.completion_token) {
-                    complete_orchestrator_task::complete(&self, &partition, hub, lease, response)
-                        .await?
-                        .or_stale(&partition, hub, work)
-                        .await?;
+                    complete_orchestrator_task::complete(
+                        &self,
+                        &partition,
+                        hub,
+                        lease,
+                        response,
+                        is_repeated,
+                    )
+                    .await?
+                    .or_stale(&partition, hub, work)
+                    .await?;
                 }
             }
             CompletionKind::Activity => {
@@ -208,7 +220,11 @@ where
 {
     let encode = |message: &M| Bytes::from(message.encode_to_vec());
     let Some(partition) = client.here() else {
-        return forward(client, hub, kind, encode(&message)).await;
+        return forward(
+            client,
+            ForwardedCompletion::new(hub, kind, encode(&message)),
+        )
+        .await;
     };
     // Leases outlast leaders: if another node or half leads before this is committed, it takes the message.
     let again = client.may_leave(&partition).then(|| encode(&message));
@@ -234,17 +250,17 @@ where
         ) => again,
         (Err(error), _) => return Err(status::of_propose_error(&error.into(), Repeat::Harmless)),
     };
-    forward(client, hub, kind, again).await
+    let again = ForwardedCompletion {
+        hub,
+        kind,
+        message: again,
+        is_repeated: true,
+    };
+    forward(client, again).await
 }
 
 /// Sends a completion to the leader of the partition.
-async fn forward(
-    client: &PartitionClient,
-    hub: HubId,
-    kind: CompletionKind,
-    message: Bytes,
-) -> Result<(), Status> {
-    let completion = ForwardedCompletion { hub, kind, message };
+async fn forward(client: &PartitionClient, completion: ForwardedCompletion) -> Result<(), Status> {
     let completed = client.complete(completion).await;
     completed
         .map(drop)

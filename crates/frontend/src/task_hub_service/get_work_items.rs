@@ -10,6 +10,7 @@ use tonic::{Request, Status};
 use super::TaskHubService;
 use crate::from_proto::session_spec;
 use crate::metadata::{self, ClientConnection, ConnectionClosed};
+use crate::user_agent;
 use crate::work_item_stream::WorkItemStream;
 use crate::work_source::WorkSource;
 
@@ -27,7 +28,13 @@ pub(crate) async fn call(
     service: &TaskHubService,
     request: Request<GetWorkItemsRequest>,
 ) -> Result<WorkItemStream, Status> {
-    Ok(open(service, asked(service, request).await?))
+    let mut asked = asked(service, request).await?;
+    let sdk = asked.introduction.sdk.as_deref();
+    if sdk.is_some_and(user_agent::drops_results_at_stop) {
+        // Its items get no grace after the end of the stream.
+        asked.closed = None;
+    }
+    Ok(open(service, asked))
 }
 
 pub(crate) async fn asked(

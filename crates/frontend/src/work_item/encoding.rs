@@ -1,6 +1,7 @@
 //! Encodes claimed work items of all kinds.
 
 use bytes::Bytes;
+use longhaul_engine::instance::Activity;
 use longhaul_partition::Claimed;
 use longhaul_proto::raw::EncodedWorkItem;
 use longhaul_routing::claims::Encoder;
@@ -20,7 +21,18 @@ pub(crate) fn encode(claimed: &Claimed) -> Result<EncodedWorkItem, MalformedEven
             token,
             key,
             activity,
-        } => encode_activity(key, activity, token),
+            alias,
+        } => match *alias {
+            None => encode_activity(key, activity, token),
+            Some(task_id) => encode_activity(
+                key,
+                &Activity {
+                    task_id,
+                    ..Activity::clone(activity)
+                },
+                token,
+            ),
+        },
         Claimed::Encoded(item) => Ok(EncodedWorkItem(item.bytes.clone())),
     }
 }

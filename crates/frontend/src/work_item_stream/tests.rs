@@ -82,6 +82,7 @@ fn activity(event: bytes::Bytes) -> Claimed {
         token: "a".into(),
         key: key(),
         activity: Box::new(activity),
+        alias: None,
     }
 }
 

@@ -25,6 +25,7 @@ mod slow_workers;
 mod stuck;
 mod takeover;
 mod task_queues;
+mod tokenless;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,6 +43,7 @@ use longhaul_types::{HubId, PartitionId, Timestamp};
 use super::batch_limits::BatchLimits;
 use super::fair_queue::{Class, FairQueue};
 use super::history_fetch::HistoryFetch;
+use super::late_answers::LateAnswers;
 use super::lease::{ActivityOut, Body, Lease};
 use super::queue_age::QueueAge;
 use super::redelivery_policy::RedeliveryPolicy;
@@ -60,6 +62,8 @@ pub(crate) use takeover::Takeover;
 use task_queues::TaskQueues;
 pub(crate) use task_queues::{Failure, HubGate, ignored_priority, instant};
 pub use task_queues::{FailureCause, QueueFigures, TenantFigures};
+use tokenless::Ballot;
+pub use tokenless::{Attribution, TokenlessAnswer};
 
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
@@ -85,6 +89,9 @@ pub(crate) struct Dispatcher {
     early: HashMap<InstanceKey, EarlyMessage>,
     /// Task hubs with workers that do not echo completion tokens.
     without_tokens: HashSet<HubId>,
+    late: LateAnswers,
+    /// Turns whose answers without a token have to be confirmed.
+    ballots: HashMap<InstanceKey, Ballot>,
     /// Turns that were too long for the worker that claimed them, since the last [`Dispatcher::take_overlong`].
     overlong: Overlong,
     /// The latest time that was passed to [`Dispatcher::time_is`].
@@ -176,6 +183,7 @@ pub(crate) type Delayed = (Offer, Duration);
 /// A leased turn whose completion has begun.
 #[derive(Debug)]
 pub(crate) struct BegunTurn {
+    pub(crate) id: LeaseId,
     pub(crate) context: Arc<TurnContext>,
     /// The earlier parts of the completion, merged into one.
     pub(crate) earlier: Option<Answer>,
@@ -218,6 +226,8 @@ impl Dispatcher {
             delays: HashMap::default(),
             early: HashMap::default(),
             without_tokens: HashSet::default(),
+            late: LateAnswers::default(),
+            ballots: HashMap::default(),
             overlong: Overlong::default(),
             now: Timestamp::EPOCH,
             ready_since: None,
@@ -444,7 +454,9 @@ impl Dispatcher {
             history => history,
         };
         lease.committing += 1;
+        lease.owes_answer = false;
         Some(BegunTurn {
+            id,
             context,
             earlier,
             history,
@@ -517,26 +529,6 @@ impl Dispatcher {
         entry.map_or(1, |entry| entry.count_failure())
     }
 
-    /// Returns the lease of the instance's turn, for workers that do not echo tokens.
-    pub(crate) fn leased_turn(&self, key: &InstanceKey) -> Option<LeaseId> {
-        let number = self.tracker.place(&Item::Turn(key.clone()))?.delivery()?;
-        self.leases.get(&number).map(|lease| lease.id)
-    }
-
-    /// Returns the lease of an activity, for workers that do not echo tokens. Returns `None` unless exactly one lease
-    /// of the instance has this task id.
-    pub(crate) fn leased_activity(&self, key: &InstanceKey, task_id: i32) -> Option<LeaseId> {
-        let mut candidates = self
-            .tracker
-            .activities(key)
-            .filter_map(|place| self.leases.get(&place.delivery()?))
-            .filter(
-                |lease| matches!(lease.body, Body::Activity { task_id: it, .. } if it == task_id),
-            );
-        let first = candidates.next()?.id;
-        candidates.next().is_none().then_some(first)
-    }
-
     /// Follows the commit of an instance's turn or an entity's batch: its lease ends, unless its client keeps it.
     pub(crate) fn commit(&mut self, key: &InstanceKey) {
         if self.keep(key) {
@@ -556,6 +548,8 @@ impl Dispatcher {
     pub(crate) fn void_turn(&mut self, key: &InstanceKey) {
         self.end(&Item::main_of(key));
         self.task_queues.note_instance(key);
+        self.ballots.remove(key);
+        self.late.note_free_id(key);
     }
 
     /// Removes an item. Returns its lease if it had one, which ends with it.
@@ -655,6 +649,7 @@ impl Dispatcher {
     fn take_lease(&mut self, number: u64) -> Option<Lease> {
         self.withdraw_offer(number);
         let lease = self.leases.remove(&number)?;
+        self.late.note_ended(&lease);
         if let Some(stream) = &lease.stream {
             self.release_suspect(stream, &lease);
             self.forget_stream(stream.id, number);

@@ -42,6 +42,14 @@ impl LeaseId {
     pub fn parts(self) -> (u64, u64) {
         (self.number, self.nonce)
     }
+
+    /// Returns the task id that names this lease of an activity, for a worker that echoes task ids but no tokens. It is below -1,
+    /// so no action has it, and it repeats only after two billion numbers.
+    pub(crate) fn task_alias(self) -> i32 {
+        // The modulus is prime, so the bits of the leader count, too.
+        let rest = self.number % u64::from(i32::MAX.unsigned_abs());
+        i32::MIN + i32::try_from(rest).expect("below the modulus")
+    }
 }
 
 /// A leased turn whose completion has begun. If it is dropped without an outcome, the lease stays.
@@ -58,6 +66,12 @@ pub struct TurnLease {
 
 #[cfg(feature = "testing")]
 impl TurnLease {
+    /// Returns the id of the lease.
+    #[must_use]
+    pub fn id(&self) -> LeaseId {
+        self.id
+    }
+
     /// Lets the answer to an early turn be applied without comparing its message. For tests that plant this bug.
     pub fn forget_early_message(&mut self) {
         Arc::make_mut(&mut self.context).early = None;
@@ -69,6 +83,15 @@ impl TurnLease {
 pub struct ActivityLease {
     pub(crate) activity: ActivityOut,
     pub(crate) guard: CompletionGuard,
+}
+
+#[cfg(feature = "testing")]
+impl ActivityLease {
+    /// Returns the id of the lease.
+    #[must_use]
+    pub fn id(&self) -> LeaseId {
+        self.guard.lease()
+    }
 }
 
 /// A leased batch of operations whose completion has begun. If it is dropped without an outcome, the lease stays.
@@ -126,6 +149,8 @@ pub enum Claimed {
         key: InstanceKey,
         /// The activity.
         activity: Box<Activity>,
+        /// The number that the worker gets instead of the task id: see [`Capabilities::accepts_task_aliases`](super::Capabilities).
+        alias: Option<i32>,
     },
     /// An item of any kind, from a partition that another node leads.
     Encoded(EncodedItem),
@@ -200,6 +225,10 @@ pub(crate) struct Lease {
     /// Whether other streams may take the item, too, because its worker is slow. The queue entry has the lease's number as its
     /// ticket.
     pub(crate) is_offered: bool,
+    /// Whether the worker of a turn may still send an answer without a token.
+    pub(crate) owes_answer: bool,
+    /// Whether the worker of an activity is known to have got [`LeaseId::task_alias`] instead of the task id.
+    pub(crate) has_alias: bool,
     pub(crate) parts: Parts<Answer>,
     /// Parts of a completion in encoded form, from a client that computes turns.
     pub(crate) encoded_parts: Parts<Bytes>,
@@ -227,6 +256,8 @@ impl Lease {
             committing: 0,
             history: HistoryFetch::default(),
             is_offered: false,
+            owes_answer: true,
+            has_alias: false,
             since,
             parts: Parts::default(),
             encoded_parts: Parts::default(),
@@ -235,6 +266,11 @@ impl Lease {
             calls: 0,
             waiter: None,
         }
+    }
+
+    /// Returns whether its stream is open, and known to be that of a worker that echoes tokens.
+    pub(crate) fn is_with_token_worker(&self) -> bool {
+        self.stream.as_ref().is_some_and(|it| it.echoes_tokens())
     }
 
     /// Returns whether its client keeps it and waits for work.

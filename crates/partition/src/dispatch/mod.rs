@@ -7,6 +7,7 @@ mod fair_queue;
 mod filters;
 mod fingerprint;
 mod history_fetch;
+mod late_answers;
 mod lease;
 mod load;
 mod name_stats;
@@ -26,8 +27,8 @@ pub(crate) use dispatcher::{
     Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority, instant,
 };
 pub use dispatcher::{
-    Backlog, FailureCause, HeldWork, ItemLocation, ItemStatus, QueueFigures, RECONNECT_MAX,
-    StreamAddress, TenantFigures,
+    Attribution, Backlog, FailureCause, HeldWork, ItemLocation, ItemStatus, QueueFigures,
+    RECONNECT_MAX, StreamAddress, TenantFigures, TokenlessAnswer,
 };
 pub(crate) use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};

@@ -105,6 +105,15 @@ impl StreamLeases {
         self.0.lock().held.remove(&lease.number);
     }
 
+    /// Removes a lease whose worker has sent a result without a token, if the task id is its alias. Otherwise a later leader could
+    /// take the lease over after an earlier one has dropped the result.
+    pub fn answered_without_token(&self, task_id: i32) {
+        self.0
+            .lock()
+            .held
+            .retain(|_, lease| lease.id.task_alias() != task_id);
+    }
+
     /// Keeps the leases of a stream that ends with its node for the worker's next stream, on another node.
     pub(crate) fn reconnect_stream(&self, stream: u64) {
         let of_stream = LeaseHolder::Stream(stream);

@@ -54,6 +54,8 @@ pub struct Capabilities {
     pub computes_turns: bool,
     /// Maximum size of a message that it can receive, in bytes; `None` for no limit.
     pub message_bytes_max: Option<u32>,
+    /// Its SDK may echo no tokens, and does not show task ids to activities. So it can get a number that names the lease instead.
+    pub accepts_task_aliases: bool,
 }
 
 /// The share of the ready items that a stream may take at once.
@@ -124,6 +126,8 @@ pub(crate) struct StreamState {
     /// Number of partitions in which another stream has just taken over one of its turns, while it completed nothing. It gets
     /// no new items meanwhile.
     pub(super) stalls: AtomicU32,
+    /// Whether its worker is known to send completion tokens back.
+    echoes_tokens: AtomicBool,
     /// Whether its worker has closed it, and may still complete its items.
     pub(crate) is_closed: AtomicBool,
     pub(crate) waits: Mutex<Waits>,
@@ -166,6 +170,7 @@ impl StreamState {
             suspects: Default::default(),
             answered_at: AtomicI64::new(0),
             stalls: AtomicU32::new(0),
+            echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
             is_closed: AtomicBool::new(false),
             waits: Mutex::default(),
             inbox: Inbox::default(),
@@ -216,6 +221,22 @@ impl StreamState {
 
     pub(super) fn is_stalled(&self) -> bool {
         self.stalls.load(Ordering::Relaxed) > 0
+    }
+
+    /// Records that its worker has sent a completion token back.
+    pub(super) fn note_token(&self) {
+        if !self.echoes_tokens() {
+            self.echoes_tokens.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn echoes_tokens(&self) -> bool {
+        self.echoes_tokens.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the results of its activities may have to be recognised by their task ids.
+    pub(super) fn needs_task_aliases(&self) -> bool {
+        self.spec.capabilities.accepts_task_aliases && !self.echoes_tokens()
     }
 
     /// Returns whether it may take an item of this class beside the suspects that it has.

@@ -127,7 +127,12 @@ async fn a_turn_whose_caller_gave_up_is_over_once_it_is_committed() {
     node.stall(false);
     claim(&node, &mut stream).await;
     assert!(partition.turn_lease(id).is_none());
-    assert_eq!(partition.turn_lease_of(&key("a")).map(drop), None);
+    let answer = crate::TokenlessAnswer {
+        digest: 0,
+        is_repeated: false,
+    };
+    let found = partition.turn_lease_of(&key("a"), answer);
+    assert!(matches!(found, crate::Attribution::Late), "{found:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -38,11 +38,16 @@ impl Call for ForwardedCompletion {
             .await?)
     }
 
+    fn note_repetition(&mut self) {
+        self.is_repeated = true;
+    }
+
     fn encode(&self) -> Request {
         Request::Answer(request::WorkerAnswer {
             hub: self.hub.0,
             kind: kind_to_wire(self.kind).into(),
             encoded_message: self.message.clone(),
+            is_repeated: self.is_repeated,
         })
     }
 
@@ -51,6 +56,7 @@ impl Call for ForwardedCompletion {
             hub: HubId(message.hub),
             kind: kind(message.kind())?,
             message: message.encoded_message,
+            is_repeated: message.is_repeated,
         })
     }
 

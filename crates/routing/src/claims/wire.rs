@@ -370,6 +370,7 @@ fn profile_to_wire(profile: Profile) -> proto::ClaimProfile {
         history_streaming: profile.capabilities.history_streaming,
         computes_turns: profile.capabilities.computes_turns,
         message_bytes_max: profile.capabilities.message_bytes_max,
+        accepts_task_aliases: profile.capabilities.accepts_task_aliases,
     }
 }
 
@@ -390,6 +391,7 @@ fn profile_from_wire(profile: proto::ClaimProfile) -> Profile {
             history_streaming: profile.history_streaming,
             computes_turns: profile.computes_turns,
             message_bytes_max: profile.message_bytes_max,
+            accepts_task_aliases: profile.accepts_task_aliases,
         },
     }
 }

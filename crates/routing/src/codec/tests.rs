@@ -100,11 +100,14 @@ fn any_completion() -> impl Strategy<Value = ForwardedCompletion> {
         CompletionKind::GoOnTurn,
         CompletionKind::GoOnBatch,
     ]);
-    (any::<u32>(), kind, any_bytes()).prop_map(|(hub, kind, message)| ForwardedCompletion {
-        hub: HubId(hub),
-        kind,
-        message,
-    })
+    (any::<u32>(), kind, any_bytes(), any::<bool>()).prop_map(
+        |(hub, kind, message, is_repeated)| ForwardedCompletion {
+            hub: HubId(hub),
+            kind,
+            message,
+            is_repeated,
+        },
+    )
 }
 
 fn any_view() -> impl Strategy<Value = InstanceView> {
@@ -410,6 +413,7 @@ fn missing_and_invalid_fields_are_refused() {
         hub: 1,
         kind: 0,
         encoded_message: Bytes::new(),
+        is_repeated: false,
     };
     assert_eq!(
         decoded(Some(wire::request::Operation::Answer(answer))),

@@ -241,11 +241,8 @@ async fn completions_are_forwarded_to_the_leader() {
     let leader = cluster.leader(id).await;
     let mut sent = Vec::new();
     for node in all_nodes() {
-        let completion = ForwardedCompletion {
-            hub: HUB,
-            kind: CompletionKind::Activity,
-            message: Bytes::from(format!("from {node}")),
-        };
+        let message = Bytes::from(format!("from {node}"));
+        let completion = ForwardedCompletion::new(HUB, CompletionKind::Activity, message);
         let client = cluster.router(node).client(&key("a"));
         assert_eq!(client.here().is_some(), node == leader);
         client

@@ -120,7 +120,8 @@ func TestTurnOfAStoppedWorkerGoesToAnother(t *testing.T) {
 		},
 	}})
 	hub.JSON("output", hub.Completed(id), "taken over")
-	hub.Equal("turns of the second worker", turns.Load(), int32(1))
+	// The first worker may still answer, so the answer of the second one has to be confirmed.
+	hub.Equal("turns of the second worker", turns.Load(), int32(2))
 }
 
 // Two instances hold an activity of the same number at the same time, and the later one is answered first.

@@ -56,7 +56,7 @@ func NewHub(t *testing.T) *Hub {
 type Worker struct {
 	Calls *Calls
 
-	stop func()
+	stop, stopListening func()
 }
 
 // Worker connects a worker, which the end of the scenario stops.
@@ -73,7 +73,7 @@ func (h *Hub) Worker(tasks Tasks) *Worker {
 	calls := &Calls{}
 	connection := h.dial(calls)
 	ctx, cancel := context.WithCancel(context.Background())
-	worker := &Worker{Calls: calls, stop: func() { cancel(); _ = connection.Close() }}
+	worker := &Worker{Calls: calls, stop: func() { cancel(); _ = connection.Close() }, stopListening: cancel}
 	h.t.Cleanup(worker.Stop)
 	listener := client.NewTaskHubGrpcClient(connection, silence{})
 	problems = append(problems, listener.StartWorkItemListener(ctx, registry))
@@ -85,6 +85,9 @@ func (h *Hub) Worker(tasks Tasks) *Worker {
 
 // Stop ends the worker's stream and everything it has in hand.
 func (w *Worker) Stop() { w.stop() }
+
+// StopListening ends the worker's stream, and leaves its connection open.
+func (w *Worker) StopListening() { w.stopListening() }
 
 func (h *Hub) dial(calls *Calls) *grpc.ClientConn {
 	h.t.Helper()

@@ -75,6 +75,17 @@ fn an_answer_that_is_taken_for_another_delivery() {
 }
 
 #[test]
+fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
+    let promise = "an answer counts only for the lease that it answers";
+    expect_caught(
+        cluster::run_without_tokens,
+        0..SEEDS,
+        Sabotage::UnconfirmedAnswer,
+        &[promise],
+    );
+}
+
+#[test]
 fn a_turn_that_is_committed_in_part() {
     check(Sabotage::TornTurn, &LOSS);
 }

@@ -1,6 +1,6 @@
 //! Tests the simulation itself: a bug in the node's surroundings breaks a promise within a few seeds.
 
-use longhaul_sim::{Sabotage, run};
+use longhaul_sim::{Sabotage, run, run_without_tokens};
 
 use crate::common::expect_caught;
 
@@ -78,6 +78,28 @@ fn a_result_that_is_taken_and_thrown_away() {
             "results of activities are those that workers sent",
             "everything comes to rest",
         ],
+    );
+}
+
+#[test]
+fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
+    let promise = "an answer counts only for the lease that it answers";
+    expect_caught(
+        run_without_tokens,
+        0..SEEDS,
+        Sabotage::UnconfirmedAnswer,
+        &[promise],
+    );
+}
+
+#[test]
+fn a_late_result_without_a_token_that_counts_for_a_later_activity() {
+    let promise = "an answer counts only for the lease that it answers";
+    expect_caught(
+        run_without_tokens,
+        0..SEEDS,
+        Sabotage::NoTaskAliases,
+        &[promise],
     );
 }
 

@@ -192,8 +192,8 @@ impl Dispatcher {
                     | ItemState::Delayed { ticket: it, lost },
                 ) if it == ticket => {
                     self.delays.remove(&ticket);
-                    if let Some(lost) = lost {
-                        self.leases.remove(&lost);
+                    if let Some(lost) = lost.and_then(|it| self.leases.remove(&it)) {
+                        self.late.note_ended(&lost);
                     }
                 }
                 Some(ItemState::Leased { lease })
@@ -214,7 +214,7 @@ impl Dispatcher {
                     .issue(self.first_partition, kind, item.key(), id)
             };
             let early = self.early.get(item.key()).map(|it| &it.message);
-            let Some((body, claimed)) = take(
+            let Some((mut body, mut claimed)) = take(
                 tables,
                 &item,
                 early,
@@ -231,6 +231,15 @@ impl Dispatcher {
                 }
                 continue;
             };
+            if !capabilities.computes_turns {
+                self.repeat_turn(&mut body, &mut claimed);
+            }
+            let has_alias = kind == WorkKind::Activity
+                && stream.needs_task_aliases()
+                && tables.partition().level.has(Feature::TaskAliases);
+            if let Claimed::Activity { alias, .. } = &mut claimed {
+                *alias = has_alias.then(|| id.task_alias());
+            }
             if let Some(since) = self.tracker.since(&item) {
                 let work = self.stats.work(item.key().hub, kind);
                 work.dispatched.record(self.now.since(since));
@@ -249,6 +258,7 @@ impl Dispatcher {
             self.add_lease(Lease {
                 stream: Some(stream.clone()),
                 history,
+                has_alias,
                 ..Lease::new(id, item, class, body, now.at)
             });
             out.push_back(claimed);

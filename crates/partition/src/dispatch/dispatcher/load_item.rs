@@ -89,6 +89,7 @@ pub(super) fn take(
                 token: token(Some(fingerprint::of_activity(&activity.execution, *seq))),
                 key: key.clone(),
                 activity: Box::new(activity),
+                alias: None,
             };
             Ok(Some((body, claimed)))
         }

@@ -82,7 +82,9 @@ impl Dispatcher {
     /// Takes an item back from its worker, and returns it if it has to be delayed. If the client keeps the lease and
     /// has no work, there is no item to take back, and only the lease ends.
     pub(crate) fn abandon(&mut self, id: LeaseId, backoff: bool) -> Option<Delayed> {
-        if matches!(self.lease_mut(id)?.body, Body::Kept) {
+        let lease = self.lease_mut(id)?;
+        lease.owes_answer = false;
+        if matches!(lease.body, Body::Kept) {
             self.release_kept(id.number);
             return None;
         }
@@ -278,6 +280,7 @@ impl Dispatcher {
         self.task_queues.end_lease(number);
         let lease = self.leases.get_mut(&number)?;
         if let Some(stream) = lease.stream.take() {
+            lease.owes_answer &= !stream.echoes_tokens();
             let (kind, weight) = (lease.item.kind(), lease.class.suspicion.weight());
             stream.suspects[kind as usize].fetch_sub(weight, Ordering::Relaxed);
             stream.free_slot(kind);

@@ -125,8 +125,13 @@ impl Dispatcher {
     }
 
     /// Returns whether this leader gave the lease.
-    pub(super) fn is_own(&self, id: LeaseId) -> bool {
-        id.number >> LeaseId::COUNTER_BITS == self.last_number >> LeaseId::COUNTER_BITS
+    pub(crate) fn is_own(&self, id: LeaseId) -> bool {
+        id.number >> LeaseId::COUNTER_BITS == self.leadership()
+    }
+
+    /// Returns the number that distinguishes the leases of this leader from those of others.
+    pub(crate) fn leadership(&self) -> u64 {
+        self.last_number >> LeaseId::COUNTER_BITS
     }
 
     /// Handles the loss of a stream whose node stops, so that its worker connects to another one. Activities stay

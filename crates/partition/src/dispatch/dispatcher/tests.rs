@@ -19,6 +19,7 @@ mod fairness;
 mod memory;
 mod overlong;
 mod takeover;
+mod tokenless;
 
 use super::*;
 use crate::config::Config;

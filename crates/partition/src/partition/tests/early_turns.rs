@@ -235,7 +235,13 @@ async fn a_late_answer_without_a_token_is_not_taken_for_that_of_the_next_turn() 
     completed.await.expect("committed");
     assert_eq!(waiting.next().await, None, "the worker has not answered");
 
-    let lease = partition.turn_lease_of(&key("a")).expect("leased");
+    let answer = crate::TokenlessAnswer {
+        digest: 0,
+        is_repeated: false,
+    };
+    let crate::Attribution::Lease(lease) = partition.turn_lease_of(&key("a"), answer) else {
+        panic!("the early turn is leased");
+    };
     let answered = partition.complete_turn(lease, schedules_an_activity());
     assert!(!answered.await.expect("the worker gets no error"));
     assert_eq!(waiting.later_events().await, 0, "the answer has no effect");
@@ -246,7 +252,9 @@ async fn a_late_answer_without_a_token_is_not_taken_for_that_of_the_next_turn() 
 async fn a_hub_whose_worker_echoes_no_tokens_gets_no_early_turns() {
     let (mut waiting, with_token) = Waiting::for_activity(Config::default()).await;
     let partition = waiting.partition.clone();
-    let activity = partition.activity_lease_of(&key("a"), with_token.activity.task_id);
+    let activity = partition
+        .activity_lease_of(&key("a"), with_token.activity.task_id)
+        .await;
     let completed = partition.complete_activity(activity.expect("leased"), result());
     let completed = begun(completed.boxed());
     assert_eq!(waiting.next().await, None);

@@ -21,16 +21,26 @@ fn profile() -> impl Strategy<Value = Profile> {
         activities,
         entities,
     });
-    let can = (any::<bool>(), any::<bool>(), option::of(any::<u32>()));
+    let can = (
+        any::<bool>(),
+        any::<bool>(),
+        option::of(any::<u32>()),
+        any::<bool>(),
+    );
     let parts = (any::<u32>(), option::of(filters), can);
     parts.prop_map(
-        |(hub, filters, (history_streaming, computes_turns, message_bytes_max))| Profile {
+        |(
+            hub,
+            filters,
+            (history_streaming, computes_turns, message_bytes_max, accepts_task_aliases),
+        )| Profile {
             hub: HubId(hub),
             filters,
             capabilities: Capabilities {
                 history_streaming,
                 computes_turns,
                 message_bytes_max,
+                accepts_task_aliases,
             },
         },
     )

@@ -32,7 +32,8 @@ pub(super) struct CountedLease {
 struct Voided {
     stream: u64,
     key: InstanceKey,
-    task_id: i32,
+    /// The task id of the activity and its alias. A result without a token has one of them.
+    task_ids: [i32; 2],
 }
 
 /// The instances of a hub that count against a limit.
@@ -146,7 +147,7 @@ impl TaskQueues {
                 counted.voided = Some(Voided {
                     stream: stream.id,
                     key: lease.item.key().clone(),
-                    task_id: *task_id,
+                    task_ids: [*task_id, lease.id.task_alias()],
                 });
             }
             _ => self.end_lease(lease.id.number),
@@ -185,7 +186,7 @@ impl Dispatcher {
     /// Does the same for a worker that echoes no tokens.
     pub(crate) fn note_late_answer_of(&mut self, key: &InstanceKey, task_id: i32) {
         self.task_queues
-            .end_voided(|it| (&it.key, it.task_id) == (key, task_id));
+            .end_voided(|it| it.key == *key && it.task_ids.contains(&task_id));
     }
 
     /// Counts a lease by the present definitions.

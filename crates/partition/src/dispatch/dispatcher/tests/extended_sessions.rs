@@ -24,7 +24,7 @@ impl Fixture {
         })
     }
 
-    fn raise(&mut self, id: &str) {
+    pub(super) fn raise(&mut self, id: &str) {
         let event = event_raised(self.now, "Go", None);
         let key = Self::key(id);
         assert_eq!(self.apply(Command::RaiseEvent { key, event }), Reply::Done);

@@ -14,7 +14,7 @@ impl Fixture {
 
     /// Ends the leadership, and lets another replica with the same state lead. Returns the leases that it is told
     /// about.
-    fn change_leader(&mut self) -> Vec<StreamLease> {
+    pub(super) fn change_leader(&mut self) -> Vec<StreamLease> {
         let kept = self.dispatcher.release_all();
         let redelivery = RedeliveryPolicy::of(&Config::default());
         self.dispatcher = Dispatcher::new(
@@ -37,7 +37,11 @@ impl Fixture {
         withheld.expect("not tracked yet")
     }
 
-    fn take_over(&mut self, lease: &StreamLease, stream: Option<&WorkerStream>) -> Takeover {
+    pub(super) fn take_over(
+        &mut self,
+        lease: &StreamLease,
+        stream: Option<&WorkerStream>,
+    ) -> Takeover {
         let stream = stream.map(|stream| &stream.state);
         let taken = self
             .dispatcher

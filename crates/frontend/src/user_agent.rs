@@ -1,0 +1,68 @@
+//! Infers from the user agent of a worker how its SDK behaves.
+
+const GO: &[&str] = &["go/"];
+const JAVA: &[&str] = &["java/", "java-"];
+const PYTHON: &[&str] = &["python/"];
+const DOTNET: &[&str] = &["dotnet/"];
+
+/// Returns whether the SDK's gRPC library receives at most 4 MiB by default. The one for Node.js has no limit.
+pub(crate) fn refuses_long_messages(agent: &str) -> bool {
+    names(agent, &[PYTHON, JAVA, DOTNET, GO])
+}
+
+/// Returns whether the SDK has releases that echo no completion tokens, and only copies the task id of an activity into its result.
+pub(crate) fn hides_task_ids(agent: &str) -> bool {
+    agent.split(' ').any(|product| names(product, &[GO, JAVA]))
+}
+
+/// Returns whether a worker that closes its stream sends no more results, because the same cancellation ends its other calls.
+pub(crate) fn drops_results_at_stop(agent: &str) -> bool {
+    agent
+        .split(' ')
+        .any(|product| names(product, &[DOTNET, GO]))
+}
+
+/// Returns whether a text begins with the SDK or the gRPC library of one of these languages. A program may put its own name before
+/// that of the library.
+fn names(product: &str, languages: &[&[&str]]) -> bool {
+    let name = product.trim_start_matches("durabletask-");
+    let name = name.trim_start_matches("grpc-");
+    let mut prefixes = languages.iter().copied().flatten();
+    prefixes.any(|prefix| name.starts_with(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sdks_are_recognised_with_and_without_their_packages_for_azure() {
+        for (agent, hides, drops) in [
+            ("grpc-go/1.53.0", true, true),
+            ("billing/2 grpc-go/1.53.0", true, true),
+            ("grpc-java-netty/1.59.0", true, false),
+            ("durabletask-java/1.5.0", true, false),
+            (
+                "grpc-dotnet/2.67.0 (.NET 8.0.1; CLR 8.0.1; net8.0; linux; x64)",
+                false,
+                true,
+            ),
+            ("durabletask-dotnet/1.28.0 (DurableTaskWorker)", false, true),
+            (
+                "grpc-python/1.76.0 grpc-c/51.0.0 (linux; chttp2)",
+                false,
+                false,
+            ),
+            ("durabletask-python/1.13.0", false, false),
+            ("grpc-node-js/1.14.0", false, false),
+            ("durabletask-js/0.4.0 (DurableTaskWorker)", false, false),
+            ("tonic/0.14.2", false, false),
+        ] {
+            assert_eq!(
+                (hides_task_ids(agent), drops_results_at_stop(agent)),
+                (hides, drops),
+                "{agent}"
+            );
+        }
+    }
+}

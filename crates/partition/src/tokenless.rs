@@ -1,0 +1,80 @@
+//! Completions of workers that echo no completion tokens: see `dispatch/dispatcher/tokenless.rs`.
+
+use longhaul_engine::{InstanceKey, Tables};
+use longhaul_types::Timestamp;
+
+use crate::dispatch::{ActivityLease, Attribution, Dispatcher, TokenlessAnswer, TurnLease};
+use crate::partition::Partition;
+
+impl Partition {
+    /// Begins the completion of an instance's leased turn, if an answer without a token counts for it. Must be called once for each
+    /// answer, because the leader counts them.
+    #[must_use]
+    pub fn turn_lease_of(
+        &self,
+        key: &InstanceKey,
+        answer: TokenlessAnswer,
+    ) -> Attribution<TurnLease> {
+        let now = self.shared.now().at;
+        let found = self.shared.with_leader(|leader, tables, notifications| {
+            let created_at = tables
+                .instance(key)?
+                .map_or(Timestamp::EPOCH, |it| it.created_at);
+            let dispatcher = &mut leader.dispatcher;
+            dispatcher.time_is(now);
+            dispatcher.note_worker_without_tokens(key.hub);
+            let attribution = dispatcher.attribute(key, created_at, answer);
+            notifications.work.extend(dispatcher.take_woken());
+            Ok(attribution.and_then(|id| dispatcher.begin_turn(id)))
+        });
+        let found = found.unwrap_or(Attribution::Late);
+        found.and_then(|begun| Some(self.guard_turn(begun)))
+    }
+
+    /// Begins the completion of a leased activity. `task_id` is the one that its worker got. Returns `None` unless exactly one lease
+    /// of the instance matches.
+    pub async fn activity_lease_of(
+        &self,
+        key: &InstanceKey,
+        task_id: i32,
+    ) -> Option<ActivityLease> {
+        let find = |dispatcher: &mut Dispatcher| {
+            dispatcher.note_worker_without_tokens(key.hub);
+            let lease = dispatcher.leased_activity(key, task_id);
+            if lease.is_none() {
+                dispatcher.note_late_answer_of(key, task_id);
+            }
+            lease
+        };
+        if let Some(lease) = self.begin_activity(key, find) {
+            return Some(lease);
+        }
+        // A new leader may be about to take the lease over, and would then wait for this result forever.
+        self.leases_known().await;
+        self.begin_activity(key, find)
+    }
+
+    /// Begins the completion of whichever turn of an instance is leased. For tests that plant this bug.
+    #[cfg(feature = "testing")]
+    #[must_use]
+    pub fn any_turn_lease_of(&self, key: &InstanceKey) -> Option<TurnLease> {
+        let begun = self.shared.with_leader(|leader, _, _| {
+            let dispatcher = &mut leader.dispatcher;
+            dispatcher.note_worker_without_tokens(key.hub);
+            Ok(dispatcher
+                .leased_turn(key)
+                .and_then(|id| dispatcher.begin_turn(id)))
+        })??;
+        Some(self.guard_turn(begun))
+    }
+
+    /// Returns a number that identifies the present leadership, unless that has given this lease. For tests.
+    #[cfg(feature = "testing")]
+    #[must_use]
+    pub fn successor_of(&self, lease: crate::LeaseId) -> Option<u64> {
+        self.shared.with_leader(|leader, _, _| {
+            let dispatcher = &leader.dispatcher;
+            Ok((!dispatcher.is_own(lease)).then(|| dispatcher.leadership()))
+        })?
+    }
+}
