@@ -269,7 +269,7 @@ export const entities = (hub: string, filter: EntityFilter) =>
 export const entity = (hub: string, id: string) =>
   queryOptions({
     queryKey: [hub, "entity", id],
-    queryFn: ({ signal }) => get<api.Entity>(path("hubs", hub, "entities", id), {}, signal),
+    queryFn: ({ signal }) => get<api.Entity>(path("hubs", hub, "entities", id), { failures: true }, signal),
     refetchInterval: every(SOON),
   });
 

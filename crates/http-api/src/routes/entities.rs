@@ -6,8 +6,8 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::query::EntityView;
 use longhaul_http_types::{
-    CleanRequest, Cleaned, Entity, FailedOperations, InstanceRef, Page, SignalRequest, StateSize,
-    Why, encoded,
+    CleanRequest, Cleaned, Entity, FailedOperations, InstanceRef, Page, Phrase, SignalRequest,
+    StateSize, Why, encoded, phrase,
 };
 use longhaul_proto::sidecar::{
     CleanEntityStorageRequest, EntityMetadata, EntityQuery, QueryEntitiesRequest,
@@ -108,12 +108,20 @@ fn entity_id(id: &str) -> Result<InstanceId, Refusal> {
         .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("id"))
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct GetParameters {
+    /// Whether to return an entity that has nothing but failures. Otherwise it is not found.
+    failures: Option<bool>,
+}
+
 /// Returns an entity with its state and its failures.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/entities/{id}", tag = "entities",
-    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Entity)))]
+    params(("hub" = String, Path), ("id" = String, Path), GetParameters), responses((status = 200, body = Entity)))]
 pub(super) async fn get(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
+    Query(parameters): Query<GetParameters>,
 ) -> Answer<Entity> {
     let hub = dashboard.hub(&hub)?;
     let key = InstanceKey::new(hub.id, entity_id(&id)?);
@@ -121,17 +129,21 @@ pub(super) async fn get(
     let (view, inspection) = tokio::try_join!(client.entity(&key, true), client.inspect(&key))?;
     let record = inspection.map(|it| it.record);
     let record = record.filter(|it| !it.failures.is_empty());
-    // An entity whose first operation has failed has nothing else.
-    let view = view.or_else(|| {
-        record.as_ref().map(|record| EntityView {
+    let view = match (view, &record) {
+        (Some(view), _) => view,
+        (None, None) => return Err(no_entity(&hub, &key.id)),
+        // Failures alone do not make an entity exist: scripts test for existence with this route.
+        (None, Some(_)) if parameters.failures != Some(true) => {
+            return Err(only_failures(&hub, &key.id));
+        }
+        (None, Some(record)) => EntityView {
             id: key.id.clone(),
             state: None,
             modified_at: record.changed_at,
             backlog: 0,
             locked_by: None,
-        })
-    });
-    let view = view.ok_or_else(|| no_entity(&hub, &key.id))?;
+        },
+    };
     let failures = record.map(|it| it.failures).unwrap_or_default();
     answer(of_view(
         &hub.name,
@@ -161,6 +173,15 @@ fn no_entity(hub: &Hub, id: &InstanceId) -> Refusal {
     Refusal::not_found(format!("there is no entity {id} in task hub {}", hub.name))
         .about("id")
         .hint("an entity exists while it has a state, a lock or pending operations")
+}
+
+fn only_failures(hub: &Hub, id: &InstanceId) -> Refusal {
+    let hint = phrase!(
+        "it has no state, but operations of it have failed; `longhaul entity why {id} --hub {hub}` shows the error",
+        id = Phrase::name(id.as_str()),
+        hub = Phrase::name(&hub.name),
+    );
+    no_entity(hub, id).hint(hint.plain())
 }
 
 /// Explains why an entity is waiting, and why its operations have failed.
