@@ -245,7 +245,7 @@ fn dropped_signals(
             signals,
         );
         let advice = phrase!(
-            "`longhaul entity why {id} --hub {hub}` says why for one of them; if its state is too large, raise the limit with `longhaul hub set {hub} --payload-limit SIZE`",
+            "`longhaul entity why {id} --hub {hub}` says why for one of them, unless it was deleted since or the cluster is being upgraded; the log of the partition's leader names each entity; if a state is too large, raise the limit with `longhaul hub set {hub} --payload-limit SIZE`",
             id = Phrase::name(&work.dropped_by),
             hub,
         );

@@ -166,6 +166,28 @@ fn activities_that_fail_more_often_than_not_are_reported() {
 }
 
 #[test]
+fn the_advice_for_dropped_signals_leads_to_the_entity_and_to_the_log() {
+    let work = wire::FailingWork {
+        hub_id: 1,
+        name: "chat".to_owned(),
+        dropped: 2,
+        dropped_by: "@chat@ann".to_owned(),
+        ..wire::FailingWork::default()
+    };
+    let found = failing(&[work], &BTreeMap::from([(1, "orders".to_owned())]));
+    let [finding] = &found[..] else {
+        panic!("not one finding: {found:?}");
+    };
+    assert_eq!(finding.kind, "signals-dropped");
+    for part in [
+        "`longhaul entity why @chat@ann --hub orders`",
+        "the log of the partition's leader names each entity",
+    ] {
+        assert!(finding.advice.contains(part), "{}", finding.advice);
+    }
+}
+
+#[test]
 fn each_name_that_no_connected_worker_accepts_is_reported_after_a_minute() {
     let picky = wire::WorkerStream {
         filters: Some(wire::StreamFilters {
