@@ -7,7 +7,7 @@ use longhaul_http_types::{ErrorCode, Phrase, QueuesChanged};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_types::{HubId, HubName};
 
-use super::notes;
+use super::{notes, size};
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, Hub};
 
@@ -37,10 +37,9 @@ pub(crate) async fn change(
         let before = dashboard.hubs().newest_queues(name.clone()).await?;
         let change = decide(&before)?;
         before.check(&change)?;
-        let (mut outcome, revision) = (
-            differences(&before, &change),
-            before.changed(change.clone()).revision(),
-        );
+        let after = before.changed(change.clone());
+        size::check(&before, &after)?;
+        let (mut outcome, revision) = (differences(&before, &change), after.revision());
         outcome.note_parts = notes::of(&hub.name, &before, &change);
         outcome.notes = outcome.note_parts.iter().map(Phrase::plain).collect();
         if mode == Mode::DryRun {

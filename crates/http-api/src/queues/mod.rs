@@ -3,6 +3,7 @@
 mod change;
 mod notes;
 pub(crate) mod settings;
+mod size;
 
 use futures::future::try_join_all;
 use longhaul_http_types::{self as api, Time};
