@@ -111,7 +111,7 @@ pub(crate) fn bury_all(context: &mut Context<'_>, key: &InstanceKey) -> Result<(
         let references = blobs::in_history(context.tables, key)?;
         bury(context, key, references, Duration::ZERO);
     }
-    bury_inbox(context, key)
+    bury_inbox(context, key, &[])
 }
 
 /// Makes tombstones for a generation that is about to be replaced.
@@ -123,9 +123,13 @@ pub(crate) fn bury_history(context: &mut Context<'_>, key: &InstanceKey) -> Resu
     Ok(())
 }
 
-/// Makes tombstones for the messages of an inbox that is about to be cleared. Payloads that are shared with the parent or a
-/// child are left to these.
-pub(crate) fn bury_inbox(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+/// Makes tombstones for the messages of an inbox that is about to be cleared, except for those that are `kept`. Payloads that
+/// are shared with the parent or a child are left to these.
+pub(crate) fn bury_inbox(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    kept: &[InboxMessage],
+) -> Result<(), TableFault> {
     if !purges_blobs(context, key) {
         return Ok(());
     }
@@ -140,6 +144,9 @@ pub(crate) fn bury_inbox(context: &mut Context<'_>, key: &InstanceKey) -> Result
         }
         ControlFlow::Continue(())
     })?;
+    for reference in kept.iter().flat_map(|it| blobs::in_event(&it.event)) {
+        references.remove(reference);
+    }
     bury(context, key, references, Duration::ZERO);
     Ok(())
 }

@@ -59,14 +59,13 @@ pub(crate) fn end(
     let execution = instance.execution.clone();
     // No execution waits for these activities, and a termination is meant to stop the instance's work.
     let drops_activities = end.status == Status::Terminated && !instance.activities.is_empty();
-    let kept = match late::are_kept(context, end.status) {
-        true => late::take(context, key)?,
-        false => Vec::new(),
-    };
-    blobs::bury_inbox(context, key)?;
-    queue::clear::<InboxMessage>(context.tables, key)?;
-    for result in kept {
-        queue::push_back(context.tables, key, result)?;
+    if late::are_kept(context, end.status) {
+        for result in late::take(context, key)? {
+            queue::push_back(context.tables, key, result)?;
+        }
+    } else {
+        blobs::bury_inbox(context, key, &[])?;
+        queue::clear::<InboxMessage>(context.tables, key)?;
     }
     map::clear::<Timer>(context.tables, key)?;
     if drops_activities {

@@ -2,12 +2,16 @@
 //!
 //! They wait in the inbox of the failed instance, because its history ends with ExecutionCompleted. A failure is not kept: its
 //! step runs again. Nor is the result of a child, which the child gives again.
+//!
+//! A rewind addresses each result to the new execution, so one command has all of them in memory. It therefore keeps only
+//! the first ones, up to [`RESULTS_MAX`] and [`BYTES_MAX`]. The steps of the others run again.
 
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, Feature};
 
+use super::super::blobs;
 use super::super::context::Context;
 use super::past::Past;
 use crate::history::read::{Stored, read};
@@ -15,6 +19,12 @@ use crate::instance::{InboxMessage, Status};
 use crate::key::InstanceKey;
 use crate::lists::queue;
 use crate::tables::{TableFault, Tables};
+
+/// Number of results that are kept. All replicas must agree on it, so another value needs a [`Feature`].
+const RESULTS_MAX: usize = 5_000;
+
+/// Bytes of the events of these results. The same holds for it.
+const BYTES_MAX: usize = 16 << 20;
 
 /// Returns whether an instance that has ended with this status keeps results.
 pub(crate) fn are_kept(context: &Context<'_>, status: Status) -> bool {
@@ -29,21 +39,35 @@ pub(crate) fn is_success(event: &Bytes) -> bool {
     )
 }
 
-/// Takes the successes out of an inbox.
+/// Passes the results that are kept to `visitor`, in order. Reads no further than the first one beyond the limits.
+fn visit_kept(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    mut visitor: impl FnMut(&InboxMessage),
+) -> Result<(), TableFault> {
+    let (mut results, mut bytes) = (0, 0);
+    queue::visit(tables, key, |message: &InboxMessage| {
+        if message.execution.is_some() && is_success(&message.event) {
+            results += 1;
+            bytes += message.event.len();
+            if results > RESULTS_MAX || bytes > BYTES_MAX {
+                return ControlFlow::Break(());
+            }
+            visitor(message);
+        }
+        ControlFlow::Continue(())
+    })
+}
+
+/// Clears an inbox, and returns the results in it that are kept.
 pub(crate) fn take(
     context: &mut Context<'_>,
     key: &InstanceKey,
 ) -> Result<Vec<InboxMessage>, TableFault> {
-    let is_kept =
-        |message: &InboxMessage| message.execution.is_some() && is_success(&message.event);
     let mut kept = Vec::new();
-    queue::visit(context.tables, key, |message: &InboxMessage| {
-        kept.extend(is_kept(message).then(|| message.clone()));
-        ControlFlow::Continue(())
-    })?;
-    if !kept.is_empty() {
-        queue::remove_where(context.tables, key, is_kept, |counts| counts.results)?;
-    }
+    visit_kept(context.tables, key, |result| kept.push(result.clone()))?;
+    blobs::bury_inbox(context, key, &kept)?;
+    queue::clear::<InboxMessage>(context.tables, key)?;
     Ok(kept)
 }
 
@@ -66,7 +90,8 @@ pub(super) fn close(
         .collect()
 }
 
-/// Returns the action ids of at most `limit` activities that have succeeded too late for a failed instance.
+/// Returns the action ids of at most `limit` activities that have succeeded too late for a failed instance, and whose
+/// results a rewind keeps.
 ///
 /// # Errors
 /// [`TableFault`] if a row cannot be read.
@@ -80,15 +105,12 @@ pub fn activities(
         .instance(key)?
         .is_some_and(|it| it.status == Status::Failed)
     {
-        queue::visit(tables, key, |message: &InboxMessage| {
-            if ids.len() >= limit {
-                return ControlFlow::Break(());
-            }
-            if let Stored::TaskCompleted(id) = read(&message.event) {
+        visit_kept(tables, key, |result| {
+            if let Stored::TaskCompleted(id) = read(&result.event) {
                 ids.push(id);
             }
-            ControlFlow::Continue(())
         })?;
     }
+    ids.truncate(limit);
     Ok(ids)
 }

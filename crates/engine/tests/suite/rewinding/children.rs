@@ -12,7 +12,7 @@ use longhaul_engine::{
     plan_rewind,
 };
 
-use crate::support::{Cluster, decode, kind_name};
+use crate::support::{Cluster, START, decode, kind_name};
 
 const PARENT: &str = "parent";
 const CHILD: &str = "child";
@@ -376,4 +376,69 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
         new,
         ["TaskCompleted", "TaskCompleted", "EntityOperationCompleted"]
     );
+}
+
+/// Lets `count` activities succeed with results of `bytes` too late for their parent, and rewinds it. The first `early` of
+/// them arrive during its last turn. Checks that the plan has foretold which run again, and returns how many do not.
+fn kept_of_late_results(count: i32, bytes: usize, early: i32) -> usize {
+    let actions = (0..count).map(|_| activity("Pack")).collect();
+    let mut cluster = parent_that_has_decided(FeatureLevel::CURRENT, actions);
+    let key = Cluster::key(PARENT);
+    let parent = cluster.live(PARENT);
+    let execution = parent.execution.clone();
+    let first = *parent.activities.inline.keys().next().expect("they run");
+    let result = vec![b'x'; bytes];
+    let mut completions = (first..)
+        .zip(1..=count)
+        .map(|(seq, id)| Command::CompleteActivity {
+            key: key.clone(),
+            execution: execution.clone(),
+            seq,
+            event: event::task_completed(START, id, Some(&result[..])),
+        });
+    wake(&mut cluster, PARENT);
+    let turn = cluster.take(PARENT).expect("ready");
+    for complete in completions.by_ref().take(early as usize) {
+        apply(&mut cluster, complete);
+    }
+    let answer = Answer {
+        actions: vec![Decided {
+            id: count + 1,
+            action: end(Status::Failed),
+        }],
+        ..Default::default()
+    };
+    cluster.answer(&turn, answer);
+    let kept_at_end = cluster.live(PARENT).inbox.len();
+    for complete in completions {
+        apply(&mut cluster, complete);
+    }
+
+    let tables = &mut cluster.partitions[0];
+    let late = late_activities(tables, &key, usize::MAX).expect("readable");
+    let runs = committed_history(tables, &key).expect("readable");
+    let runs = runs.expect("exists").into_iter();
+    let events: Result<Vec<Bytes>, _> = runs.flat_map(Frames::new).collect();
+    let plan = plan_rewind(&events.expect("whole"), None, &late, FeatureLevel::CURRENT);
+    let plan = plan.expect("no step is named");
+
+    rewind(&mut cluster, PARENT);
+    let parent = cluster.live(PARENT);
+    let (kept, again) = (parent.inbox.len(), parent.activities.len());
+    assert_eq!((plan.kept, plan.activities.len()), (kept, again));
+    assert_eq!(kept + again, count as usize);
+    assert_eq!(kept_at_end, kept.min(early as usize));
+    kept
+}
+
+#[test]
+fn late_results_beyond_16_mib_run_again() {
+    for early in [0, 10, 20] {
+        assert_eq!(kept_of_late_results(20, 1_000_000, early), 16, "{early}");
+    }
+}
+
+#[test]
+fn late_results_beyond_the_first_5000_run_again() {
+    assert_eq!(kept_of_late_results(5_001, 1, 0), 5_000);
 }
