@@ -34,6 +34,9 @@ pub(super) fn check(field: Field, word: &Word) -> Result<Option<String>, BadFilt
     if word.goes_on && !has_wildcard(field, word) {
         return Err(bad(word, "this value cannot end with *", STARS));
     }
+    for value in &word.in_other_quotes {
+        check_in_other_quotes(field, word, value, is_list)?;
+    }
     for value in word.bare.split(|it| is_list && it == ',') {
         let value = value.strip_suffix('*').unwrap_or(value);
         if value.contains('*') && !is_text && field != Field::Tag {
@@ -45,16 +48,50 @@ pub(super) fn check(field: Field, word: &Word) -> Result<Option<String>, BadFilt
         let has_key = matches!(field, Field::Tag | Field::Attention);
         let mut parts = value.splitn(if has_key { 2 } else { 1 }, '=');
         if let Some(character) = parts.find_map(|part| foreign_character(part, is_text)) {
-            let or_else = match word.is_negated && ",;|".contains(character) {
-                true => "; to leave out several values, repeat the term",
-                false => "",
-            };
-            return Ok(Some(format!(
-                "{character:?} is read as part of the value; if it is, put the value in double quotes{or_else}"
-            )));
+            return Ok(Some(part_of_value(word, character)));
         }
     }
-    Ok(other_doubt(field, word, is_text).map(str::to_owned))
+    let mut values = word.in_other_quotes.iter();
+    let foreign = values.find_map(|value| match is_text {
+        // A part of a JSON document, or a sentence.
+        true if value.contains('"') => None,
+        true => foreign_character(&value.replace(',', ""), is_text),
+        false => foreign_character(value, is_text),
+    });
+    let doubt = other_doubt(field, word, is_text).map(str::to_owned);
+    Ok(foreign.map(|it| part_of_value(word, it)).or(doubt))
+}
+
+fn part_of_value(word: &Word, character: char) -> String {
+    let or_else = match word.is_negated && ",;|".contains(character) {
+        true => "; to leave out several values, repeat the term",
+        false => "",
+    };
+    format!(
+        "{character:?} is read as part of the value; if it is, put the value in double quotes{or_else}"
+    )
+}
+
+/// Checks a value in other quotes than double ones. Shells and query languages have patterns and lists within these, so
+/// only double quotes say that a `*` or a comma is an ordinary character.
+fn check_in_other_quotes(
+    field: Field,
+    word: &Word,
+    value: &str,
+    is_list: bool,
+) -> Result<(), BadFilter> {
+    if value.starts_with('*') || value.ends_with('*') {
+        let hint = "write a wildcard after the closing quote, as in name:'My flow'*; error, custom and input need none; put a value that has a * in double quotes";
+        return Err(bad(word, "a * within quotes is no wildcard", hint));
+    }
+    if is_list && value.contains(',') {
+        let hint = "quote each alternative, as in name:'My flow','Refund'; put a value that has a comma in double quotes";
+        return Err(bad(word, "a comma within quotes separates nothing", hint));
+    }
+    match !value.contains('"') && is_surely_a_list(field, value) {
+        true => Err(bad(word, "this field has no alternatives", COMMAS)),
+        false => Ok(()),
+    }
 }
 
 fn check_operator(field: Field, word: &Word) -> Result<(), BadFilter> {

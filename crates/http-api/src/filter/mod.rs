@@ -12,6 +12,7 @@ mod attention;
 mod combine;
 mod literals;
 mod quotes;
+mod stored;
 mod terms;
 mod times;
 mod typed;

@@ -1,22 +1,33 @@
 //! Replaces the quotes of shells, chats and word processors by double quotes.
 
-use super::{BadFilter, words};
+use super::BadFilter;
+use super::words::{self, Word};
 
 /// Length of `-attention`, the longest name of a field.
 const FIELD_BYTES_MAX: usize = 10;
 
-/// Returns the text with double quotes around each value that has other quotes. Within a value, as in `error:can't`, these
-/// are ordinary characters.
-pub(super) fn doubled(text: &str) -> Result<String, BadFilter> {
-    let (mut doubled, mut word_start, mut is_quoted) = (String::new(), 0, false);
+/// Splits a text into words, with double quotes around each value that has other quotes. Within a value, as in
+/// `error:can't`, these are ordinary characters.
+pub(super) fn split(text: &str) -> Result<Vec<Word>, BadFilter> {
+    let (mut words, mut rest) = (Vec::new(), text.trim_start());
+    while !rest.is_empty() {
+        let (word, after) = first_word(rest)?;
+        words.push(word);
+        rest = after.trim_start();
+    }
+    Ok(words)
+}
+
+/// Returns the word with which a text begins, and the text after it.
+fn first_word(text: &str) -> Result<(Word, &str), BadFilter> {
+    let (mut doubled, mut in_other_quotes, mut is_quoted) = (String::new(), Vec::new(), false);
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
-        let word = &doubled[word_start..];
-        if let Some(closers) = closers(character).filter(|_| !is_quoted && begins_value(word)) {
-            let rest = characters.as_str();
-            let unclosed = || words::unclosed(&format!("{word}{character}{rest}"));
-            let (value, rest) = split_at_closer(rest, closers).ok_or_else(unclosed)?;
+        if let Some(closers) = closers(character).filter(|_| !is_quoted && begins_value(&doubled)) {
+            let split = split_at_closer(characters.as_str(), closers);
+            let (value, rest) = split.ok_or_else(|| words::unclosed(text))?;
             doubled.push_str(&quoted(value));
+            in_other_quotes.push(value.to_owned());
             characters = rest.chars();
             continue;
         }
@@ -24,11 +35,17 @@ pub(super) fn doubled(text: &str) -> Result<String, BadFilter> {
         match character {
             '"' => is_quoted = !is_quoted,
             '\\' if is_quoted => doubled.extend(characters.next()),
-            _ if !is_quoted && character.is_whitespace() => word_start = doubled.len(),
+            _ if !is_quoted && character.is_whitespace() => break,
             _ => {}
         }
     }
-    Ok(doubled)
+    let rest = characters.as_str();
+    let word = Word {
+        as_typed: text[..text.len() - rest.len()].trim_end().to_owned(),
+        in_other_quotes,
+        ..words::split(&doubled)?.remove(0)
+    };
+    Ok((word, rest))
 }
 
 /// Returns a value in double quotes, so that none of its characters has a meaning.

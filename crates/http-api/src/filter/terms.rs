@@ -221,7 +221,7 @@ fn root(word: &Word) -> Result<Parsed, BadFilter> {
 
 pub(super) fn bad(word: &Word, reason: &str, hint: &'static str) -> BadFilter {
     BadFilter {
-        reason: format!("invalid term `{}`: {reason}", excerpt::of(&word.written)),
+        reason: format!("invalid term `{}`: {reason}", excerpt::of(&word.as_typed)),
         hint,
     }
 }

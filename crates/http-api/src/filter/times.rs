@@ -127,6 +127,14 @@ fn moment(value: &str, clock: &Clock) -> Option<Moment> {
         .or_else(point)
 }
 
+/// Parses a time that is relative to now, or that has a day and a time of day.
+pub(super) fn point(value: &str, clock: &Clock) -> Option<Time> {
+    match moment(value, clock)? {
+        Moment::Point(time) => Some(time),
+        Moment::Day(..) => None,
+    }
+}
+
 /// Parses a day, and returns its beginning and its end.
 fn day(value: &str, Clock { now, zone }: &Clock) -> Option<(Time, Time)> {
     let today = zone.date(*now);

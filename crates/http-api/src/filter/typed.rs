@@ -5,8 +5,9 @@
 //! | has one meaning | is rewritten into the plain syntax | `error:'card declined' AND name:Pay` |
 //! | cannot be meant as the plain syntax reads it | is refused | `error:a OR error:b`, `status: failed` |
 //! | may be meant so, and scripts may rely on that | keeps that meaning, with a warning | `input:red,green` |
+//! | selects more than it did in release 0.3 | is rewritten, with a warning | `ended<=yesterday` |
 //!
-//! The `text` of each resulting term is in the plain syntax, which no earlier release misreads. Batch jobs store that.
+//! The `text` of each resulting term is in the plain syntax, which no earlier release misreads.
 
 use longhaul_http_types::Field;
 use longhaul_types::{duration, excerpt};
@@ -28,7 +29,7 @@ impl Filter {
     /// A [`BadFilter`] that names the invalid term, or the limit.
     pub(crate) fn parse(text: &str, clock: &Clock) -> Result<Self, BadFilter> {
         check_limit(text.len(), BYTES_MAX, "bytes")?;
-        let words = words::split(&quotes::doubled(text)?)?;
+        let words = quotes::split(text)?;
         check_limit(words.len(), TERMS_MAX, "terms")?;
         let (mut filter, mut before, mut rest) = (Self::default(), None, &words[..]);
         while let Some((typed, after)) = rest.split_first() {
@@ -37,7 +38,14 @@ impl Filter {
                 continue;
             }
             let word = match rewritten(typed, &mut rest, clock) {
-                Some(plain) => words::split(&plain)?.remove(0),
+                Some(plain) => {
+                    let joined = std::iter::once(typed).chain(&after[..after.len() - rest.len()]);
+                    Word {
+                        as_typed: Vec::from_iter(joined.map(|it| &*it.as_typed)).join(" "),
+                        in_other_quotes: typed.in_other_quotes.clone(),
+                        ..words::split(&plain)?.remove(0)
+                    }
+                }
                 None => typed.clone(),
             };
             filter.take_checked(&word, (before.as_ref(), rest.first()), clock)?;
@@ -76,8 +84,11 @@ impl Filter {
             Field::Duration => duration::parse_compatibly(&word.value).ok().and_then(|it| it.warning),
             field => literals::check(field, word)?,
         };
-        let written = excerpt::of(&word.written);
-        term.warning = of_place.or(of_value).map(|it| format!("`{written}`: {it}"));
+        let warning = of_place
+            .or(of_value)
+            .or_else(|| widening(word, clock).map(str::to_owned));
+        let as_typed = excerpt::of(&word.as_typed);
+        term.warning = warning.map(|it| format!("`{as_typed}`: {it}"));
         Ok(())
     }
 }
@@ -128,6 +139,25 @@ fn rewritten(word: &Word, rest: &mut &[Word], clock: &Clock) -> Option<String> {
     }
     let next_day = times::day_after(&word.value, clock).filter(|_| after_field.starts_with("<="));
     next_day.map(|day| format!("{field}<{day}"))
+}
+
+/// Returns a warning if a term selects more than it did in release 0.3, where a script may have relied on it.
+fn widening(word: &Word, clock: &Clock) -> Option<&'static str> {
+    if word.is_negated {
+        return None;
+    }
+    if word.is_of(&["created", "ended"]) {
+        let is_day = times::day_after(&word.value, clock).is_some();
+        return (is_day && word.as_typed.contains("<=")).then_some(
+            "this includes the day, which release 0.3 left out; write < before the first day to leave out",
+        );
+    }
+    // That release ended the term at a space, and dropped double quotes.
+    let was_found = |value: &String| !value.contains(|it: char| it.is_whitespace() || it == '"');
+    let is_text = word.is_of(&["error", "custom", "input"]);
+    (is_text && word.in_other_quotes.iter().any(was_found)).then_some(
+        r#"the quotes are not searched for, as they were in release 0.3; write "text" to search without them, or "'text'" to search with them"#,
+    )
 }
 
 /// Checks that a field has a value. Returns a warning if it has none, but a meaning.

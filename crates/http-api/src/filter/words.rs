@@ -7,8 +7,12 @@ use super::BadFilter;
 /// A term, split into field, operator and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Word {
-    /// The term as typed, including quotes.
+    /// The term in the plain syntax, including quotes.
     pub(super) written: String,
+    /// The term before it was rewritten into the plain syntax. Messages quote this.
+    pub(super) as_typed: String,
+    /// The parts of the value that were typed in other quotes than double ones, without these.
+    pub(super) in_other_quotes: Vec<String>,
     /// Whether the field begins with `-`. A word without a field is never negated, because ids may begin with `-`.
     pub(super) is_negated: bool,
     /// The text before the first operator outside of quotes, without a `-`, and the operator.
@@ -164,6 +168,8 @@ impl Reader {
         let negated = field.as_mut().filter(|(name, _)| name.starts_with('-'));
         let is_negated = negated.map(|(name, _)| name.remove(0)).is_some();
         Some(Word {
+            as_typed: written.clone(),
+            in_other_quotes: Vec::new(),
             written,
             is_negated,
             field,

@@ -138,7 +138,7 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<
             };
             let filter = Filter::parse(q.as_deref().unwrap_or_default(), &clock)?;
             let target = Target::Found {
-                q: filter.text(),
+                q: filter.stored(&clock)?,
                 root: request.root.unwrap_or(false),
                 zone: clock.zone,
                 before: as_of,

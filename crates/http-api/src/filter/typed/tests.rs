@@ -57,7 +57,14 @@ fn spellings_with_one_meaning_become_the_plain_syntax() {
         ),
         ("-error:*declined*", "-error:declined*"),
         ("input:*'a b'*", r#"input:"a b"*"#),
-        ("created<=2026-12-31", "created<2027-01-01"),
+        ("-error:'declined'", r#"-error:"declined""#),
+        ("error:'no, sorry'", r#"error:"no, sorry""#),
+        (r#"error:'"a":"b?","c"'"#, r#"error:"\"a\":\"b?\",\"c\"""#),
+        ("status:'failed,running'", r#"status:"failed,running""#),
+        (
+            "created<=2026-12-31 09:14",
+            r#"created<="2026-12-31 09:14""#,
+        ),
         ("-ended<=yesterday", "-ended<2026-12-18"),
         (
             "created>=2026-12-01 09:14:00 UTC a-1",
@@ -74,6 +81,94 @@ fn spellings_with_one_meaning_become_the_plain_syntax() {
     ] {
         let filter = parse(typed);
         assert_eq!((&*filter.text(), warnings(&filter)), (plain, vec![]));
+    }
+}
+
+#[test]
+fn spellings_that_select_more_than_in_an_earlier_release_have_a_warning() {
+    for (typed, plain, says) in [
+        ("created<=2026-12-31", "created<2027-01-01", "the day"),
+        ("ended<=yesterday", "ended<2026-12-18", "the day"),
+        ("error:'amount'", r#"error:"amount""#, "the quotes"),
+        ("custom:`amount`", r#"custom:"amount""#, "the quotes"),
+        ("input:“amount”", r#"input:"amount""#, "the quotes"),
+    ] {
+        let filter = parse(typed);
+        let warning = warnings(&filter).concat();
+        assert_eq!(filter.text(), plain);
+        assert!(warning.starts_with(&format!("`{typed}`: ")), "{warning}");
+        assert!(
+            warning.contains(says) && warning.contains("0.3"),
+            "{warning}"
+        );
+        assert_eq!(warnings(&parse(plain)), [""; 0]);
+    }
+}
+
+#[test]
+fn no_field_takes_a_pattern_or_a_list_in_other_quotes_for_a_value_without_a_word() {
+    for field in FREE_FIELDS {
+        for (open, close) in [("'", "'"), ("‘", "’"), ("“", "”"), ("`", "`")] {
+            let read =
+                |value: &str| Filter::parse(&format!("-{field}{open}{value}{close}"), &clock());
+            for value in ["a*", "*a", "*a b*"] {
+                let reason = read(value).expect_err(field).reason;
+                let says = format!("{open}{value}{close}`: a * within quotes is no wildcard");
+                assert!(reason.ends_with(&says), "{reason}");
+            }
+            for value in ["a*b", "%a%", "a|b"] {
+                let filter = read(value).expect(field);
+                assert_eq!(warnings(&filter).len(), 1, "{field}{value}");
+            }
+            let count = read("a,b").ok().map(|filter| warnings(&filter).len());
+            let expected = match field {
+                "custom:" | "input:" => Some(0),
+                "id:" | "parent:" | "tag:team=" => Some(1),
+                _ => None,
+            };
+            assert_eq!(count, expected, "{field}");
+        }
+    }
+}
+
+#[test]
+fn jobs_store_times_and_durations_in_the_spellings_of_release_0_3() {
+    for (typed, expected) in [
+        ("created>-1h30m", "created>2026-12-18T10:30:00.000Z"),
+        (
+            "-ended<=-2days name:A",
+            "-ended<2026-12-16T12:00:00.000Z name:A",
+        ),
+        ("ended>-2H", "ended>2026-12-18T10:00:00.000Z"),
+        ("ended>-500ms", "ended>2026-12-18T11:59:59.500Z"),
+        ("ended>-1ns", "ended>2026-12-18T11:59:59.999999999Z"),
+        (
+            "ended>2026-12-01 10:00:00 UTC",
+            "ended>2026-12-01T10:00:00.000Z",
+        ),
+        ("ended>2026-12-01T9:14Z", "ended>2026-12-01T09:14:00.000Z"),
+        (
+            "ended>2026-12-01T10:00:00,5",
+            "ended>2026-12-01T09:00:00.500Z",
+        ),
+        ("ended>9:30:15,5", "ended>9:30:15.5"),
+        (
+            "duration>2H -duration>'1 Day 5 Min'",
+            "duration>2h -duration>1day5m",
+        ),
+    ] {
+        let filter = parse(typed);
+        assert_eq!(filter.stored(&clock()).as_deref(), Ok(expected));
+        let stored = Filter::parse_stored(expected, &clock()).expect(expected);
+        assert_eq!(selection(&stored), selection(&filter), "{typed}");
+    }
+    let oldest = parse("created>-5000y").stored(&clock());
+    assert_eq!(oldest.as_deref(), Ok("created>1970-01-01T00:00:00.000Z"));
+    for text in [
+        "created>=-90m ended:yesterday ended>8:00 duration>1h30m input:-2days",
+        r#"created>2026-12-01T9:14 created<"2026-12-02 10:00:00+01:00""#,
+    ] {
+        assert_eq!(parse(text).stored(&clock()).as_deref(), Ok(text));
     }
 }
 
