@@ -3,26 +3,28 @@
 use std::cell::Cell;
 
 use clap::{Args, Subcommand};
-use longhaul_http_types::{CleanRequest, Cleaned, Entity, InstanceRef, Page, SignalRequest};
+use longhaul_http_types::{
+    CleanRequest, Cleaned, Entity, FailedOperations, InstanceRef, Page, SignalRequest, StateSize,
+};
 
 use super::input::{Input, time};
-use super::instance::tables::payload_text;
+use super::instance::tables::{causes, payload_text};
 use super::{Api, Identified, Watched, shown};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::target::InHub;
-use crate::text::{one_line, or_dash};
+use crate::text::{bytes, one_line, or_dash};
 
 /// Subcommands of `longhaul entity`. An entity's id is `@name@key`.
 #[derive(Debug, Subcommand)]
 pub enum EntityCommand {
     /// List entities
     List(ListArgs),
-    /// Show an entity with its state
+    /// Show an entity with its state and its failures
     Get(Watched),
-    /// Explain why an entity is waiting
+    /// Explain why an entity is waiting, and why its operations have failed
     Why(Watched),
     /// Signal an entity to run an operation; the signal has no result
     Signal {
@@ -182,9 +184,10 @@ fn list(found: &Page<Entity>, clock: &Clock) -> Document {
             clock.age(entity.modified_at),
             entity.backlog.to_string(),
             or_dash(entity.locked_by.as_deref()),
+            or_dash(entity.size.map(size).as_deref()),
         ]
     });
-    let heading = ["ENTITY", "CHANGED", "WAITING", "LOCKED BY"];
+    let heading = ["ENTITY", "CHANGED", "WAITING", "LOCKED BY", "SIZE"];
     Document::table(
         &heading,
         rows.collect(),
@@ -197,7 +200,12 @@ fn list(found: &Page<Entity>, clock: &Clock) -> Document {
 }
 
 fn one(entity: &Entity, clock: &Clock) -> Document {
-    Document::facts([
+    let size = entity.size.map(|it| ("size", size(it)));
+    let failures = [("failed", &entity.failed), ("dropped", &entity.dropped)];
+    let failures = failures
+        .into_iter()
+        .filter_map(|(label, it)| Some((label, last_failure(it.as_ref()?, clock))));
+    let facts = [
         ("entity", entity.id.clone()),
         (
             "changed",
@@ -213,5 +221,22 @@ fn one(entity: &Entity, clock: &Clock) -> Document {
             "state",
             entity.state.as_ref().map_or("-".to_owned(), payload_text),
         ),
-    ])
+    ];
+    Document::facts(facts.into_iter().chain(size).chain(failures))
+}
+
+fn size(size: StateSize) -> String {
+    let warning = if size.near_limit { ", nearly full" } else { "" };
+    format!("{} of {}{warning}", bytes(size.bytes), bytes(size.limit))
+}
+
+fn last_failure(failures: &FailedOperations, clock: &Clock) -> String {
+    let error = Vec::from_iter(causes(Some(&failures.last_error)));
+    format!(
+        "{}, last {} {} ago: {}",
+        failures.count,
+        one_line(&failures.last_operation),
+        clock.age(failures.last_at),
+        error.join(", ")
+    )
 }

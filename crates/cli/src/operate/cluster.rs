@@ -26,6 +26,7 @@ const LASTING_WARNINGS: &[&str] = &[
     "instances-retrying",
     "work-parked",
     "activity-failing",
+    "signals-dropped",
     "issuer-down",
     "certificate-expiring",
     "certificate-not-reloaded",

@@ -45,13 +45,16 @@ def test_a_conversation_that_outgrows_the_limit_is_explained_and_goes_on_with_a_
         hub.worker(entities=[chat])
         hub.signal("@chat@ann", "say", '"a"')
         eventually(lambda: '"nearLimit": true' in printed(own_server, "longhaul entity list -o json"), what="a warning")
+        eventually(lambda: "878.9 KiB of 1.0 MiB, nearly full" in printed(own_server, "longhaul entity list"), what="a warning")
         hub.signal("@chat@ann", "say", '"b"')
         dropped = eventually(lambda: entity(own_server, "@chat@ann").get("dropped"), what="a dropped signal")
         assert (dropped["count"], dropped["lastOperation"], runs) == (1, "say", ["a", "b"])
         assert "entityState has 1800002 bytes" in dropped["lastError"]["message"]
+        assert "entityState has 1800002 bytes" in printed(own_server, "longhaul entity get @chat@ann")
 
         why, raise_limit = re.findall(r"`(longhaul [^`]+)`", eventually(finding, what="a finding", every=0.2)["advice"])
         assert "1 signal was dropped" in printed(own_server, why)
+        assert own_server.cli("longhaul cluster wait --timeout 30s").returncode == 0
         series = 'longhaul_entity_signals_dropped_total{hub="default",entity="chat"} 1'
         eventually(lambda: series in page(own_server, "metrics"), what=series, every=0.2)
 
