@@ -22,7 +22,7 @@ use crate::sabotage::Sabotage;
 use crate::trace_event::{Setback, TraceEvent};
 use crate::world::{HUB, World};
 
-const PROMISE: &str = "an answer counts only for the lease that it answers";
+const PROMISE: &str = "an answer counts only for the work that it answers";
 
 /// A slow item takes up to 100 times as long, unless the faults end meanwhile.
 const SLOW_STEP: Duration = Duration::from_millis(100);
@@ -165,7 +165,7 @@ impl Worker {
     fn end_stream_lease(&self, word: &TokenlessWord) {
         if let Content::Result(activity, _) = &word.content {
             let leases = self.router.worker_streams().leases();
-            leases.answered_without_token(activity.task_or_alias);
+            leases.answered_without_token(&word.key, activity.task_or_alias);
         }
     }
 }

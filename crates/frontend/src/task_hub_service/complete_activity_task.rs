@@ -22,14 +22,16 @@ pub(super) async fn call(
     let response = Box::new(request.into_inner());
     if let Some((client, lease)) = find(service, hub, &response)? {
         let (context, task_id) = (&service.completions, response.task_id);
+        let id = || InstanceId::trusted(response.instance_id.as_str());
+        let without_token = lease.is_none().then(|| InstanceKey::new(hub, id()));
         let here = |partition: Partition, response| async move {
             complete(context, &partition, hub, lease, response).await
         };
         completion::run(&client, hub, CompletionKind::Activity, response, here).await?;
         service.end_stream_lease(lease);
-        if lease.is_none() {
+        if let Some(key) = without_token {
             let leases = service.dependencies.router.worker_streams().leases();
-            leases.answered_without_token(task_id);
+            leases.answered_without_token(&key, task_id);
         }
     }
     Ok(CompleteTaskResponse {})

@@ -5,11 +5,16 @@
 //!   bits 63..32  a hash of the execution and the number
 //!   bits 31..0   the activity's number in its instance
 //! ```
+//!
+//! A worker without tokens gets a [task alias](task_alias) for the same purpose.
 
 use longhaul_types::ExecutionId;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 const NUMBER_MASK: u64 = u32::MAX as u64;
+
+/// How many of the lowest bits of a task alias are those of the activity's number.
+const ALIAS_NUMBER_BITS: u32 = 10;
 
 /// Returns the fingerprint of an activity.
 pub(super) fn of_activity(execution: &ExecutionId, seq: u64) -> u64 {
@@ -22,6 +27,20 @@ pub(super) fn of_activity(execution: &ExecutionId, seq: u64) -> u64 {
 /// Returns the activity's number from a fingerprint.
 pub(super) fn number(fingerprint: u64) -> u64 {
     fingerprint & NUMBER_MASK
+}
+
+/// Returns the task id that names an activity in all its deliveries, for a worker that echoes task ids but no tokens. It is negative,
+/// so no action has it. The activities of an execution count up from its hash, so no two of them share an alias.
+pub(super) fn task_alias(execution: &ExecutionId, seq: u64) -> i32 {
+    let start = xxh3_64(execution.as_str().as_bytes()) << ALIAS_NUMBER_BITS;
+    let rest = start.wrapping_add(seq) & u64::from(i32::MAX.unsigned_abs());
+    i32::MIN + i32::try_from(rest).expect("has 31 bits")
+}
+
+/// Returns whether a task id may be the alias of the activity with this fingerprint. Only their numbers can be compared.
+pub(super) fn may_have_alias(fingerprint: u64, task_id: i32) -> bool {
+    let difference = number(fingerprint) ^ u64::from(task_id.cast_unsigned());
+    task_id < 0 && difference.trailing_zeros() >= ALIAS_NUMBER_BITS
 }
 
 fn with_number(hash: &Xxh3, number: u64) -> u64 {
@@ -40,6 +59,17 @@ mod tests {
         assert_eq!(fingerprint, of("a", 7));
         for other in [of("a", 8), of("b", 7), of("a", 7 + (1 << 32))] {
             assert_ne!(fingerprint, other);
+        }
+    }
+
+    #[test]
+    fn no_two_activities_of_an_execution_share_an_alias() {
+        let execution = ExecutionId::new("a");
+        let mut aliases = foldhash::HashSet::default();
+        for seq in 0..200_000 {
+            let alias = task_alias(&execution, seq);
+            assert!(aliases.insert(alias), "{seq}");
+            assert!(may_have_alias(of_activity(&execution, seq), alias), "{seq}");
         }
     }
 }

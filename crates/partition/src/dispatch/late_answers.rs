@@ -31,7 +31,7 @@ pub(super) const PER_INSTANCE_MAX: usize = 16;
 pub(super) struct LateAnswers {
     expected: HashMap<InstanceKey, Vec<Expected>>,
     inherited: Option<Inherited>,
-    /// Until when an answer is expected that did not fit into `expected`.
+    /// Until when an answer is expected for an instance that did not fit into `expected` or [`Inherited::reused`].
     overflow: Option<Instant>,
 }
 
@@ -65,10 +65,13 @@ impl LateAnswers {
 
     /// Notes that an instance has ended or was deleted, so that a new one may get its id.
     pub(super) fn note_free_id(&mut self, key: &InstanceKey) {
-        if let Some(Inherited { reused, .. }) = &mut self.inherited
-            && reused.len() < INSTANCES_MAX
-        {
+        let Some(Inherited { reused, until, .. }) = &mut self.inherited else {
+            return;
+        };
+        if reused.len() < INSTANCES_MAX {
             reused.insert(key.clone());
+        } else if !reused.contains(key) {
+            self.overflow = self.overflow.max(Some(*until));
         }
     }
 

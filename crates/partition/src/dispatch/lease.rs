@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::fair_queue::Class;
 use super::history_fetch::HistoryFetch;
-use super::{EncodedItem, Item, StreamState, WorkKind};
+use super::{EncodedItem, Item, StreamState, WorkKind, fingerprint};
 use crate::completion_guard::CompletionGuard;
 
 /// Identifies a lease of a work item within its partition.
@@ -41,14 +41,6 @@ impl LeaseId {
     #[must_use]
     pub fn parts(self) -> (u64, u64) {
         (self.number, self.nonce)
-    }
-
-    /// Returns the task id that names this lease of an activity, for a worker that echoes task ids but no tokens. It is below -1,
-    /// so no action has it, and it repeats only after two billion numbers.
-    pub(crate) fn task_alias(self) -> i32 {
-        // The modulus is prime, so the bits of the leader count, too.
-        let rest = self.number % u64::from(i32::MAX.unsigned_abs());
-        i32::MIN + i32::try_from(rest).expect("below the modulus")
     }
 }
 
@@ -227,7 +219,7 @@ pub(crate) struct Lease {
     pub(crate) is_offered: bool,
     /// Whether the worker of a turn may still send an answer without a token.
     pub(crate) owes_answer: bool,
-    /// Whether the worker of an activity is known to have got [`LeaseId::task_alias`] instead of the task id.
+    /// Whether the worker of an activity is known to have got [`Lease::task_alias`] instead of the task id.
     pub(crate) has_alias: bool,
     pub(crate) parts: Parts<Answer>,
     /// Parts of a completion in encoded form, from a client that computes turns.
@@ -271,6 +263,16 @@ impl Lease {
     /// Returns whether its stream is open, and known to be that of a worker that echoes tokens.
     pub(crate) fn is_with_token_worker(&self) -> bool {
         self.stream.as_ref().is_some_and(|it| it.echoes_tokens())
+    }
+
+    /// Returns the [alias](fingerprint::task_alias) of its item, if that is an activity.
+    pub(crate) fn task_alias(&self) -> Option<i32> {
+        match (&self.body, &self.item) {
+            (Body::Activity { execution, .. }, Item::Activity(_, seq)) => {
+                Some(fingerprint::task_alias(execution, *seq))
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether its client keeps it and waits for work.

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::token::Tokens;
-use super::{EncodedItem, LeaseId, RECONNECT_MAX, WorkKind};
+use super::{EncodedItem, LeaseId, RECONNECT_MAX, WorkKind, fingerprint};
 
 /// Maximum number of leases that are remembered because they ended before they were added. If there are more, all of
 /// them are forgotten.
@@ -105,13 +105,13 @@ impl StreamLeases {
         self.0.lock().held.remove(&lease.number);
     }
 
-    /// Removes a lease whose worker has sent a result without a token, if the task id is its alias. Otherwise a later leader could
-    /// take the lease over after an earlier one has dropped the result.
-    pub fn answered_without_token(&self, task_id: i32) {
-        self.0
-            .lock()
-            .held
-            .retain(|_, lease| lease.id.task_alias() != task_id);
+    /// Removes the leases that a result without a token may answer. Otherwise a later leader could take one over after an earlier
+    /// leader has dropped the result. If another lease goes with them, a later leader at worst delivers its activity again.
+    pub fn answered_without_token(&self, key: &InstanceKey, task_id: i32) {
+        let is_answered = |lease: &StreamLease| {
+            fingerprint::may_have_alias(lease.id.nonce, task_id) && lease.key == *key
+        };
+        self.0.lock().held.retain(|_, lease| !is_answered(lease));
     }
 
     /// Keeps the leases of a stream that ends with its node for the worker's next stream, on another node.

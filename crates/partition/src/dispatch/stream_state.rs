@@ -54,7 +54,7 @@ pub struct Capabilities {
     pub computes_turns: bool,
     /// Maximum size of a message that it can receive, in bytes; `None` for no limit.
     pub message_bytes_max: Option<u32>,
-    /// Its SDK may echo no tokens, and does not show task ids to activities. So it can get a number that names the lease instead.
+    /// Its SDK may echo no tokens, and does not show task ids to activities. So it can get a number that names the activity instead.
     pub accepts_task_aliases: bool,
 }
 

@@ -76,7 +76,7 @@ fn an_answer_that_is_taken_for_another_delivery() {
 
 #[test]
 fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
-    let promise = "an answer counts only for the lease that it answers";
+    let promise = "an answer counts only for the work that it answers";
     expect_caught(
         cluster::run_without_tokens,
         0..SEEDS,

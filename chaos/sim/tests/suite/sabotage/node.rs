@@ -83,7 +83,7 @@ fn a_result_that_is_taken_and_thrown_away() {
 
 #[test]
 fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
-    let promise = "an answer counts only for the lease that it answers";
+    let promise = "an answer counts only for the work that it answers";
     expect_caught(
         run_without_tokens,
         0..SEEDS,
@@ -94,7 +94,7 @@ fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
 
 #[test]
 fn a_late_result_without_a_token_that_counts_for_a_later_activity() {
-    let promise = "an answer counts only for the lease that it answers";
+    let promise = "an answer counts only for the work that it answers";
     expect_caught(
         run_without_tokens,
         0..SEEDS,

@@ -15,7 +15,7 @@ use crate::dispatch::fair_queue::Taken;
 use crate::dispatch::history_fetch::HistoryFetch;
 use crate::dispatch::lease::Lease;
 use crate::dispatch::tracker::ItemState;
-use crate::dispatch::{Claimed, Class, Item, LeaseId, Share, StreamState, WorkKind};
+use crate::dispatch::{Claimed, Class, Item, LeaseId, Share, StreamState, WorkKind, fingerprint};
 
 /// A stream's request for work.
 pub(crate) struct ClaimRequest<'a> {
@@ -237,8 +237,12 @@ impl Dispatcher {
             let has_alias = kind == WorkKind::Activity
                 && stream.needs_task_aliases()
                 && tables.partition().level.has(Feature::TaskAliases);
-            if let Claimed::Activity { alias, .. } = &mut claimed {
-                *alias = has_alias.then(|| id.task_alias());
+            if let Claimed::Activity {
+                activity, alias, ..
+            } = &mut claimed
+                && let Item::Activity(_, seq) = &item
+            {
+                *alias = has_alias.then(|| fingerprint::task_alias(&activity.execution, *seq));
             }
             if let Some(since) = self.tracker.since(&item) {
                 let work = self.stats.work(item.key().hub, kind);

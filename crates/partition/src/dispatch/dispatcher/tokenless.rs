@@ -1,7 +1,7 @@
 //! Finds the lease of an answer without a completion token, as Go 0.6 and Java 1.5 send it.
 //!
 //! The result of an activity repeats the task id of its work item. So these workers get an *alias* as the task id, which names the
-//! lease: see [`LeaseId::task_alias`].
+//! activity: see [`Lease::task_alias`]. The result of any of its deliveries counts.
 //!
 //! The answer to a turn only repeats the instance id. While [late answers](crate::dispatch::late_answers) are expected for that id,
 //! the turn runs several times, with the same events and the same time, until enough answers agree. Turns have no effects, and
@@ -107,7 +107,7 @@ impl Dispatcher {
             .activities(key)
             .filter_map(|place| self.leases.get(&place.delivery()?))
             .filter(|lease| {
-                lease.id.task_alias() == task_id || (has_id(lease) && !lease.has_alias)
+                lease.task_alias() == Some(task_id) || (has_id(lease) && !lease.has_alias)
             });
         let first = candidates.next()?.id;
         candidates.next().is_none().then_some(first)

@@ -147,7 +147,7 @@ impl TaskQueues {
                 counted.voided = Some(Voided {
                     stream: stream.id,
                     key: lease.item.key().clone(),
-                    task_ids: [*task_id, lease.id.task_alias()],
+                    task_ids: [*task_id, lease.task_alias().unwrap_or(*task_id)],
                 });
             }
             _ => self.end_lease(lease.id.number),

@@ -5,6 +5,7 @@ use longhaul_engine::dispatch::Turn;
 
 use super::*;
 use crate::dispatch::late_answers::{CONNECTED_MAX, INSTANCES_MAX, LATE_MAX, PER_INSTANCE_MAX};
+use crate::dispatch::{StreamLeases, fingerprint};
 use Attribution::{Late, Lease, Unconfirmed};
 
 /// Digests of the answer to an ended lease, and of the answer to the present turn.
@@ -372,6 +373,22 @@ async fn late_answers_beyond_the_bounds_of_memory_are_expected_for_all_instances
     assert_eq!(counts(&late), [0, 0, 0]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_expects_late_answers_for_more_reused_ids_than_it_can_remember() {
+    let (mut fixture, slow) = Fixture::with_slow_worker();
+    fixture.succeed();
+    for number in 0..INSTANCES_MAX {
+        fixture
+            .dispatcher
+            .void_turn(&Fixture::key(&number.to_string()));
+    }
+    fixture.pass(LATE_MAX / 2).await;
+    fixture.replace("a", "A");
+    assert_eq!(fixture.run_turn(&slow, Vec::new()), 2);
+    fixture.pass(LATE_MAX / 2).await;
+    assert_eq!(fixture.runs_of_next_turn(&slow), 1);
+}
+
 /// Returns a fixture in which a worker has an activity of "a", that worker's stream, and the lease with its task id.
 fn with_running_activity() -> (Fixture, WorkerStream, (LeaseId, i32)) {
     let (mut fixture, slow) = Fixture::with_slow_worker();
@@ -401,6 +418,53 @@ fn trap_57_a_late_result_does_not_count_for_a_later_activity_with_its_task_id() 
             [None, None, Some(lease)]
         );
     }
+}
+
+#[test]
+fn the_result_of_an_earlier_delivery_of_an_activity_counts() {
+    let key = Fixture::key("a");
+    for ending in ["lost stream", "timeout", "restart"] {
+        let (mut fixture, slow, (first, alias)) = with_running_activity();
+        match ending {
+            "lost stream" => drop(fixture.dispatcher.stream_lost(slow.state.id)),
+            "timeout" => drop(fixture.dispatcher.abandon(first, true)),
+            _ => {
+                fixture.change_leader();
+                let (seq, class) = (
+                    fingerprint::number(first.nonce),
+                    Class::new("X".into(), None, None),
+                );
+                fixture.dispatcher.offer_activity(key.clone(), seq, class);
+            }
+        }
+        let other = fixture.tokenless_stream();
+        let (second, _) = fixture.one_activity(&other);
+        assert_eq!(
+            fixture.dispatcher.leased_activity(&key, alias),
+            Some(second),
+            "{ending}"
+        );
+        fixture.finish(second);
+        assert_eq!(
+            fixture.dispatcher.leased_activity(&key, alias),
+            None,
+            "{ending}: it counts once"
+        );
+        assert_eq!(fixture.claim_turns(&other).len(), 1, "{ending}");
+    }
+}
+
+#[test]
+fn a_node_forgets_the_lease_that_a_result_answers_and_keeps_others() {
+    let (mut fixture, _slow, (_, alias)) = with_running_activity();
+    let leases = StreamLeases::default();
+    leases.add(fixture.change_leader());
+    for (id, task_id) in [("b", alias), ("a", alias ^ 1), ("a", alias & i32::MAX)] {
+        leases.answered_without_token(&Fixture::key(id), task_id);
+        assert!(!leases.is_empty(), "{id} {task_id}");
+    }
+    leases.answered_without_token(&Fixture::key("a"), alias);
+    assert!(leases.is_empty());
 }
 
 #[test]
