@@ -131,7 +131,7 @@ fn is_surely_a_list(field: Field, value: &str) -> bool {
 /// Returns a character that other products read as a wildcard, a separator or an operator, or that is invisible.
 fn foreign_character(value: &str, is_text: bool) -> Option<char> {
     let at_start = match is_text {
-        true => "!~=^",
+        true => "!~=^(",
         false => "!~=^<>([{",
     };
     let is_pattern = value.len() > 1 && value.starts_with('/') && value.ends_with('/');

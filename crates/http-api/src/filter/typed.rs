@@ -186,7 +186,12 @@ fn check_without_field(
         return Err(bad(word, "an instance must match all terms", hint));
     }
     if is_one_of(word, &["not", "!", "-"]) && next.is_some() {
-        let hint = "write - directly before the field, such as -error:declined; for ids that begin with this word, write id:not*";
+        let hint = match is_one_of(word, &["not"]) {
+            true => {
+                "write - directly before the field, such as -error:declined; for ids that begin with this word, write id:not*"
+            }
+            false => "write - directly before the field, without a space, such as -error:declined",
+        };
         return Err(bad(word, "this does not negate the next term", hint));
     }
     let advice = if word.written.starts_with('-') {
@@ -215,12 +220,15 @@ fn looks_like_a_term(text: &str) -> bool {
 /// Returns advice if a word without a field may belong to the value before it.
 fn continuation(before: &Word, word: &Word) -> Option<&'static str> {
     let is_word = word.written.chars().all(char::is_alphabetic);
+    let is_duration = duration::parse(&word.written).is_ok();
+    let is_after_time = before.is_of(&["created", "ended"]);
     if before.bare.ends_with(',') {
         Some("write alternatives without spaces, such as name:Order,Refund")
     } else if before.is_of(&["duration"]) {
-        let is_duration = duration::parse(&word.written).is_ok();
         is_duration.then_some("write a duration without spaces, such as duration>1h30m")
-    } else if before.is_of(&["created", "ended"]) {
+    } else if is_after_time && is_duration && before.value.starts_with('-') {
+        Some("write a duration without spaces, such as created>-1h30m")
+    } else if is_after_time {
         let is_zone = word.written.chars().all(|it| it.is_ascii_uppercase());
         ((is_zone && before.value.contains(':')) || is_one_of(word, &["am", "pm", "ago"]))
             .then_some("write a time as -1h, as 23:00, or with its day and offset, as 2026-12-01T23:00+01:00")

@@ -190,6 +190,9 @@ fn the_plain_syntax_stays_as_it_is() {
         "tag:url=https://example.com/a",
         "created>-1h30m duration<2H",
         "created>2026-12-01 ORD",
+        "created>2026-12-01 30m",
+        "created>-1h order-17",
+        "error:charge()",
     ] {
         let filter = parse(text);
         assert_eq!((&*filter.text(), warnings(&filter)), (text, vec![]));
@@ -220,6 +223,7 @@ fn no_field_takes_the_syntax_of_other_products_for_a_value_without_a_word() {
         "!a",
         "/a/",
         "^a",
+        "(a)",
         "=a",
         "'a",
         "a\u{200b}",
@@ -253,7 +257,7 @@ fn spellings_that_cannot_be_meant_as_they_would_be_read_are_refused() {
             "does not negate",
             "-error:declined",
         ),
-        ("- error:a", "does not negate", "-error:declined"),
+        ("- error:a", "does not negate", "without a space"),
         ("status: failed", "value is missing", "without a space"),
         ("name: pay", "value is missing", "without a space"),
         ("version:", "value is missing", "without a space"),
@@ -306,6 +310,8 @@ fn spellings_that_scripts_may_rely_on_keep_their_meaning_with_a_warning() {
         ("name:\"\" a-1", "every name"),
         ("duration>5M", "read as 5months"),
         ("duration>1h 30m", "duration>1h30m"),
+        ("created>-1h 30m", "created>-1h30m"),
+        ("-ended<-1d 12h", "created>-1h30m"),
         ("ended>11:00 PM", "23:00"),
         ("ended>11:00 EST", "offset"),
         ("error:card declined", "double quotes"),
