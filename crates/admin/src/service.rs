@@ -8,7 +8,7 @@ use longhaul_cluster::catalog::{Catalog, Command, MemberState, Reply};
 use longhaul_cluster::meta::{MetaStatus, TransferError};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
-use longhaul_types::PartitionId;
+use longhaul_types::{PartitionId, excerpt};
 use longhaul_work_reports::attention;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
@@ -37,6 +37,9 @@ const STEP_SECONDS: u32 = 5;
 /// often it looks. The node that they ask looks at the partitions every half second.
 const SHOWN_TIMEOUT: Duration = Duration::from_secs(3);
 const SHOWN_INTERVAL: Duration = Duration::from_millis(25);
+
+/// What the audit log has in the place of a node, if a request names none.
+const UNNAMED: &str = "(none)";
 
 /// The Admin service.
 pub(super) struct Service {
@@ -242,7 +245,12 @@ impl Admin for Service {
         request: Request<wire::SetNodeStateRequest>,
     ) -> Result<Response<wire::SetNodeStateResponse>, Status> {
         note(&request, "set state", |it| {
-            format!("node {:?} to {:?}", it.node, it.state())
+            let node = match &it.node {
+                Some(state_request::Node::Id(id)) => id.to_string(),
+                Some(state_request::Node::Name(name)) => excerpt::of(name).into_owned(),
+                None => UNNAMED.to_owned(),
+            };
+            format!("node {node} to {:?}", it.state())
         });
         let request = request.into_inner();
         let wanted = wanted(request.state())?;
@@ -290,7 +298,12 @@ impl Admin for Service {
         request: Request<wire::TransferLeaderRequest>,
     ) -> Result<Response<wire::TransferLeaderResponse>, Status> {
         note(&request, "transfer leadership", |it| {
-            format!("partition {} to node {:?}", it.partition, it.to)
+            let node = match &it.to {
+                Some(transfer_request::To::Id(id)) => id.to_string(),
+                Some(transfer_request::To::Name(name)) => excerpt::of(name).into_owned(),
+                None => UNNAMED.to_owned(),
+            };
+            format!("partition {} to node {node}", it.partition)
         });
         let request = request.into_inner();
         let called = match request.to {

@@ -128,6 +128,27 @@ fn wants(node: &str, state: wire::NodeState) -> Request<wire::SetNodeStateReques
 }
 
 #[tokio::test]
+async fn the_audit_log_names_a_node_as_the_request_does() {
+    let (_, service) = serve(of_nodes(4), false);
+    let notes = longhaul_auth::AuditNotes::default();
+    let mut resume = wants("n1", wire::NodeState::Active);
+    resume.extensions_mut().insert(notes.clone());
+    assert!(service.set_node_state(resume).await.is_err());
+    let mut transfer = Request::new(wire::TransferLeaderRequest {
+        partition: 1,
+        to: Some(transfer_request::To::Id(2)),
+    });
+    transfer.extensions_mut().insert(notes.clone());
+    assert!(service.transfer_leader(transfer).await.is_err());
+
+    let objects = notes.take().changes.into_iter().filter_map(|it| it.object);
+    assert_eq!(
+        Vec::from_iter(objects),
+        ["node n1 to Active", "partition 1 to node 2"]
+    );
+}
+
+#[tokio::test]
 async fn the_cluster_is_shown_with_and_without_a_majority() {
     for has_majority in [true, false] {
         let (_, service) = serve(of_nodes(4), has_majority);
