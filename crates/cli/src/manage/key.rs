@@ -1,10 +1,12 @@
 //! `longhaul key`: the keys with which programs and people sign in.
 
+use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Subcommand;
 use longhaul_auth::{HubPattern, Role};
 use longhaul_http_types::{Key, KeyCreation, KeyList, KeyRotation, NewKey, encoded};
+use longhaul_types::excerpt;
 use serde_json::json;
 
 use super::{Api, shown};
@@ -17,6 +19,16 @@ use crate::text::or_dash;
 
 const KEYS: &str = "/api/v1/keys";
 
+/// Parses the value of a flag whose type quotes all of an invalid one.
+fn parse_with_short_error<T>(text: &str) -> Result<T, String>
+where
+    T: FromStr,
+    T::Err: std::error::Error,
+{
+    let parsed = text.parse::<T>();
+    parsed.map_err(|error| excerpt::message(&error.to_string()).into_owned())
+}
+
 /// Subcommands of `longhaul key`.
 #[derive(Debug, Subcommand)]
 pub enum KeyCommand {
@@ -27,10 +39,10 @@ pub enum KeyCommand {
         /// Name of the key, such as that of the program that uses it
         name: String,
         /// Role of its holder: reader, worker, client, contributor, maintainer, operator or admin; most programs need contributor
-        #[arg(long)]
+        #[arg(long, value_parser = parse_with_short_error::<Role>)]
         role: Role,
         /// Task hub in which the role applies, or the beginning of names with `*`; can be repeated [default: all]
-        #[arg(long = "hub", value_name = "NAME")]
+        #[arg(long = "hub", value_name = "NAME", value_parser = parse_with_short_error::<HubPattern>)]
         hubs: Vec<HubPattern>,
         /// Time after which the key expires, as 90days [default: never]
         #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]

@@ -59,6 +59,13 @@ fn ambiguous_flags_of_a_script_get_a_warning_and_long_ones_a_short_refusal() {
     for (command, value, code, says) in [
         (&key[..], "6M", 0, "warning: \"6M\" is read as 6months"),
         (&key, &long, 2, "such as 30s"),
+        (&key[..4], &long, 2, "is not a role"),
+        (
+            &["key", "create", "app", "--hub"][..],
+            format!("{long}!").as_str(),
+            2,
+            "is neither the name",
+        ),
         (
             &verify,
             "2026-12-25 09:14",
