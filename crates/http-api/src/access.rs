@@ -19,7 +19,8 @@ use axum::response::{IntoResponse, Response};
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::Authority;
 use http::{Method, Uri};
-use longhaul_http_types::{About, ErrorCode};
+use longhaul_http_types::{About, ErrorCode, Phrase, phrase};
+use longhaul_types::excerpt;
 
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, Settings};
@@ -101,8 +102,9 @@ impl AllowedHosts {
             ErrorCode::ForbiddenOrigin,
             format!("{name} is not a known host name of this server"),
         )
-        .hint(format!(
-            "add \"{name}\" to dashboard.hosts if it is yours; otherwise another site uses it to reach this server"
+        .hint(phrase!(
+            "add \"{name}\" to dashboard.hosts if it is yours; otherwise another site uses it to reach this server",
+            name = Phrase::name(excerpt::of(name)),
         )))
     }
 
@@ -143,8 +145,11 @@ impl AllowedHosts {
             return Ok(());
         }
         Err(foreign(origin).hint(match is_proxied {
-            true => format!("if a proxy serves this dashboard there, add \"{name}\" to dashboard.hosts"),
-            false => "if a proxy serves this dashboard there, have it pass on the header Host with the port".to_owned(),
+            true => phrase!(
+                "if a proxy serves this dashboard there, add \"{name}\" to dashboard.hosts",
+                name = Phrase::name(excerpt::of(name)),
+            ),
+            false => "if a proxy serves this dashboard there, have it pass on the header Host with the port".into(),
         }))
     }
 }

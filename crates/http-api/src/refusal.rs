@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::rejection::{JsonRejection, QueryRejection};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
-use longhaul_http_types::{Error, ErrorBody, ErrorCode};
+use longhaul_http_types::{Error, ErrorBody, ErrorCode, Phrase};
 use longhaul_routing::ReadError;
 use longhaul_types::excerpt;
 use tonic::{Code, Status};
@@ -23,6 +23,7 @@ impl Refusal {
             code,
             message: excerpt::message(&message.into()).into_owned(),
             hint: None,
+            hint_parts: Phrase::default(),
             field: None,
         }))
     }
@@ -45,8 +46,9 @@ impl Refusal {
 
     /// Adds advice on how to solve the problem.
     #[must_use]
-    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.0.hint = Some(excerpt::message(&hint.into()).into_owned());
+    pub(crate) fn hint(mut self, hint: impl Into<Phrase>) -> Self {
+        self.0.hint_parts = hint.into();
+        self.0.hint = Some(self.0.hint_parts.plain());
         self
     }
 

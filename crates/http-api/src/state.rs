@@ -9,7 +9,7 @@ use http::{Request, Response};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{
     About, BatchOutcome, Breakdown, Cause, Diagnostics, ErrorCode, Orchestrations, Overview,
-    OverviewPoint, Severity, StatusCounts, Time,
+    OverviewPoint, Severity, StatusCounts, Time, phrase,
 };
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::{Clock, RetentionAges};
@@ -357,7 +357,7 @@ impl Dashboard {
         };
         Refusal::not_found(format!("there is no task hub named {name}"))
             .about("hub")
-            .hint(format!("{hint}; `longhaul hub list` shows yours"))
+            .hint(phrase!("{hint}; `longhaul hub list` shows yours", hint))
     }
 
     /// Reads an instance from the leader of its partition.

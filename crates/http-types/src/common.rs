@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
+use crate::Phrase;
+
 /// Status of an orchestration instance.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
@@ -182,13 +184,17 @@ pub struct ErrorBody {
 /// An error that the API returns.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Error {
     /// Error code, for programs.
     pub code: ErrorCode,
-    /// Description of the error, for people.
+    /// Description of the error, for people. It can hold texts of users, so show it as it is.
     pub message: String,
     /// How to solve the problem.
     pub hint: Option<String>,
+    /// `hint` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Phrase::is_empty")]
+    pub hint_parts: Phrase,
     /// Name of the parameter or field that caused the error.
     pub field: Option<String>,
 }

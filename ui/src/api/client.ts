@@ -4,6 +4,7 @@
  */
 import { noteServerTime } from "../logic/clock";
 import { readAfterDeletions } from "./deletions";
+import type { ErrorBody, PhrasePart } from "./types";
 
 const BASE = "/api/v1";
 
@@ -12,7 +13,7 @@ export class ApiError extends Error {
     readonly status: number,
     readonly code: string,
     message: string,
-    readonly hint?: string,
+    readonly hint?: { text: string; parts?: PhrasePart[] | undefined },
     readonly field?: string,
     /** Value of the header `retry-after`, in seconds. */
     readonly retryAfter?: number,
@@ -86,12 +87,9 @@ async function send(url: string, init: RequestInit): Promise<Response> {
     response = await fetch(url, init);
   } catch (error) {
     if (error instanceof DOMException && error.name === "AbortError") throw error;
-    throw new ApiError(
-      0,
-      "unreachable",
-      "The server does not respond.",
-      "Check that it is running. This page reconnects automatically.",
-    );
+    throw new ApiError(0, "unreachable", "The server does not respond.", {
+      text: "Check that it is running. This page reconnects automatically.",
+    });
   }
   if (!response.ok) throw await refusal(response);
   return response;
@@ -100,10 +98,9 @@ async function send(url: string, init: RequestInit): Promise<Response> {
 async function refusal(response: Response): Promise<ApiError> {
   const wait = Number(response.headers.get("retry-after")) || undefined;
   try {
-    const { error } = (await response.json()) as {
-      error: { code: string; message: string; hint?: string; field?: string };
-    };
-    return new ApiError(response.status, error.code, error.message, error.hint, error.field, wait);
+    const { error } = (await response.json()) as ErrorBody;
+    const hint = error.hint === undefined ? undefined : { text: error.hint, parts: error.hintParts };
+    return new ApiError(response.status, error.code, error.message, hint, error.field, wait);
   } catch {
     return new ApiError(
       response.status,

@@ -13,7 +13,7 @@ export function ErrorNote({ error }: { error: Error }) {
       </strong>
       {hint && (
         <span className="soft">
-          <Prose text={hint} />
+          <Prose {...hint} />
         </span>
       )}
     </div>

@@ -166,7 +166,8 @@ async fn wait(
                 Ok(report) => {
                     let findings = report.findings.iter();
                     for finding in findings.filter(|it| printed.insert(subject(it))) {
-                        session.tell(format!("{}: {}", tables::severity(finding), finding.what));
+                        let what = tables::said(&finding.what_parts, &finding.what);
+                        session.tell(format!("{}: {what}", tables::severity(finding)));
                     }
                 }
                 Err(failure) if failure.kind == FailureKind::Unreachable => {

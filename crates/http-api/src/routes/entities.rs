@@ -181,7 +181,7 @@ fn only_failures(hub: &Hub, id: &InstanceId) -> Refusal {
         id = Phrase::name(id.as_str()),
         hub = Phrase::name(&hub.name),
     );
-    no_entity(hub, id).hint(hint.plain())
+    no_entity(hub, id).hint(hint)
 }
 
 /// Explains why an entity is waiting, and why its operations have failed.

@@ -7,8 +7,8 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_http_types::{
-    Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, Retention, RetentionAge,
-    Status, StatusCounts,
+    Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, Phrase, Retention,
+    RetentionAge, Status, StatusCounts, phrase,
 };
 use longhaul_partition::RetentionAges;
 use longhaul_proto::admin::v1 as admin;
@@ -243,8 +243,9 @@ pub(super) fn confirm(hub: &str, confirmed: Option<&str>) -> Result<(), Refusal>
         _ => Err(
             Refusal::invalid("the request must confirm the name of the task hub")
                 .about("confirm")
-                .hint(format!(
-                    "send \"confirm\": \"{hub}\" to change this task hub"
+                .hint(phrase!(
+                    "send \"confirm\": \"{hub}\" to change this task hub",
+                    hub = Phrase::name(hub)
                 )),
         ),
     }

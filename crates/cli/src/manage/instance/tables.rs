@@ -102,7 +102,8 @@ pub(super) fn one(instance: &Orchestration, why: Option<&Why>, clock: &Clock) ->
     for (nth, cause) in causes(instance.failure_details.as_ref()).enumerate() {
         add(if nth == 0 { "failure" } else { "" }, Some(cause));
     }
-    add("why", why.map(|why| why.summary.clone()));
+    let summary = why.map(|why| why.summary_parts.or_plain(&why.summary));
+    add("why", summary.map(|it| it.for_terminal()));
     Document::facts(said)
 }
 
