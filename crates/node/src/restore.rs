@@ -216,9 +216,14 @@ impl NewCluster<'_> {
 /// Fails if the node has to stay compatible with a release that cannot read these formats.
 pub(crate) fn check_release(formats: Formats, config: &Config) -> anyhow::Result<()> {
     let release = config.node.compatible_with;
+    let or_paused = if release.has(Feature::TaskQueues) {
+        ""
+    } else {
+        ", or it is to be paused"
+    };
     ensure!(
         formats.level <= FeatureLevel::of_protocol(release.protocol()),
-        "release {release} cannot use the backup, because it was taken after the upgrade to a later release, or is to be paused; remove node.compatible_with, or restore an older backup"
+        "release {release} cannot use the backup, because its cluster has finished the upgrade to a later release{or_paused}; remove node.compatible_with, or restore a single backup from before the upgrade"
     );
     Ok(())
 }

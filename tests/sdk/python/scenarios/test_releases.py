@@ -170,6 +170,27 @@ def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_
             node.stop()
 
 
+@pytest.mark.parametrize("build", released_builds())
+def test_a_released_version_names_the_format_of_data_that_it_cannot_read(build: Path, tmp_path: Path):
+    released, backup = released_program(build, tmp_path), tmp_path / "backup"
+    node = Node(tmp_path, "node-1", binary())
+    node.configure([node])
+    try:
+        node.start()
+        eventually(lambda: json.loads((node.data / "identity.json").read_text())["format"] == 4, what="format 4")
+        created = node.cli(f"longhaul backup create {backup}")
+        assert created.returncode == 0, created.stderr
+    finally:
+        node.stop()
+    node.run_as(released)
+    refusals = {"has format 4": node.command()}
+    if release_of(released) != "0.1":
+        refusals["has rows of format 3"] = [released, "restore", backup, "--data", tmp_path / "restored"]
+    for reason, command in refusals.items():
+        refused = subprocess.run(command, env=node.environment, capture_output=True, text=True, timeout=60, check=False)
+        assert refused.returncode != 0 and reason in refused.stdout + refused.stderr, refused
+
+
 def _ended(server: Server) -> dict:
     """Returns the ended instances of the default hub, with their histories."""
     hub = stored_by(server)["default"]
