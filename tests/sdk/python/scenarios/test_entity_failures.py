@@ -77,7 +77,8 @@ def test_the_error_of_a_first_signal_is_shown_although_the_entity_has_no_state(o
     try:
         hub.worker(entities=[account])
         hub.signal("@account@1", "open")
-        failed = eventually(lambda: entity(own_server, "@account@1").get("failed"), what="a failure")
+        eventually(lambda: "entity why" in own_server.cli("longhaul entity get @account@1").stderr, what="a failure")
+        failed = json.loads(page(own_server, "api/v1/hubs/default/entities/@account@1?failures=true"))["failed"]
         assert (failed["lastOperation"], failed["lastError"]["message"]) == ("open", "no such customer")
         assert "no such customer" in printed(own_server, "longhaul entity why @account@1")
         assert hub.entity("@account@1") is None
