@@ -63,7 +63,7 @@ pub enum Sabotage {
     HastyRetention,
     /// A completion is accepted for another lease of the same instance than its own.
     AnyToken,
-    /// An answer without a token counts for whichever turn of its instance is leased.
+    /// An answer without a token counts for any turn of its instance that is leased.
     UnconfirmedAnswer,
     /// A result without a token is recognised by the task id of its activity alone.
     NoTaskAliases,

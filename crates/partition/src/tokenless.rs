@@ -54,7 +54,7 @@ impl Partition {
         self.begin_activity(key, find)
     }
 
-    /// Begins the completion of whichever turn of an instance is leased. For tests that plant this bug.
+    /// Begins the completion of any turn of an instance that is leased. For tests that plant this bug.
     #[cfg(feature = "testing")]
     #[must_use]
     pub fn any_turn_lease_of(&self, key: &InstanceKey) -> Option<TurnLease> {

@@ -1,4 +1,4 @@
-//! Follows a rewind through a tree of instances before it is made, in whichever partitions they are.
+//! Follows a rewind through a tree of instances before it is made, across all partitions.
 //!
 //! The instances are read one after the other, so the result can be out of date if they change meanwhile.
 

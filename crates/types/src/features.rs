@@ -120,7 +120,8 @@ features! {
     DataFormat4: 7, Catalog, "write data format 4",
         "Data directories and backups stay readable for 0.3.0.";
     RewindKeepsCompletedChildren: 7, Catalog, "keep completed sub-orchestrations in a rewind",
-        "The rewind of a parent starts a sub-orchestration again that has completed after its own rewind.";
+        "A rewind that would start a completed sub-orchestration again is refused. Activities that succeed after their \
+         orchestration has failed run again in a rewind.";
     MaintainerKeys: 7, Catalog, "store keys with the role maintainer",
         "Keys with the [role](../reference/rights.md) `maintainer` cannot be created in the cluster.";
     EntityFailures: 7, Catalog, "keep the failures of entities",

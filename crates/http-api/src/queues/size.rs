@@ -9,7 +9,7 @@ use crate::refusal::Refusal;
 /// Maximum size of the names in the task queues of a task hub. The rest of a task queue has a small, bounded size.
 const BYTES_MAX: usize = 4 << 20;
 
-/// What a name counts beyond its length, for the entry that holds it.
+/// The bytes that a name counts beyond its length, for the entry that holds it.
 const ENTRY_BYTES: usize = 64;
 
 /// Refuses a change that grows the task queues beyond the limit. Those that exceed it already can be paused, changed and reduced.

@@ -57,7 +57,7 @@ enum CallState {
     Displaced,
 }
 
-/// What becomes of a child when its parent is rewound.
+/// The outcome for a child when its parent is rewound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChildFate {
     /// It has failed, and is rewound, too.

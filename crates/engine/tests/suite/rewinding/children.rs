@@ -1,4 +1,4 @@
-//! What becomes of children and of late results when a parent is rewound, and that its plan says so beforehand.
+//! The rewind of a parent keeps children and late results, and its plan says so beforehand.
 
 use bytes::Bytes;
 use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
