@@ -212,6 +212,23 @@ impl Plan {
         Self::with(seed, Rng::new(seed, "small plan"), Amount::Little)
     }
 
+    /// Returns the plan with workers that echo no tokens, and with ids that pass from instance to instance while they are slow.
+    #[must_use]
+    pub fn without_tokens(mut self) -> Self {
+        self.without_tokens = true;
+        let ids = if self.alone { 4 } else { 1 };
+        self.stories.extend((0..ids).map(|number| ClientScript {
+            instance: format!("often-{number}"),
+            begins: Duration::ZERO,
+            after: None,
+            deed: ClientOp::Replace {
+                input: Numbered::Always("seq:2".to_owned()),
+                times: 30,
+            },
+        }));
+        self
+    }
+
     fn with(seed: u64, mut rng: Rng, amount: Amount) -> Self {
         let mut stories = stories(&mut rng, amount);
         let entities = entities::stories(&mut rng, amount, &mut stories);

@@ -58,14 +58,7 @@ pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
 /// Does the same with workers that echo no completion tokens.
 #[must_use]
 pub fn run_without_tokens(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
-    run_plan(
-        Plan {
-            without_tokens: true,
-            ..Plan::of(seed)
-        },
-        sabotage,
-        echo,
-    )
+    run_plan(Plan::of(seed).without_tokens(), sabotage, echo)
 }
 
 fn run_plan(plan: Plan, sabotage: Sabotage, echo: bool) -> Outcome {

@@ -47,9 +47,8 @@ pub fn run(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
 /// Does the same with workers that echo no completion tokens.
 #[must_use]
 pub fn run_without_tokens(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
-    let (plan, mut work) = ClusterPlan::of(seed);
-    work.without_tokens = true;
-    run_plan(plan, work, sabotage, echo)
+    let (plan, work) = ClusterPlan::of(seed);
+    run_plan(plan, work.without_tokens(), sabotage, echo)
 }
 
 pub(super) fn run_plan(plan: ClusterPlan, work: Plan, sabotage: Sabotage, echo: bool) -> Outcome {
