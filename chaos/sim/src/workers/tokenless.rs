@@ -27,6 +27,9 @@ const PROMISE: &str = "an answer counts only for the work that it answers";
 /// A slow item takes up to 100 times as long, unless the faults end meanwhile.
 const SLOW_STEP: Duration = Duration::from_millis(100);
 
+/// Far more items than a stream gets while its worker runs one.
+const QUEUED_MAX: usize = 10_000;
+
 /// The leases of a run with such workers.
 #[derive(Default)]
 pub(crate) struct Leases {
@@ -67,10 +70,13 @@ impl Worker {
             accepts_task_aliases: self.world.sabotage() != Sabotage::NoTaskAliases,
             ..Capabilities::default()
         };
-        let (queue, mut queued) = mpsc::unbounded_channel();
+        let (queue, mut queued) = mpsc::channel(QUEUED_MAX);
         let receiving = self.serve(capabilities, move |handler, handed| match handed.item {
             Item::Batch(_) => handler.spawn(handed),
-            Item::Turn(_) | Item::Activity(_) => drop(queue.send((handler, handed))),
+            Item::Turn(_) | Item::Activity(_) => {
+                let has_room = queue.try_send((handler, handed)).is_ok();
+                assert!(has_room, "a worker has more than {QUEUED_MAX} items");
+            }
         });
         let running = async {
             while let Some((handler, handed)) = queued.recv().await {

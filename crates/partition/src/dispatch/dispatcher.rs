@@ -650,6 +650,7 @@ impl Dispatcher {
         self.withdraw_offer(number);
         let lease = self.leases.remove(&number)?;
         self.late.note_ended(&lease);
+        self.close_ballot(&lease.item);
         if let Some(stream) = &lease.stream {
             self.release_suspect(stream, &lease);
             self.forget_stream(stream.id, number);

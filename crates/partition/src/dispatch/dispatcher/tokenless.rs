@@ -65,16 +65,23 @@ pub(super) struct Ballot {
     /// How many of the answers may be late.
     late_max: usize,
     digests: Vec<u64>,
+    /// The answer that counts. It counts again if its commit fails and it is repeated.
+    winner: Option<u64>,
 }
 
 impl Ballot {
     /// Adds an answer. Returns whether it counts.
     fn add(&mut self, digest: u64) -> bool {
+        if self.winner == Some(digest) {
+            return true;
+        }
         self.digests.push(digest);
         let equal = self.digests.iter().filter(|it| **it == digest).count();
         // With more than twice as many answers as may be late, the others disagree with each other. Such an orchestrator is not
         // deterministic, and would never get further.
-        equal > self.late_max || self.digests.len() > 2 * self.late_max
+        let counts = equal > self.late_max || self.digests.len() > 2 * self.late_max;
+        self.winner = counts.then_some(digest);
+        counts
     }
 }
 
@@ -145,16 +152,19 @@ impl Dispatcher {
         let ballot = self
             .ballots
             .remove(key)
-            .filter(|it| Arc::ptr_eq(&it.context, &context));
+            .filter(|it| Arc::ptr_eq(&it.context, &context))
+            .filter(|it| it.winner.is_none_or(|winner| winner == answer.digest));
         let mut ballot = ballot.unwrap_or(Ballot {
             context,
             late_max,
             digests: Vec::new(),
+            winner: None,
         });
-        if ballot.add(answer.digest) {
+        let counts = ballot.add(answer.digest);
+        self.ballots.insert(key.clone(), ballot);
+        if counts {
             return Attribution::Lease(id);
         }
-        self.ballots.insert(key.clone(), ballot);
         self.end_unconfirmed(id);
         Attribution::Unconfirmed
     }
@@ -177,7 +187,8 @@ impl Dispatcher {
         let Claimed::Turn { turn, .. } = claimed else {
             return;
         };
-        let Some(Ballot { context, .. }) = self.ballots.get(&turn.context.key) else {
+        let ballot = self.ballots.get(&turn.context.key);
+        let Some(Ballot { context, .. }) = ballot.filter(|it| it.winner.is_none()) else {
             return;
         };
         let read = &turn.context;
@@ -188,6 +199,15 @@ impl Dispatcher {
             turn.new.truncate(context.dispatched as usize);
             turn.context = TurnContext::clone(context);
             *body = Body::Turn(context.clone());
+        }
+    }
+
+    /// Follows the end of a lease. A ballot with a winner was only kept for it.
+    pub(super) fn close_ballot(&mut self, item: &Item) {
+        if let Item::Turn(key) = item
+            && self.ballots.get(key).is_some_and(|it| it.winner.is_some())
+        {
+            self.ballots.remove(key);
         }
     }
 

@@ -528,3 +528,19 @@ fn other_workers_get_the_task_id_and_so_do_all_during_an_upgrade() {
     };
     assert_eq!(task_id(FeatureLevel::V0_4, echoing), 1);
 }
+
+/// A partition refuses commits for a moment during a split. Without this rule, the turn would run again and again meanwhile.
+#[test]
+fn a_confirmed_answer_counts_again_after_a_failed_commit_and_no_other_does() {
+    let (mut fixture, _slow) = Fixture::with_slow_worker();
+    fixture.replace("a", "A");
+    let stream = fixture.tokenless_stream();
+    fixture.one_turn(&stream);
+    assert_eq!(fixture.arrive(NEW), Unconfirmed);
+    let (lease, _) = fixture.one_turn(&stream);
+    assert_eq!(fixture.arrive(NEW), Lease(lease));
+    for is_repeated in [false, true, true] {
+        assert_eq!(fixture.attribute("a", NEW, is_repeated), Lease(lease));
+    }
+    assert_eq!(fixture.arrive(OLD), Unconfirmed);
+}
