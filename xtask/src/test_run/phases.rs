@@ -37,8 +37,9 @@ pub(super) const PHASES: &[Phase] = &[
     suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(329)
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
     suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(561),
-    suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(218)
-        .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/"]),
+    suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
+        .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
+            "tests/sdk/java/pom.xml", "tests/sdk/javascript/modules.sh"]),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17)
         .inputs(&["deploy/proxy/", "crates/gateway/", "tests/sdk/identity/", PYTHON_SUPPORT]),
     suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(45)
@@ -56,15 +57,15 @@ pub(super) const PHASES: &[Phase] = &[
         .inputs(&["docs/start/quickstart.md", "crates/sdk/", "crates/http-api/src/routes/connect", "crates/http-api/src/connecting.rs", "dotnet/"]),
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27)
         .inputs(&["crates/auth/", "crates/gateway/", "crates/http-client/", "docs/operate/issuers.md", "docs/operate/security.md", PYTHON_SUPPORT]),
-    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(15)
+    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(16)
         .inputs(&["xtask/src/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md",
             "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md", PYTHON_SUPPORT]),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(3)
         .inputs(&["crates/engine/src/entity", "crates/engine/src/commands/entity", PYTHON_SUPPORT]),
     // Its many nodes make other suites miss their time limits. So it runs late, and beside none that computes.
-    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(91)
+    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(98)
         .inputs(&["deploy/chart/", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
-            "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
+            "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["build", SERVER]).needs(PYTHON),
     Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["build", SERVER]).checks(4),
     Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["build"]).checks(11),
