@@ -174,6 +174,8 @@ impl Dispatcher {
     fn end_unconfirmed(&mut self, id: LeaseId) {
         self.lease_mut(id).expect("just seen").owes_answer = false;
         let lease = self.remove_lease(id.number).expect("just seen");
+        // An early turn cannot be repeated, so it could never be confirmed. The turn waits for the commit of its message.
+        self.early.remove(lease.item.key());
         match self.tracker.place(&lease.item) {
             Some(ItemState::Leased { .. }) => self.queue(lease.item, lease.class, None, End::Front),
             // Its stream was lost earlier, so the item is queued or delayed already.

@@ -2,6 +2,7 @@
 
 use longhaul_engine::FeatureLevel;
 use longhaul_engine::dispatch::Turn;
+use longhaul_engine::history::event::event_raised;
 
 use super::*;
 use crate::dispatch::late_answers::{CONNECTED_MAX, INSTANCES_MAX, LATE_MAX, PER_INSTANCE_MAX};
@@ -543,4 +544,27 @@ fn a_confirmed_answer_counts_again_after_a_failed_commit_and_no_other_does() {
         assert_eq!(fixture.attribute("a", NEW, is_repeated), Lease(lease));
     }
     assert_eq!(fixture.arrive(OLD), Unconfirmed);
+}
+
+/// A new leader offers early turns until it has seen an answer without a token.
+#[test]
+fn an_unconfirmed_early_turn_runs_again_only_after_the_commit_of_its_message() {
+    let (mut fixture, _slow) = Fixture::with_slow_worker();
+    fixture.replace("a", "A");
+    let stream = fixture.tokenless_stream();
+    assert_eq!(fixture.run_turn(&stream, Vec::new()), 2);
+    let raise = Command::RaiseEvent {
+        key: Fixture::key("a"),
+        event: event_raised(fixture.now, "Go", None),
+    };
+    let before = std::iter::empty();
+    let offered = fixture
+        .dispatcher
+        .offer_early(&mut fixture.tables, (1, &raise), before);
+    assert_eq!(offered.ok(), Some(true));
+    fixture.one_turn(&stream);
+    assert_eq!(fixture.arrive(NEW), Unconfirmed);
+    assert_eq!(fixture.claim_turns(&stream), []);
+    fixture.apply(raise);
+    assert_eq!(fixture.run_turn(&stream, Vec::new()), 2);
 }
