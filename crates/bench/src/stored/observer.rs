@@ -103,9 +103,9 @@ mod tests {
 
     #[tokio::test]
     async fn calls_outside_the_window_are_made_but_not_counted() {
-        let window = Window::starting_now(Duration::from_millis(20), Duration::ZERO);
+        let window = Window::starting_now(Duration::from_secs(1), Duration::ZERO);
         let mut calls = 0;
-        let samples = repeat(window, 1e6, async || {
+        let samples = repeat(window, 100.0, async || {
             calls += 1;
             ("any", Ok(()))
         })

@@ -1,6 +1,6 @@
 //! Tests of the order in which items are taken.
 
-use std::time::Instant;
+use rustix::time::{ClockId, clock_gettime};
 
 use super::*;
 
@@ -207,16 +207,18 @@ fn a_flow_and_a_backlog_wait_from_their_last_turn() {
 /// fifty times as high.
 #[test]
 fn the_cost_of_a_step_hardly_depends_on_what_is_queued() {
+    // The CPU time of this thread does not grow while other processes run.
+    let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).expect("positive");
     let per_item = |items: u32, flows: u32| {
         let mut queue = FairQueue::default();
-        let start = Instant::now();
+        let start = cpu_time();
         for item in 0..items {
             queue.push_back(&class("a"), &(item % flows), item, NOW);
         }
         while queue.pop(NOW, |_| true).is_some() {}
-        start.elapsed() / items
+        (cpu_time() - start) / items
     };
-    // The fastest of several runs, because other processes use the machine, too.
+    // The fastest of several runs, because other processes share the caches of the processor.
     let best = |items, flows| (0..3).map(|_| per_item(items, flows)).min();
     for flows in [1, 1_000_000] {
         let (short, long) = (best(1_000, flows), best(50_000, flows));
