@@ -38,7 +38,7 @@ const STEP_SECONDS: u32 = 5;
 const SHOWN_TIMEOUT: Duration = Duration::from_secs(3);
 const SHOWN_INTERVAL: Duration = Duration::from_millis(25);
 
-/// What the audit log has in the place of a node, if a request names none.
+/// Stands for the node in the audit log, if a request names none.
 const UNNAMED: &str = "(none)";
 
 /// The Admin service.

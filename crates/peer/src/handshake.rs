@@ -250,14 +250,16 @@ mod tests {
 
     #[test]
     fn a_hello_that_does_not_match_is_refused_with_the_reason() {
+        let later = Versions::OURS.newest + 1;
         let version = Refusal::Version {
             theirs: Versions {
-                oldest: 7,
-                newest: 7,
+                oldest: later,
+                newest: later,
             },
             ours: Versions::OURS,
         };
-        assert_eq!(changed(|hello| hello.protocol_version = 7), Err(version));
+        let hello = changed(|hello| hello.protocol_version = later);
+        assert_eq!(hello, Err(version));
         let other = vec![2; 16];
         assert_eq!(
             changed(|hello| hello.cluster_id = other.into()),
