@@ -80,7 +80,7 @@ test("ends by name say from when on they are known", async () => {
   const { page, close } = await open("/");
   await page.getByText("Each end in this period counts").waitFor();
   await follow(page, "/?period=-7d");
-  await page.getByText(/Each end since [\d: -]+ counts/).waitFor();
+  await page.getByText(/Each end since [\d: -]+(UTC|[+-]\d\d:\d\d) counts/).waitFor();
   await close();
 });
 
