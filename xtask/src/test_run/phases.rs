@@ -28,15 +28,15 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Quick, "build", Compiles, "compiles the Rust tests and a server with assertions", Call(rust_tests::build)).after(&["sources"]),
     Phase::new(Prerequisite, "release", Compiles, "compiles the optimised server", Call(work::release)).after(&["sources"]),
     Phase::new(Prerequisite, "released-builds", Compiles, "finds or compiles the servers of earlier releases", Call(work::released_builds)),
-    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2250),
+    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2390),
     Phase::new(Quick, "clippy", Compiles, "lints of Rust", Cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])).after(&["sources"]),
-    Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(4),
+    Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(6),
     Phase::new(Quick, "readme", Waits, "the README's program", Call(work::readme)).after(&[SERVER]).needs(PYTHON),
     Phase::new(Quick, "failover", Waits, "three real nodes, of which one is killed", Call(work::failover)).after(&["build", SERVER]),
 
-    suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(329)
+    suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(348)
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
-    suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(561),
+    suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(574),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
         .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
             "tests/sdk/java/pom.xml", "tests/sdk/javascript/modules.sh"]),
@@ -48,9 +48,9 @@ pub(super) const PHASES: &[Phase] = &[
             "crates/server/src/recover_command.rs", "crates/server/src/restore_command.rs", "crates/server/src/standby_command.rs",
             "crates/storage/src/records/", "docs/operate/backups.md", "docs/operate/restoring.md", "tests/releases/buckets/", "tests/sdk/identity/", PYTHON_SUPPORT]),
     suite("javascript", Waits, "the JavaScript SDK", &["tests/sdk/javascript/run.sh"]).needs(NODE).checks(256),
-    suite("java", Computes, "the Java SDK", &["tests/sdk/java/run.sh"]).needs(&["javac", "mvn"]).checks(120),
+    suite("java", Computes, "the Java SDK", &["tests/sdk/java/run.sh"]).needs(&["javac", "mvn"]).checks(121),
     suite("dotnet", Computes, "the .NET SDK", &["tests/sdk/dotnet/run.sh"]).checks(120),
-    suite("go", Waits, "the Go SDK", &["tests/sdk/go/run.sh"]).needs(&["go"]).checks(52),
+    suite("go", Waits, "the Go SDK", &["tests/sdk/go/run.sh"]).needs(&["go"]).checks(55),
     suite("crate", Computes, "the Rust SDK as a package", &["tests/sdk/rust/run.sh"]).needs(PYTHON).checks(13)
         .inputs(&["crates/sdk/", "crates/client/", "crates/contract/", PYTHON_SUPPORT]),
     suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(11)
@@ -68,8 +68,8 @@ pub(super) const PHASES: &[Phase] = &[
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["build", SERVER]).needs(PYTHON),
     Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["build", SERVER]).checks(4),
-    Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["build"]).checks(11),
-    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["build"]).checks(45)
+    Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["build"]).checks(13),
+    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["build"]).checks(48)
         .inputs(&["chaos/sim/"]),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27)
         .inputs(&["proto/", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),
@@ -80,7 +80,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Optional, "rustdoc", Compiles, "the documentation of all crates", Call(|run, log| work::rustdoc(run, log, &["--workspace"]))).after(&["sources"]),
 
     Phase::new(Soak, "soak-simulation", Alone, "10,000 seeds of a node", Call(work::soak_node)).after(&["build"]),
-    Phase::new(Soak, "soak-cluster", Alone, "2,000 seeds of a cluster, and further ones with task queues and backups", Call(work::soak_cluster)).after(&["build"]).checks(3),
+    Phase::new(Soak, "soak-cluster", Alone, "2,000 seeds of a cluster, and further ones with task queues, backups and workers without tokens", Call(work::soak_cluster)).after(&["build"]).checks(4),
     Phase::new(Soak, "soak-properties", Alone, "20,000 cases of each property of the engine, the store and the log", Call(work::soak_properties)).after(&["build"]),
     Phase::new(Soak, "soak-limiter", Alone, "2,000 seeds of the limiter's model", Call(work::soak_limiter)).after(&["build"]),
     Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, "all --minutes 60"))).after(&["build", SERVER]).checks(22),
