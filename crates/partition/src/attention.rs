@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_engine::attention::{Flag, Reason, Selector, Summary};
+use longhaul_engine::attention::{Flag, Selector, Summary};
 use longhaul_engine::{InstanceKey, TableFault, Tables};
 use longhaul_limiter::HubQueues;
 use longhaul_types::{HubId, Timestamp};
@@ -26,6 +26,7 @@ use tokio::time::Instant;
 pub(crate) use self::signs::Signs;
 use self::survey::Survey;
 use crate::core::Shared;
+use crate::dispatch::Patience;
 use crate::dispatch::{Class, WorkKind};
 use crate::errors::ReadError;
 use crate::leader::Leader;
@@ -49,38 +50,6 @@ const REUSE_FACTOR: u32 = 100;
 
 /// Maximum time for which a result is used again.
 const REUSE_MAX: Duration = Duration::from_secs(30);
-
-/// From when on an instance needs attention.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
-    /// How long work may wait that no worker accepts, and an instance after an event that led to no step.
-    pub waiting: Duration,
-    /// How long a worker may have a work item.
-    pub hanging: Duration,
-    /// Number of failures in a row at which a step that is tried again counts.
-    pub attempts: u32,
-}
-
-impl Default for Patience {
-    fn default() -> Self {
-        Self {
-            waiting: Duration::from_secs(60),
-            hanging: Duration::from_secs(600),
-            attempts: 5,
-        }
-    }
-}
-
-impl Patience {
-    /// Returns when a flag is raised.
-    fn ends(self, flag: &Flag) -> Timestamp {
-        match flag.reason {
-            Reason::NoWorker | Reason::IgnoredEvent => flag.since + self.waiting,
-            Reason::Hanging => flag.since + self.hanging,
-            Reason::Suspended | Reason::Parked | Reason::Refused | Reason::Retrying => flag.since,
-        }
-    }
-}
 
 /// The leader's survey of all instances, which all requests for the summary share.
 #[derive(Debug)]

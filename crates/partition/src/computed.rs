@@ -6,8 +6,6 @@
 //!                          └─ nothing leased ─► was it the last one that was committed?
 //! ```
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use longhaul_engine::batch::{self, Batch, ComputedBatch};
 use longhaul_engine::command::{CompleteBatch, CompleteTurn};
@@ -15,7 +13,7 @@ use longhaul_engine::dispatch::{Turn, TurnContext};
 use longhaul_engine::turn::{ComputedTurn, NoBeginning, fail, from_computed};
 use longhaul_engine::{Command, InstanceKey, Now, Reply, TableFault, Tables};
 use longhaul_storage::PartitionTables;
-use longhaul_types::{HubId, NodeId, Timestamp};
+use longhaul_types::{HubId, Timestamp};
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
@@ -312,13 +310,6 @@ impl Partition {
     }
 
     /// Drains these streams of other nodes, because their workers are about to disconnect.
-    pub(crate) fn drain_foreign(&self, streams: &BTreeSet<(NodeId, u64)>) {
-        self.with_deliveries(|dispatcher, _, _| {
-            dispatcher.drain_foreign(streams);
-            Ok(())
-        });
-    }
-
     pub(crate) fn release_idle(&self) {
         self.with_deliveries(|dispatcher, _, now| {
             dispatcher.release_idle(now.at);

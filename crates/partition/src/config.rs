@@ -6,8 +6,8 @@ use longhaul_engine::FeatureLevel;
 use longhaul_replication::BlockingThread;
 use longhaul_types::limits;
 
-use crate::attention::Patience;
-use crate::dispatch::WorkKind;
+use crate::dispatch::Patience;
+use crate::dispatch::{RedeliveryPolicy, WorkKind};
 
 /// Settings of the partition runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +71,14 @@ pub struct Config {
 }
 
 impl Config {
+    pub(crate) fn redelivery(&self) -> RedeliveryPolicy {
+        RedeliveryPolicy {
+            losses_before_delay: self.losses_before_delay,
+            park_after: self.park_after,
+            park_retry: self.park_retry,
+        }
+    }
+
     /// Returns how long an item of this kind may be leased; zero for no limit.
     pub(crate) fn lease_max(&self, kind: WorkKind) -> Duration {
         match kind {
@@ -83,6 +91,11 @@ impl Config {
 
 impl Default for Config {
     fn default() -> Self {
+        let RedeliveryPolicy {
+            losses_before_delay,
+            park_after,
+            park_retry,
+        } = RedeliveryPolicy::default();
         Self {
             entries_in_flight_max: 16,
             entry_commands_max: 512,
@@ -104,9 +117,9 @@ impl Default for Config {
             pending_events_max: limits::PENDING_EVENTS_DEFAULT,
             early_turns: true,
             risks_stale_early_turns: false,
-            losses_before_delay: 3,
-            park_after: 20,
-            park_retry: Duration::from_secs(15 * 60),
+            losses_before_delay,
+            park_after,
+            park_retry,
             patience: Patience::default(),
             level: FeatureLevel::CURRENT,
         }

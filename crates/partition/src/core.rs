@@ -15,7 +15,7 @@ use crate::backup::Shipping;
 use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
 use crate::config::Config;
-use crate::dispatch::{Dispatcher, ReadyCounts, RedeliveryPolicy, Tokens};
+use crate::dispatch::{Dispatcher, ReadyCounts, Tokens};
 use crate::errors::ProposeError;
 use crate::leader::{EarlierLeases, Leader, Notifications};
 use crate::outbox::OutboxTransport;
@@ -125,10 +125,7 @@ impl Shared {
             true => EarlierLeases::Possible,
             false => EarlierLeases::None,
         };
-        let (policy, seed) = (
-            RedeliveryPolicy::of(&self.config),
-            fresh_number(&*self.randomness),
-        );
+        let (policy, seed) = (self.config.redelivery(), fresh_number(&*self.randomness));
         let state = core.tables.partition();
         let first = state.map.with_only(0).at(state.range());
         let dispatcher = Dispatcher::new(

@@ -11,8 +11,9 @@ use longhaul_types::InstanceId;
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
-use crate::dispatch::{AbandonDelay, BatchLease, LeaseId, WorkKind};
+use crate::dispatch::{AbandonDelay, LeaseId, WorkKind};
 use crate::errors::ProposeError;
+use crate::leases::BatchLease;
 use crate::partition::Partition;
 
 impl Partition {

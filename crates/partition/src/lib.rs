@@ -26,9 +26,11 @@ mod entities;
 mod errors;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
+mod hosted_partition;
 mod inspection;
 mod jobs;
 mod leader;
+mod leases;
 mod machine;
 mod outbox;
 pub mod paging;
@@ -53,22 +55,22 @@ mod transfer;
 mod waiters;
 mod worker_streams;
 
-pub use attention::Patience;
 pub use backup::BackupState;
 pub use blobs::NeededBlobs;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
 pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
 pub use dispatch::{
-    ANY_ENTITY, AbandonDelay, ActivityLease, Attribution, Backlog, BatchLease, Capabilities,
-    Claimed, DispatchStats, DurationHistogram, EncodedItem, FailureCause, FailureSample, Filters,
-    HeldWork, HubStats, Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder,
-    LeaseId, Load, NameFilter, NameStats, PartialTooLarge, QueueFigures, QueueStats, RECONNECT_MAX,
+    ANY_ENTITY, AbandonDelay, Attribution, Backlog, Capabilities, Claimed, DispatchStats,
+    DurationHistogram, EncodedItem, FailureCause, FailureSample, Filters, HeldWork, HubStats,
+    Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load,
+    NameFilter, NameStats, PartialTooLarge, Patience, QueueFigures, QueueStats, RECONNECT_MAX,
     StreamAddress, StreamLease, StreamLeases, StreamSpec, TenantFigures, TerminalCounts,
-    TokenlessAnswer, TurnLease, Urgency, Wait, WorkKind, WorkSelector, WorkStats, WorkerName,
+    TokenlessAnswer, Urgency, Wait, WorkKind, WorkSelector, WorkStats, WorkerName,
 };
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
+pub use leases::{ActivityLease, BatchLease, TurnLease};
 pub use longhaul_storage::Running;
 pub use outbox::OutboxTransport;
 pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};

@@ -18,8 +18,9 @@ use longhaul_types::{PartitionId, Timestamp};
 
 use crate::checkpoint::Frozen;
 use crate::core::{Core, Shared};
+use crate::dispatch::CommandTarget;
 use crate::errors::ProposeError;
-use crate::leader::{CommandTarget, Notifications};
+use crate::leader::Notifications;
 use crate::{relief, split, transfer};
 
 pub(crate) struct PartitionMachine {

@@ -1,6 +1,5 @@
 //! The interface of a partition for the rest of the node.
 
-use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,14 +16,14 @@ use longhaul_replication::Group;
 use longhaul_types::{ExecutionId, HubId, PartitionId, Timestamp};
 use tokio::sync::oneshot;
 
-use crate::clock::{fresh_execution, fresh_number};
+use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
 use crate::dispatch::{
-    AbandonDelay, ActivityLease, ActivityOut, BegunTurn, ClaimRequest, Claimed, Class, Dispatcher,
-    LeaseId, Overlong, PartialTooLarge, Served, Share, StreamState, TurnLease, WorkKind,
+    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, LeaseId, PartialTooLarge, WorkKind,
 };
 use crate::errors::{ProposeError, ReadError};
+use crate::leases::{ActivityLease, TurnLease};
 use crate::waiters::WaitFor;
 
 /// A partition with a replica on this node. Cheap to clone.
@@ -516,59 +515,6 @@ impl Partition {
             Ok(true)
         });
         abandoned.unwrap_or(false)
-    }
-
-    /// Leases to a stream its share of the ready items.
-    pub(crate) fn claim(
-        &self,
-        stream: &Arc<StreamState>,
-        kind: WorkKind,
-        share: Share,
-        out: &mut VecDeque<Claimed>,
-    ) -> Served {
-        let hub = stream.spec.hub;
-        let has_native = |class: &Class| {
-            let worker_streams = self.shared.worker_streams.upgrade();
-            worker_streams.is_some_and(|worker_streams| worker_streams.has_native(hub, kind, class))
-        };
-        let request = ClaimRequest {
-            stream,
-            kind,
-            share,
-            now: self.shared.now(),
-            has_native: &has_native,
-        };
-        let mut nonce = || fresh_number(&*self.shared.randomness);
-        let claimed = self.shared.with_leader(|leader, tables, notifications| {
-            if tables.partition().seal != Seal::Open {
-                return Ok(Default::default());
-            }
-            let served = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
-            leader.reconsider_released(tables, request.now, notifications)?;
-            let Overlong { held, ended } = leader.dispatcher.take_overlong();
-            leader.delay(held, notifications);
-            notifications.work.extend(leader.dispatcher.take_woken());
-            Ok((served, ended))
-        });
-        let (served, ended) = claimed.unwrap_or_default();
-        for turn in ended {
-            let (queue, config) = (&self.shared.queue, &self.shared.config);
-            let command = Command::CompleteTurn(Box::new(turn));
-            // The queue refuses this command only if the partition is stopping. Then the next leader ends the turn.
-            let _ = queue.push(command, None, config.queue_bytes_max);
-        }
-        served
-    }
-
-    /// Offers the leased items of a lost stream again.
-    pub(crate) fn stream_lost(&self, stream: u64) {
-        let now = self.shared.now();
-        self.shared.with_leader(|leader, tables, notifications| {
-            leader.dispatcher.time_is(now.at);
-            let delayed = leader.dispatcher.stream_lost(stream);
-            leader.delay(delayed, notifications);
-            leader.reconsider_released(tables, now, notifications)
-        });
     }
 
     /// Takes back items that have been leased for too long, because their workers may have lost them without a notice.

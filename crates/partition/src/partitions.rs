@@ -343,8 +343,8 @@ impl Directory {
     fn update_worker_streams(&self) {
         // Under the lock, so that of two changes the later one is set last.
         let hosted = self.hosted.read();
-        let partitions = hosted.values().map(|it| it.partition.clone()).collect();
-        self.worker_streams.set_partitions(partitions);
+        self.worker_streams
+            .set_partitions(hosted.values().map(|it| it.partition.clone()));
     }
 
     fn shared(

@@ -3,7 +3,8 @@
 use longhaul_engine::{InstanceKey, Tables};
 use longhaul_types::Timestamp;
 
-use crate::dispatch::{ActivityLease, Attribution, Dispatcher, TokenlessAnswer, TurnLease};
+use crate::dispatch::{Attribution, Dispatcher, TokenlessAnswer};
+use crate::leases::{ActivityLease, TurnLease};
 use crate::partition::Partition;
 
 impl Partition {

@@ -6,8 +6,8 @@ use longhaul_engine::attention::{Flag, Reason, Selector};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_types::{HubId, Timestamp};
 
-use super::Patience;
 use super::entity_waits::{EntityName, UnacceptedEntities};
+use crate::dispatch::Patience;
 use crate::dispatch::{Source, StuckWork};
 use crate::leader::Leader;
 

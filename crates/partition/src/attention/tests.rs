@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use futures::StreamExt;
 use futures::future::join_all;
+use longhaul_engine::attention::Reason;
 use longhaul_engine::attention::Term;
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};

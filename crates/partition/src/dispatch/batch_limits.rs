@@ -76,8 +76,13 @@ impl BatchLimits {
 
 #[cfg(test)]
 mod tests {
+    use longhaul_types::{HubId, InstanceId};
+
     use super::*;
-    use crate::testing::key;
+
+    fn key(id: &str) -> InstanceKey {
+        InstanceKey::new(HubId(1), InstanceId::trusted(id))
+    }
 
     /// Returns the sizes of the next batches, if all of them are committed.
     fn sizes<const N: usize>(limits: &mut BatchLimits) -> [usize; N] {

@@ -16,7 +16,6 @@ use tokio::time::Instant;
 use super::fair_queue::Class;
 use super::history_fetch::HistoryFetch;
 use super::{EncodedItem, Item, StreamState, WorkKind, fingerprint};
-use crate::completion_guard::CompletionGuard;
 
 /// Identifies a lease of a work item within its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -42,57 +41,6 @@ impl LeaseId {
     pub fn parts(self) -> (u64, u64) {
         (self.number, self.nonce)
     }
-}
-
-/// A leased turn whose completion has begun. If it is dropped without an outcome, the lease stays.
-#[derive(Debug)]
-pub struct TurnLease {
-    /// The turn that was leased.
-    pub(crate) context: Arc<TurnContext>,
-    /// The earlier parts of this completion, merged into one.
-    pub earlier: Option<Answer>,
-    pub(crate) history: HistoryFetch,
-    pub(crate) id: LeaseId,
-    pub(crate) guard: CompletionGuard,
-}
-
-#[cfg(feature = "testing")]
-impl TurnLease {
-    /// Returns the id of the lease.
-    #[must_use]
-    pub fn id(&self) -> LeaseId {
-        self.id
-    }
-
-    /// Lets the answer to an early turn be applied without comparing its message. For tests that plant this bug.
-    pub fn forget_early_message(&mut self) {
-        Arc::make_mut(&mut self.context).early = None;
-    }
-}
-
-/// A leased activity whose completion has begun. If it is dropped without an outcome, the lease stays.
-#[derive(Debug)]
-pub struct ActivityLease {
-    pub(crate) activity: ActivityOut,
-    pub(crate) guard: CompletionGuard,
-}
-
-#[cfg(feature = "testing")]
-impl ActivityLease {
-    /// Returns the id of the lease.
-    #[must_use]
-    pub fn id(&self) -> LeaseId {
-        self.guard.lease()
-    }
-}
-
-/// A leased batch of operations whose completion has begun. If it is dropped without an outcome, the lease stays.
-#[derive(Debug)]
-pub struct BatchLease {
-    /// The batch that was leased.
-    pub(crate) context: Arc<BatchContext>,
-    pub(crate) id: LeaseId,
-    pub(crate) guard: CompletionGuard,
 }
 
 /// Identifies an activity that is leased.

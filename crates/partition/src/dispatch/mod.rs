@@ -2,6 +2,7 @@
 //! replicated: only the leader has it.
 
 mod batch_limits;
+mod command_target;
 mod dispatcher;
 mod fair_queue;
 mod filters;
@@ -11,6 +12,7 @@ mod late_answers;
 mod lease;
 mod load;
 mod name_stats;
+mod patience;
 mod queue_age;
 mod ready_counts;
 mod redelivery_policy;
@@ -22,6 +24,7 @@ mod token;
 mod tracker;
 mod waits;
 
+pub(crate) use command_target::CommandTarget;
 pub(crate) use dispatcher::{
     Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate, Offer,
     Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority, instant,
@@ -32,16 +35,16 @@ pub use dispatcher::{
 };
 pub(crate) use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
+pub(crate) use history_fetch::HistoryFetch;
 pub(crate) use lease::ActivityOut;
 #[cfg(feature = "testing")]
 pub(crate) use lease::Parts;
-pub use lease::{
-    AbandonDelay, ActivityLease, BatchLease, Claimed, LeaseId, PartialTooLarge, TurnLease,
-};
+pub use lease::{AbandonDelay, Claimed, LeaseId, PartialTooLarge};
 pub use load::Load;
 use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;
 pub use name_stats::{DurationHistogram, NameStats};
+pub use patience::Patience;
 pub(crate) use ready_counts::ReadyCounts;
 pub(crate) use redelivery_policy::RedeliveryPolicy;
 pub use stats::{

@@ -8,8 +8,6 @@
 
 use std::time::Duration;
 
-use crate::config::Config;
-
 /// Longest delay of an item that is not parked.
 pub(super) const DELAY_MAX: Duration = Duration::from_secs(60);
 
@@ -28,9 +26,22 @@ pub(super) enum RedeliveryReason {
 /// Decides how long an item waits after it was abandoned or lost.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RedeliveryPolicy {
-    losses_before_delay: u32,
-    park_after: u32,
-    park_retry: Duration,
+    /// How often in a row an item may be lost with its stream before it is delayed.
+    pub(crate) losses_before_delay: u32,
+    /// How often in a row an item may be lost or abandoned before it is parked; zero for no limit.
+    pub(crate) park_after: u32,
+    /// How long a parked item waits before it is offered again.
+    pub(crate) park_retry: Duration,
+}
+
+impl Default for RedeliveryPolicy {
+    fn default() -> Self {
+        Self {
+            losses_before_delay: 3,
+            park_after: 20,
+            park_retry: Duration::from_secs(15 * 60),
+        }
+    }
 }
 
 /// When an item is offered again.
@@ -43,19 +54,6 @@ pub(super) enum Next {
 }
 
 impl RedeliveryPolicy {
-    pub(crate) fn of(config: &Config) -> Self {
-        Self {
-            losses_before_delay: config.losses_before_delay,
-            park_after: config.park_after,
-            park_retry: config.park_retry,
-        }
-    }
-
-    /// Returns how long a parked item waits.
-    pub(super) fn park_retry(&self) -> Duration {
-        self.park_retry
-    }
-
     /// Returns when an item is offered again that was abandoned or lost `setbacks` times in a row, the last time for
     /// the reason `last`.
     pub(super) fn after(&self, setbacks: u32, last: RedeliveryReason) -> Next {
@@ -78,12 +76,11 @@ mod tests {
     use super::*;
 
     fn redelivery(park_after: u32) -> RedeliveryPolicy {
-        RedeliveryPolicy::of(&Config {
+        RedeliveryPolicy {
             losses_before_delay: 3,
             park_after,
             park_retry: Duration::from_secs(900),
-            ..Config::default()
-        })
+        }
     }
 
     #[test]

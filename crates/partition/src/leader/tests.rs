@@ -12,7 +12,6 @@ use longhaul_engine::{Status, apply};
 use longhaul_types::{ExecutionId, InstanceId, PartitionCount};
 
 use super::*;
-use crate::Config;
 use crate::dispatch::Tokens;
 use crate::dispatch::{ReadyCounts, RedeliveryPolicy};
 
@@ -125,7 +124,7 @@ fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
         PartitionId(0),
         ReadyCounts::default(),
         Tokens::new(&[1; 32]),
-        RedeliveryPolicy::of(&Config::default()),
+        RedeliveryPolicy::default(),
         1,
     );
     let leader = Leader::new(

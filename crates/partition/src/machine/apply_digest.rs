@@ -8,7 +8,7 @@ use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Effect, Outcome, Reply, TableFault, Tables};
 use longhaul_types::Timestamp;
 
-use crate::leader::CommandTarget;
+use crate::dispatch::CommandTarget;
 
 /// Must be increased when the same entries get another digest than before.
 pub(super) const SCHEME: u32 = 1;

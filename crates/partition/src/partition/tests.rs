@@ -5,11 +5,14 @@ mod clocks;
 mod early_turns;
 mod entity_batches;
 mod large_records;
+mod remote_streams;
+mod shares;
 
 use futures::{FutureExt, StreamExt};
 use longhaul_engine::turn::{Action, Decided};
 
 use super::*;
+use crate::dispatch::Claimed;
 use crate::testing::{HUB, Node, creation_for, key, until};
 use crate::{Clock, Config, WorkerStream};
 

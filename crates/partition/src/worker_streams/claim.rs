@@ -7,9 +7,8 @@ use std::sync::Arc;
 use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
-use super::WorkerStreams;
+use super::{HostedPartition, WorkerStreams};
 use crate::dispatch::{Claimed, Served, Share, StreamState, WorkKind};
-use crate::partition::Partition;
 
 impl WorkerStreams {
     /// Leases up to `slots` items to a stream. Reports the longest wait that it has seen.
@@ -17,7 +16,7 @@ impl WorkerStreams {
         &self,
         stream: &Arc<StreamState>,
         (kind, slots): (WorkKind, u32),
-        partitions: &[Partition],
+        partitions: &[Arc<dyn HostedPartition>],
         out: &mut VecDeque<Claimed>,
     ) -> Served {
         let mut served = Served::default();
@@ -34,11 +33,7 @@ impl WorkerStreams {
         }
         let end = out.len() + slots as usize;
         for priority in Priority::ALL {
-            let mut left = Vec::from_iter(
-                ready
-                    .iter()
-                    .filter(|it| it.shared.ready.has(kind, priority)),
-            );
+            let mut left = Vec::from_iter(ready.iter().filter(|it| it.ready().has(kind, priority)));
             // Backlogs fill only the slots that the running instances of all partitions leave.
             for defers_backlog in [left.len() > 1, false] {
                 left.retain(|partition| {
@@ -46,7 +41,7 @@ impl WorkerStreams {
                     if free == 0 {
                         return false;
                     }
-                    let takers = self.takers(stream, kind, partition.shared.ready.count(kind));
+                    let takers = self.takers(stream, kind, partition.ready().count(kind));
                     let share = Share {
                         free,
                         takers,
@@ -93,17 +88,17 @@ impl WorkerStreams {
 pub(super) fn first_priority(
     stream: &StreamState,
     kind: WorkKind,
-    partitions: &[Partition],
+    partitions: &[Arc<dyn HostedPartition>],
 ) -> Option<Priority> {
-    let of_partition = |Partition { shared, .. }: &Partition| {
-        let is_special = |it: &Priority| *it != Priority::DEFAULT && shared.ready.has(kind, *it);
-        match Priority::ALL.iter().any(is_special) {
-            true => shared
-                .with_leader(|leader, _, _| Ok(leader.dispatcher.first_priority(kind, stream)))?,
-            false => shared
-                .ready
-                .has(kind, Priority::DEFAULT)
-                .then_some(Priority::DEFAULT),
+    let of_partition = |partition: &Arc<dyn HostedPartition>| {
+        let has = |priority| partition.ready().has(kind, priority);
+        if Priority::ALL
+            .into_iter()
+            .any(|it| it != Priority::DEFAULT && has(it))
+        {
+            partition.read(|it| it.first_priority(kind, stream))?
+        } else {
+            has(Priority::DEFAULT).then_some(Priority::DEFAULT)
         }
     };
     partitions.iter().filter_map(of_partition).min()

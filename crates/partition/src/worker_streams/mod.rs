@@ -5,6 +5,7 @@
 //!   mod.rs      all streams: opens, drains and closes them
 //!   wake.rs     wakes one stream for each work item that becomes ready
 //!   claim.rs    takes a stream's share of the ready items, the oldest first
+//!   hosted_partition.rs  the partitions of this node, as streams see them
 //!   remote.rs   work of partitions that other nodes lead, and streams of other nodes that take work from here
 //!   arrivals.rs callers that wait for work without taking it, such as autoscalers
 //!   departures.rs  the work that streams accepted that have ended
@@ -14,6 +15,7 @@ mod accepted_work;
 mod arrivals;
 mod claim;
 mod departures;
+mod hosted_partition;
 mod remote;
 mod stream;
 mod wake;
@@ -30,6 +32,7 @@ use tokio::sync::Notify;
 use self::accepted_work::AcceptedWork;
 use self::arrivals::AwaitedWork;
 use self::departures::Departures;
+pub(crate) use self::hosted_partition::HostedPartition;
 use self::remote::SubscriptionState;
 pub use self::remote::{
     ClaimResult, PollSeq, RemotePoller, RemoteStream, RemoteWork, StreamHandle, WorkListener,
@@ -39,10 +42,9 @@ pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
 use crate::dispatch::{
-    Capabilities, Class, Foreign, Introduction, LeaseHolder, StreamLease, StreamLeases, StreamSpec,
-    StreamState, WorkKind, WorkerName,
+    Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, StreamLease, StreamLeases,
+    StreamSpec, StreamState, WorkKind, WorkerName,
 };
-use crate::partition::Partition;
 
 /// The worker streams of this node. Cheap to clone.
 #[derive(Clone, Default)]
@@ -61,7 +63,7 @@ impl WeakWorkerStreams {
 #[derive(Default)]
 struct Registry {
     by_hub: RwLock<HashMap<HubId, HubStreams>>,
-    partitions: RwLock<Arc<[Partition]>>,
+    partitions: RwLock<Arc<[Arc<dyn HostedPartition>]>>,
     last_id: AtomicU64,
     draining: AtomicBool,
     remote_work: OnceLock<Arc<dyn RemoteWork>>,
@@ -147,11 +149,11 @@ impl WorkerStreams {
     }
 
     /// Sets the partitions that have a replica here. Called whenever they change.
-    pub(crate) fn set_partitions(&self, partitions: Vec<Partition>) {
-        *self.0.partitions.write() = partitions.into();
+    pub(crate) fn set_partitions(&self, partitions: impl Iterator<Item = impl HostedPartition>) {
+        *self.0.partitions.write() = partitions.map(|it| Arc::new(it) as _).collect();
     }
 
-    pub(crate) fn partitions(&self) -> Arc<[Partition]> {
+    pub(crate) fn partitions(&self) -> Arc<[Arc<dyn HostedPartition>]> {
         self.0.partitions.read().clone()
     }
 
@@ -230,9 +232,7 @@ impl WorkerStreams {
         let Some(partition) = partitions.iter().find(|it| it.id() == id) else {
             return;
         };
-        let mut leadership = partition.leadership();
-        // An error means that the replica has stopped.
-        let _ = leadership.wait_for(|it| !it.is_leader).await;
+        partition.until_stepped_down().await;
     }
 
     /// Returns the leases that no other node may know after this one has stopped. Their workers are marked as
@@ -241,7 +241,11 @@ impl WorkerStreams {
     pub fn leases_at_stop(&self) -> Vec<StreamLease> {
         let mut leases = self.0.leases.all();
         for partition in self.partitions().iter() {
-            leases.extend(partition.leases_known_here());
+            leases.extend(
+                partition
+                    .read(Dispatcher::leases_known_here)
+                    .unwrap_or_default(),
+            );
         }
         for lease in &mut leases {
             lease.holder = lease.holder.without_stream();
@@ -256,13 +260,13 @@ impl WorkerStreams {
 
     /// Asks all nodes to report the leases of their streams in a partition that this node leads now, and takes over
     /// those of streams on this node.
-    pub(crate) async fn report_leases(&self, partition: &Partition) {
+    pub(crate) async fn report_leases(&self, partition: &dyn HostedPartition) {
         if let Some(remote_work) = self.0.remote_work.get() {
             remote_work
                 .report_leases(partition.id(), partition.range())
                 .await;
         }
-        let leases = partition.leases_here(&self.0.leases);
+        let leases = self.0.leases.in_range(partition.range());
         self.0.leases.end(leases.iter().map(|it| it.id.parts().0));
         for lease in leases {
             match lease.holder {

@@ -27,7 +27,6 @@ use crate::dispatch::{
     AbandonDelay, Capabilities, Claimed, Class, EncodedItem, Filters, Foreign, Share, StreamLease,
     StreamLeases, StreamSpec, StreamState, Takeover, Tokens, Urgency, WorkKind,
 };
-use crate::partition::Partition;
 
 /// How long streams here have to take new work before other nodes are told about it. The delay is noticed only if the
 /// clients of these streams do not read their connections.
@@ -286,10 +285,7 @@ impl RemoteStream {
         watch.state.streams[kind as usize].store(streams.max(1), Ordering::Relaxed);
         watch.state.hungry[kind as usize].store(true, Ordering::Relaxed);
         let partitions = self.worker_streams.partitions();
-        let ready = partitions
-            .iter()
-            .map(|it| it.shared.ready.count(kind))
-            .sum();
+        let ready = partitions.iter().map(|it| it.ready().count(kind)).sum();
         let (free, takers) = (
             u32::MAX,
             self.worker_streams.takers(&self.state, kind, ready),
@@ -376,38 +372,6 @@ impl Drop for RemoteStream {
     }
 }
 
-impl Partition {
-    /// Returns whether any work of this kind is ready, for any hub and stream.
-    pub(super) fn has_ready(&self, kind: WorkKind) -> bool {
-        self.shared.ready.count(kind) > 0
-    }
-
-    /// Returns whether work is queued that the subscription accepts.
-    fn has_queued(&self, kind: WorkKind, watch: &SubscriptionState) -> bool {
-        if !self.has_ready(kind) {
-            return false;
-        }
-        let admit = |class: &Class| watch.accepted.admits(kind, class);
-        let queued = self.shared.with_leader(|leader, _, _| {
-            Ok(leader
-                .dispatcher
-                .has_queued(watch.accepted.hub, kind, admit))
-        });
-        queued.unwrap_or(false)
-    }
-
-    /// Returns whether there are items that this stream has abandoned and that other streams may take.
-    fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
-        if !self.has_ready(kind) {
-            return false;
-        }
-        let refused = self
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.has_refused(kind, stream)));
-        refused.unwrap_or(false)
-    }
-}
-
 impl WorkerStreams {
     /// Sets the source of remote work for streams that open from now on. Must be called only once.
     pub fn set_remote_work(&self, remote_work: Arc<dyn RemoteWork>) {
@@ -432,7 +396,8 @@ impl WorkerStreams {
     pub(super) fn offer_elsewhere(&self, hub: HubId, kind: WorkKind) {
         let partitions = self.partitions();
         for watch in self.watches(hub, kind) {
-            if partitions.iter().any(|it| it.has_queued(kind, &watch)) {
+            let admit = |class: &Class| watch.accepted.admits(kind, class);
+            if partitions.iter().any(|it| it.has_queued(hub, kind, admit)) {
                 watch.wake_if_looking(kind);
             }
         }
@@ -518,6 +483,3 @@ impl WorkerStreams {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -12,11 +12,10 @@ use futures::Stream;
 use tokio::time::Sleep;
 
 use super::claim::first_priority;
-use super::{RemotePoller, WorkerStreams};
+use super::{HostedPartition, RemotePoller, WorkerStreams};
 use crate::dispatch::{
     Claimed, EncodedItem, Introduction, StreamSpec, StreamState, Urgency, WorkKind,
 };
-use crate::partition::Partition;
 
 /// How long a stream pauses after it has left items to other streams. That is long enough for each of them to poll, and
 /// too short to be noticed.
@@ -149,7 +148,7 @@ impl WorkerStream {
 
     /// Claims this stream's share of the ready items in every partition. Returns whether it left items to other
     /// streams.
-    fn claim(&mut self, kind: WorkKind, partitions: &[Partition]) -> bool {
+    fn claim(&mut self, kind: WorkKind, partitions: &[Arc<dyn HostedPartition>]) -> bool {
         if self.state.free(kind) == 0 {
             return false;
         }
@@ -166,7 +165,7 @@ impl WorkerStream {
     }
 
     /// Claims the work of other nodes that has an earlier priority, or has waited clearly longer, than the work that is ready here.
-    fn claim_older_elsewhere(&mut self, partitions: &[Partition]) {
+    fn claim_older_elsewhere(&mut self, partitions: &[Arc<dyn HostedPartition>]) {
         let Some(poller) = &mut self.outlook else {
             return;
         };
@@ -201,6 +200,3 @@ impl Drop for WorkerStream {
         self.worker_streams.close(&self.state);
     }
 }
-
-#[cfg(test)]
-mod tests;

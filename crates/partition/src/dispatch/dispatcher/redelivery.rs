@@ -188,7 +188,7 @@ impl Dispatcher {
                  terminate it and let it continue as new earlier, or raise work_items.message_max and the workers' own limit"
             );
         }
-        let delay = self.redelivery.park_retry();
+        let delay = self.redelivery.park_retry;
         let held = self.put_off(item, class.for_all_streams(), None, delay, Some(stream));
         self.overlong.held.push(held);
     }

@@ -9,7 +9,7 @@ use longhaul_engine::{InstanceKey, Now};
 use longhaul_types::{HubId, Timestamp};
 
 use super::Dispatcher;
-use crate::attention::Patience;
+use crate::dispatch::Patience;
 use crate::dispatch::fair_queue::Rank;
 use crate::dispatch::lease::Body;
 use crate::dispatch::{Class, WorkKind};

@@ -22,9 +22,8 @@ mod takeover;
 mod tokenless;
 
 use super::*;
-use crate::config::Config;
+use crate::dispatch::CommandTarget;
 use crate::dispatch::{Capabilities, Claimed, Filters, NameFilter, Share, StreamSpec, Tokens};
-use crate::leader::CommandTarget;
 use crate::worker_streams::{WorkerStream, WorkerStreams};
 
 const HUB: HubId = HubId(1);
@@ -41,15 +40,15 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        Self::with(&Config::default())
+        Self::with(RedeliveryPolicy::default())
     }
 
-    fn with(config: &Config) -> Self {
+    fn with(redelivery: RedeliveryPolicy) -> Self {
         let dispatcher = Dispatcher::new(
             PartitionId(0),
             ReadyCounts::default(),
             tokens(),
-            RedeliveryPolicy::of(config),
+            redelivery,
             1,
         );
         Self {

@@ -129,10 +129,10 @@ const PARKED: Duration = Duration::from_secs(900);
 
 /// Creates a dispatcher that parks an item when it was abandoned or lost more than three times in a row.
 fn parks_early() -> Fixture {
-    Fixture::with(&Config {
+    Fixture::with(RedeliveryPolicy {
         park_after: 3,
         park_retry: PARKED,
-        ..Config::default()
+        ..RedeliveryPolicy::default()
     })
 }
 
@@ -305,15 +305,15 @@ fn items_that_are_leased_for_too_long_are_found_by_kind() {
     let activity = lease_of(&fixture.claim(&stream, WorkKind::Activity)[0]);
     let (turn, _) = fixture.claim_turns(&stream).remove(0);
     let overdue = |fixture: &Fixture, seconds, turns, activities| -> Vec<LeaseId> {
-        let config = Config {
-            turn_lease_max: Duration::from_secs(turns),
-            activity_lease_max: Duration::from_secs(activities),
-            ..Config::default()
+        let max = |kind| {
+            Duration::from_secs(match kind {
+                WorkKind::Orchestration => turns,
+                WorkKind::Activity => activities,
+                WorkKind::Entity => 0,
+            })
         };
         let now = fixture.now + Duration::from_secs(seconds);
-        let overdue = fixture
-            .dispatcher
-            .overdue(now, |kind| config.lease_max(kind));
+        let overdue = fixture.dispatcher.overdue(now, max);
         overdue.into_iter().map(|(lease, _)| lease).collect()
     };
     assert_eq!(overdue(&fixture, 11, 10, 0), [turn]);

@@ -68,9 +68,9 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let fixture = Fixture::with(&Config {
+        let fixture = Fixture::with(RedeliveryPolicy {
             park_after: 2,
-            ..Config::default()
+            ..RedeliveryPolicy::default()
         });
         let streams = [fixture.stream(4, None), fixture.stream(2, None)];
         Self {

@@ -16,7 +16,7 @@ impl Fixture {
     /// about.
     pub(super) fn change_leader(&mut self) -> Vec<StreamLease> {
         let kept = self.dispatcher.release_all();
-        let redelivery = RedeliveryPolicy::of(&Config::default());
+        let redelivery = RedeliveryPolicy::default();
         self.dispatcher = Dispatcher::new(
             PartitionId(0),
             ReadyCounts::default(),

@@ -1,11 +1,12 @@
 //! Tests of streams that leave work to others which do not take it.
 
+use std::time::Duration;
+
 use futures::StreamExt;
 use tokio::time::{Instant, timeout};
 
-use super::*;
 use crate::testing::{HUB, Node};
-use crate::{AbandonDelay, Config, WorkKind};
+use crate::{AbandonDelay, Config, WorkKind, WorkerStream};
 
 /// Much longer than any pause, and shorter than anything else that wakes a stream.
 const SOON: Duration = Duration::from_millis(100);

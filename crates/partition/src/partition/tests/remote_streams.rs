@@ -1,10 +1,12 @@
 //! Tests of both ends of remote work, on one node.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
-use longhaul_types::{InstanceId, PartitionId};
+use longhaul_limiter::Priority;
+use longhaul_types::{HashRange, InstanceId, NodeId, PartitionId};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -12,9 +14,12 @@ use bytes::Bytes;
 use longhaul_engine::InstanceKey;
 use parking_lot::Mutex;
 
-use super::*;
 use crate::testing::{HUB, Node, creation, key, until};
-use crate::{Capabilities, Config, Partitions, WorkerStream};
+use crate::{
+    AbandonDelay, Capabilities, Claimed, Config, EncodedItem, Filters, Partitions, PollSeq,
+    RemotePoller, RemoteStream, RemoteWork, StreamHandle, StreamSpec, Urgency, WorkKind,
+    WorkListener, WorkSubscription, WorkerStream, WorkerStreams,
+};
 
 /// Records the notices of a subscription and the freed slots of a remote stream.
 #[derive(Clone, Default)]

@@ -1,0 +1,124 @@
+//! Lets the worker streams of this node take work from a partition.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use longhaul_engine::seal::Seal;
+use longhaul_engine::{Command, Tables};
+use longhaul_types::{HashRange, NodeId, PartitionId};
+
+use crate::clock::fresh_number;
+use crate::dispatch::{
+    AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, LeaseId, Overlong, ReadyCounts, Served,
+    Share, StreamLease, StreamState, Takeover, WorkKind,
+};
+use crate::partition::Partition;
+use crate::worker_streams::HostedPartition;
+
+impl HostedPartition for Partition {
+    fn id(&self) -> PartitionId {
+        Partition::id(self)
+    }
+
+    fn range(&self) -> HashRange {
+        Partition::range(self)
+    }
+
+    fn ready(&self) -> &ReadyCounts {
+        &self.shared.ready
+    }
+
+    fn visit_dispatcher(&self, read: &mut dyn FnMut(&Dispatcher)) {
+        self.shared.with_leader(|leader, _, _| {
+            read(&leader.dispatcher);
+            Ok(())
+        });
+    }
+
+    fn claim(
+        &self,
+        stream: &Arc<StreamState>,
+        kind: WorkKind,
+        share: Share,
+        out: &mut VecDeque<Claimed>,
+    ) -> Served {
+        let hub = stream.spec.hub;
+        let has_native = |class: &Class| {
+            let worker_streams = self.shared.worker_streams.upgrade();
+            worker_streams.is_some_and(|worker_streams| worker_streams.has_native(hub, kind, class))
+        };
+        let request = ClaimRequest {
+            stream,
+            kind,
+            share,
+            now: self.shared.now(),
+            has_native: &has_native,
+        };
+        let mut nonce = || fresh_number(&*self.shared.randomness);
+        let claimed = self.shared.with_leader(|leader, tables, notifications| {
+            if tables.partition().seal != Seal::Open {
+                return Ok(Default::default());
+            }
+            let served = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
+            leader.reconsider_released(tables, request.now, notifications)?;
+            let Overlong { held, ended } = leader.dispatcher.take_overlong();
+            leader.delay(held, notifications);
+            notifications.work.extend(leader.dispatcher.take_woken());
+            Ok((served, ended))
+        });
+        let (served, ended) = claimed.unwrap_or_default();
+        for turn in ended {
+            let (queue, config) = (&self.shared.queue, &self.shared.config);
+            let command = Command::CompleteTurn(Box::new(turn));
+            // The queue refuses this command only if the partition is stopping. Then the next leader ends the turn.
+            let _ = queue.push(command, None, config.queue_bytes_max);
+        }
+        served
+    }
+
+    fn abandon(&self, lease: LeaseId, delay: AbandonDelay) {
+        Partition::abandon(self, lease, delay);
+    }
+
+    fn take_over(&self, lease: &StreamLease, stream: Option<&Arc<StreamState>>) -> Takeover {
+        let taken_over = self
+            .shared
+            .with_leader(|leader, tables, _| leader.dispatcher.take_over(tables, lease, stream));
+        taken_over.unwrap_or(Takeover::Declined)
+    }
+
+    fn stream_lost(&self, stream: u64) {
+        let now = self.shared.now();
+        self.shared.with_leader(|leader, tables, notifications| {
+            leader.dispatcher.time_is(now.at);
+            let delayed = leader.dispatcher.stream_lost(stream);
+            leader.delay(delayed, notifications);
+            leader.reconsider_released(tables, now, notifications)
+        });
+    }
+
+    fn stream_reconnects(&self, stream: u64) {
+        let now = self.shared.now();
+        self.shared.with_leader(|leader, tables, notifications| {
+            leader.dispatcher.time_is(now.at);
+            let delayed = leader.dispatcher.stream_reconnects(stream);
+            leader.delay(delayed, notifications);
+            leader.reconsider_released(tables, now, notifications)
+        });
+    }
+
+    fn drain_foreign(&self, streams: &BTreeSet<(NodeId, u64)>) {
+        self.with_deliveries(|dispatcher, _, _| {
+            dispatcher.drain_foreign(streams);
+            Ok(())
+        });
+    }
+
+    fn until_stepped_down(&self) -> BoxFuture<'_, ()> {
+        let mut leadership = self.leadership();
+        // An error means that the replica has stopped.
+        async move { drop(leadership.wait_for(|it| !it.is_leader).await) }.boxed()
+    }
+}

@@ -1,0 +1,61 @@
+//! Leased work items whose completions have begun.
+
+use std::sync::Arc;
+
+use longhaul_engine::batch::BatchContext;
+use longhaul_engine::dispatch::TurnContext;
+use longhaul_engine::turn::Answer;
+
+use crate::completion_guard::CompletionGuard;
+use crate::dispatch::{ActivityOut, HistoryFetch, LeaseId};
+
+/// A leased turn whose completion has begun. If it is dropped without an outcome, the lease stays.
+#[derive(Debug)]
+pub struct TurnLease {
+    /// The turn that was leased.
+    pub(crate) context: Arc<TurnContext>,
+    /// The earlier parts of this completion, merged into one.
+    pub earlier: Option<Answer>,
+    pub(crate) history: HistoryFetch,
+    pub(crate) id: LeaseId,
+    pub(crate) guard: CompletionGuard,
+}
+
+#[cfg(feature = "testing")]
+impl TurnLease {
+    /// Returns the id of the lease.
+    #[must_use]
+    pub fn id(&self) -> LeaseId {
+        self.id
+    }
+
+    /// Lets the answer to an early turn be applied without comparing its message. For tests that plant this bug.
+    pub fn forget_early_message(&mut self) {
+        Arc::make_mut(&mut self.context).early = None;
+    }
+}
+
+/// A leased activity whose completion has begun. If it is dropped without an outcome, the lease stays.
+#[derive(Debug)]
+pub struct ActivityLease {
+    pub(crate) activity: ActivityOut,
+    pub(crate) guard: CompletionGuard,
+}
+
+#[cfg(feature = "testing")]
+impl ActivityLease {
+    /// Returns the id of the lease.
+    #[must_use]
+    pub fn id(&self) -> LeaseId {
+        self.guard.lease()
+    }
+}
+
+/// A leased batch of operations whose completion has begun. If it is dropped without an outcome, the lease stays.
+#[derive(Debug)]
+pub struct BatchLease {
+    /// The batch that was leased.
+    pub(crate) context: Arc<BatchContext>,
+    pub(crate) id: LeaseId,
+    pub(crate) guard: CompletionGuard,
+}
