@@ -9,11 +9,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::Stream;
+use longhaul_dispatch::{AbandonDelay, Capabilities, Claimed, StreamSpec, WorkKind};
 use longhaul_engine::history::event as history_event;
 use longhaul_engine::turn::{Action, Answer};
-use longhaul_partition::{
-    AbandonDelay, ActivityResult, Capabilities, Claimed, StreamSpec, WorkKind,
-};
+use longhaul_partition::ActivityResult;
 use longhaul_routing::{ProposeError, Router};
 
 use crate::history::Entry;
@@ -470,7 +469,7 @@ fn loosen(answer: &mut Answer) {
 }
 
 /// Waits for items, and takes all that are ready, so that the trace has them at the time they were handed out.
-async fn claim_all(stream: &mut longhaul_partition::WorkerStream) -> Vec<Claimed> {
+async fn claim_all(stream: &mut longhaul_dispatch::WorkerStream) -> Vec<Claimed> {
     futures::future::poll_fn(|cx| {
         let mut items = Vec::new();
         while let Poll::Ready(Some(item)) = Pin::new(&mut *stream).poll_next(cx) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::select_all;
-use longhaul_partition::WorkSelector;
+use longhaul_dispatch::WorkSelector;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
 use longhaul_types::HubId;

@@ -16,8 +16,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_dispatch::{DispatchStats, NameStats};
 use longhaul_node::gauges::{CountedName, MetricLabels};
-use longhaul_partition::{Clock, DispatchStats, NameStats, Partitions};
+use longhaul_partition::{Clock, Partitions};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::{HubId, Timestamp};
 use parking_lot::Mutex;

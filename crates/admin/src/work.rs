@@ -1,8 +1,9 @@
 //! Lists connected workers and waiting work items: those of this node, and merged from all nodes.
 
-use longhaul_partition::{
-    Backlog, Filters, HeldWork, NameFilter, Partitions, StreamView, WorkKind, WorkSelector,
+use longhaul_dispatch::{
+    Backlog, Filters, HeldWork, NameFilter, StreamView, WorkKind, WorkSelector,
 };
+use longhaul_partition::Partitions;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
 use longhaul_types::{HubId, Timestamp};

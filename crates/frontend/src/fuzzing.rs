@@ -2,12 +2,13 @@
 //! server or a partition.
 
 use bytes::Bytes;
+use longhaul_dispatch::StreamSpec;
 use longhaul_engine::batch::{BatchAnswer, ComputedBatch};
 use longhaul_engine::command::{PurgeTarget, Undo};
 use longhaul_engine::query::{EndedFilter, EntityQuery, InstanceFilter};
 use longhaul_engine::turn::{Answer, ComputedTurn};
 use longhaul_engine::{Command, InstanceKey};
-use longhaul_partition::{ActivityResult, StreamSpec};
+use longhaul_partition::ActivityResult;
 use longhaul_proto::backend::v1::AddEventRequest;
 use longhaul_proto::large_payloads;
 use longhaul_proto::sidecar::*;

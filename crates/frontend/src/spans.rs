@@ -6,9 +6,9 @@
 //! unchanged, without this module.
 
 use bytes::Bytes;
+use longhaul_dispatch::Claimed;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::dispatch::Turn;
-use longhaul_partition::Claimed;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, OrchestrationTraceContext, TraceContext};
 use prost::Message;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use longhaul_partition::{Claimed, WorkKind};
+use longhaul_dispatch::{Claimed, WorkKind};
 use longhaul_proto::raw::EncodedWorkItem;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_stream::Stream;

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use longhaul_partition::{AbandonDelay, Claimed, WorkKind, WorkerStream};
+use longhaul_dispatch::{AbandonDelay, Claimed, WorkKind, WorkerStream};
 use longhaul_proto::backend::v1::ReleaseOrchestrationWorkItemRequest;
 use longhaul_routing::{CompletionKind, ForwardedCompletion, Router};
 use longhaul_types::HubId;

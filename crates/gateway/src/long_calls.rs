@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
+use longhaul_dispatch::WorkerStreams;
 use longhaul_node::hubs::HubRegistry;
-use longhaul_partition::WorkerStreams;
 use longhaul_types::HubName;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -138,7 +138,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         early_turns: config.work_items.early_turns,
         park_after: config.work_items.park_after,
         park_retry: config.work_items.park_retry,
-        patience: longhaul_partition::Patience {
+        patience: longhaul_dispatch::Patience {
             waiting: config.attention.waiting_after,
             hanging: config.attention.hanging_after,
             attempts: config.attention.attempts,

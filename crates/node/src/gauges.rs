@@ -10,7 +10,8 @@ mod work;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-use longhaul_partition::{Figures, Partition, Partitions, WorkKind};
+use longhaul_dispatch::WorkKind;
+use longhaul_partition::{Figures, Partition, Partitions};
 use longhaul_replication::Progress;
 use longhaul_wal::Wal;
 use metrics::{Gauge, gauge};

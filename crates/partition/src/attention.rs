@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_dispatch::{Class, Patience, WorkKind};
 use longhaul_engine::attention::{Flag, Selector, Summary};
 use longhaul_engine::{InstanceKey, TableFault, Tables};
 use longhaul_limiter::HubQueues;
@@ -26,8 +27,6 @@ use tokio::time::Instant;
 pub(crate) use self::signs::Signs;
 use self::survey::Survey;
 use crate::core::Shared;
-use crate::dispatch::Patience;
-use crate::dispatch::{Class, WorkKind};
 use crate::errors::ReadError;
 use crate::leader::Leader;
 use crate::partition::Partition;

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use longhaul_dispatch::{LeaseId, Settled};
+
 use crate::core::Shared;
-use crate::dispatch::{LeaseId, Settled};
 
 /// Held from the moment a completion is accepted until its command has an outcome.
 ///

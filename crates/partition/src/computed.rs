@@ -7,6 +7,9 @@
 //! ```
 
 use bytes::Bytes;
+use longhaul_dispatch::{
+    AbandonDelay, Asked, BegunTurn, Continued, Dispatcher, LeaseId, Load, PartialTooLarge, WorkKind,
+};
 use longhaul_engine::batch::{self, Batch, ComputedBatch};
 use longhaul_engine::command::{CompleteBatch, CompleteTurn};
 use longhaul_engine::dispatch::{Turn, TurnContext};
@@ -17,9 +20,6 @@ use longhaul_types::{HubId, Timestamp};
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
-use crate::dispatch::{
-    AbandonDelay, Asked, BegunTurn, Continued, Dispatcher, LeaseId, Load, PartialTooLarge, WorkKind,
-};
 use crate::errors::ProposeError;
 use crate::partition::{ActivityResult, Partition};
 

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use longhaul_dispatch::{Patience, RedeliveryPolicy, WorkKind};
 use longhaul_engine::FeatureLevel;
 use longhaul_replication::BlockingThread;
 use longhaul_types::limits;
-
-use crate::dispatch::Patience;
-use crate::dispatch::{RedeliveryPolicy, WorkKind};
 
 /// Settings of the partition runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]

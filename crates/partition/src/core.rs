@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use longhaul_dispatch::{Dispatcher, ReadyCounts, Reminder, Tokens, WeakWorkerStreams};
 use longhaul_engine::{FeatureLevel, Now, Reply, TableFault, Tables};
 use longhaul_replication::Leadership;
 use longhaul_storage::{PartitionTables, Rows, Store};
@@ -15,7 +16,6 @@ use crate::backup::Shipping;
 use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
 use crate::config::Config;
-use crate::dispatch::{Dispatcher, ReadyCounts, Tokens};
 use crate::errors::ProposeError;
 use crate::leader::{EarlierLeases, Leader, Notifications};
 use crate::outbox::OutboxTransport;
@@ -24,7 +24,6 @@ use crate::rate::Rate;
 use crate::split::{KnownMap, Splitting};
 use crate::task_queues::TaskQueues;
 use crate::time::{PartitionTime, Reading};
-use crate::worker_streams::{Reminder, WeakWorkerStreams};
 
 /// Sends the reply to the caller of a command.
 pub(crate) type Caller = oneshot::Sender<Result<Reply, ProposeError>>;
@@ -86,7 +85,7 @@ pub(crate) struct Shared {
     /// Counts the answers to early turns that are dropped.
     pub(crate) early_turns_dropped: metrics::Counter,
     /// Statistics of ended leaderships that have not been collected yet.
-    pub(crate) uncollected: Mutex<Option<crate::DispatchStats>>,
+    pub(crate) uncollected: Mutex<Option<longhaul_dispatch::DispatchStats>>,
     /// Wakes the job that finds the instances that need attention.
     pub(crate) survey_wanted: Notify,
     pub(crate) timers_changed: Notify,

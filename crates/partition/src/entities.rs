@@ -1,6 +1,7 @@
 //! Completions of batches of entity operations.
 
 use bytes::Bytes;
+use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind};
 use longhaul_engine::batch::{
     BatchAnswer, BatchContext, Verdict, decide, give_up, unexplained_failure,
 };
@@ -11,7 +12,6 @@ use longhaul_types::InstanceId;
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
-use crate::dispatch::{AbandonDelay, LeaseId, WorkKind};
 use crate::errors::ProposeError;
 use crate::leases::BatchLease;
 use crate::partition::Partition;

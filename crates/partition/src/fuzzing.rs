@@ -1,11 +1,9 @@
 //! Completion tokens and partial completions for fuzz targets, without the runtime around them.
 
+use longhaul_dispatch::{LeaseId, PartialTooLarge, Parts, Tokens, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_engine::turn::Answer;
 use longhaul_types::{HubId, PartitionCount, PartitionId};
-
-use crate::dispatch::{LeaseId, Tokens};
-use crate::dispatch::{PartialTooLarge, Parts, WorkKind};
 
 /// Creates and checks the completion tokens of one cluster.
 #[derive(Clone, Debug)]

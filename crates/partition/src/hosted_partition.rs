@@ -5,17 +5,16 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use longhaul_dispatch::{
+    AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, HostedPartition, LeaseId, Overlong,
+    ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind,
+};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, Tables};
 use longhaul_types::{HashRange, NodeId, PartitionId};
 
 use crate::clock::fresh_number;
-use crate::dispatch::{
-    AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, LeaseId, Overlong, ReadyCounts, Served,
-    Share, StreamLease, StreamState, Takeover, WorkKind,
-};
 use crate::partition::Partition;
-use crate::worker_streams::HostedPartition;
 
 impl HostedPartition for Partition {
     fn id(&self) -> PartitionId {

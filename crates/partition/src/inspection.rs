@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use longhaul_dispatch::{Backlog, DispatchStats, Dispatcher, Item, ItemStatus, ignored_priority};
 use longhaul_engine::entity::Failures;
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
@@ -12,7 +13,6 @@ use longhaul_engine::seal::Seal;
 use longhaul_engine::{Entity, InstanceKey, Now, Status, TableFault, Tables};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
 
-use crate::dispatch::{Backlog, DispatchStats, Dispatcher, Item, ItemStatus, ignored_priority};
 use crate::errors::ReadError;
 use crate::partition::Partition;
 use crate::timers::Timers;

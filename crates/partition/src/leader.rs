@@ -9,6 +9,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use longhaul_dispatch::{Class, CommandTarget, Delayed, Dispatcher, Item, Offer, WorkKind};
 use longhaul_engine::command::{DueOperation, DueTimer};
 use longhaul_engine::read_budget::load_record;
 use longhaul_engine::{
@@ -19,7 +20,6 @@ use longhaul_types::{Feature, HubId, PartitionId, Timestamp};
 
 use self::rebuild::Unread;
 use crate::attention::{Signs, Surveys};
-use crate::dispatch::{Class, CommandTarget, Delayed, Dispatcher, Item, Offer, WorkKind};
 use crate::task_queues::Definitions;
 use crate::task_queues::limiters::Limiters;
 use crate::timers::{Alarm, By, Timers};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use longhaul_dispatch::{ActivityOut, HistoryFetch, LeaseId};
 use longhaul_engine::batch::BatchContext;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::Answer;
 
 use crate::completion_guard::CompletionGuard;
-use crate::dispatch::{ActivityOut, HistoryFetch, LeaseId};
 
 /// A leased turn whose completion has begun. If it is dropped without an outcome, the lease stays.
 #[derive(Debug)]

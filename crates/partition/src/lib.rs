@@ -21,7 +21,6 @@ mod completion_guard;
 mod computed;
 mod config;
 mod core;
-mod dispatch;
 mod entities;
 mod errors;
 #[cfg(feature = "testing")]
@@ -49,25 +48,15 @@ mod task_queues;
 pub mod testing;
 mod time;
 mod timers;
-mod token_mac;
 mod tokenless;
 mod transfer;
 mod waiters;
-mod worker_streams;
 
 pub use backup::BackupState;
 pub use blobs::NeededBlobs;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
 pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
-pub use dispatch::{
-    ANY_ENTITY, AbandonDelay, Attribution, Backlog, Capabilities, Claimed, DispatchStats,
-    DurationHistogram, EncodedItem, FailureCause, FailureSample, Filters, HeldWork, HubStats,
-    Introduction, ItemLocation, ItemStatus, LatencyHistogram, LeaseHolder, LeaseId, Load,
-    NameFilter, NameStats, PartialTooLarge, Patience, QueueFigures, QueueStats, RECONNECT_MAX,
-    StreamAddress, StreamLease, StreamLeases, StreamSpec, TenantFigures, TerminalCounts,
-    TokenlessAnswer, Urgency, Wait, WorkKind, WorkSelector, WorkStats, WorkerName,
-};
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
 pub use leases::{ActivityLease, BatchLease, TurnLease};
@@ -79,9 +68,4 @@ pub use retention::{RetentionAges, RetentionPolicy};
 pub use task_queues::{
     Definitions, LimiterFigures, LimiterTransport, TaskQueueFigures, TaskQueues, limiter_hash,
 };
-pub use token_mac::TokenMac;
 pub use waiters::WaitFor;
-pub use worker_streams::{
-    ClaimResult, PollSeq, Reminder, RemotePoller, RemoteStream, RemoteWork, StreamHandle,
-    StreamView, WorkListener, WorkSubscription, WorkerStream, WorkerStreams,
-};

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::FutureExt;
+use longhaul_dispatch::CommandTarget;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, Reply, Tables, apply};
 use longhaul_replication::{
@@ -18,7 +19,6 @@ use longhaul_types::{PartitionId, Timestamp};
 
 use crate::checkpoint::Frozen;
 use crate::core::{Core, Shared};
-use crate::dispatch::CommandTarget;
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
 use crate::{relief, split, transfer};

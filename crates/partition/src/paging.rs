@@ -9,9 +9,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use longhaul_dispatch::{TAG_BYTES, TokenMac};
 use longhaul_types::HubId;
-
-use crate::token_mac::{TAG_BYTES, TokenMac};
 
 /// Creates a token that contains `payload`, for one kind of listing in one hub. `key` is the cluster's
 /// [`crate::Setup::token_key`].

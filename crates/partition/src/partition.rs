@@ -6,6 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use longhaul_dispatch::{
+    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, LeaseId, PartialTooLarge, WorkKind,
+};
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event::{self, Executed};
@@ -19,9 +22,6 @@ use tokio::sync::oneshot;
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
-use crate::dispatch::{
-    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, LeaseId, PartialTooLarge, WorkKind,
-};
 use crate::errors::{ProposeError, ReadError};
 use crate::leases::{ActivityLease, TurnLease};
 use crate::waiters::WaitFor;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use futures::future::join_all;
+use longhaul_dispatch::{LeaseId, ReadyCounts, Reminder, Tokens, WorkKind, WorkerStreams};
 use longhaul_engine::{FeatureLevel, InstanceKey, TableFault, Tables};
 use longhaul_replication::{
     Group, GroupConfig, GroupFault, GroupLog, GroupSetup, Leadership, Network, NodeId, destroy_log,
@@ -18,7 +19,6 @@ use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
 use crate::config::Config;
 use crate::core::{Core, OnFault, Shared};
-use crate::dispatch::{LeaseId, ReadyCounts, Tokens, WorkKind};
 use crate::jobs::{Jobs, LastCheckpoint};
 use crate::machine::PartitionMachine;
 use crate::outbox::OutboxTransport;
@@ -28,7 +28,6 @@ use crate::rate::Rate;
 use crate::split::{KnownMap, Splitting};
 use crate::task_queues::TaskQueues;
 use crate::time::PartitionTime;
-use crate::worker_streams::{Reminder, WorkerStreams};
 
 /// Settings and services that the partitions of a node use.
 pub struct Setup {

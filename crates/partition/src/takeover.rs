@@ -1,4 +1,4 @@
-//! Leases across leaders: see `dispatch/dispatcher/takeover.rs`.
+//! Leases across leaders: see `dispatcher/takeover.rs` in [`longhaul_dispatch`].
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Task queues in a partition: see [`longhaul_limiter`] for the rules, and `dispatch/dispatcher/task_queues.rs` for the items.
+//! Task queues in a partition: see [`longhaul_limiter`] for the rules, and [`longhaul_dispatch`] for the items.
 //!
 //! ```text
 //!   job.rs       follows the definitions, lets time pass, and fails activities
@@ -14,12 +14,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
+use longhaul_dispatch::{QueueFigures, TenantFigures};
 use longhaul_limiter::{Answer, HubQueues, QueueName, Report, SessionId, Tenant};
 use longhaul_types::{HashRange, HubId, InstanceId};
 use tokio::sync::watch;
 
 pub use self::limiters::LimiterFigures;
-use crate::dispatch::{QueueFigures, TenantFigures};
 use crate::errors::ReadError;
 use crate::partition::Partition;
 

@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use longhaul_dispatch::Offer;
 use longhaul_engine::command::{DueOperation, DueTimer};
 use longhaul_engine::{InstanceKey, Now};
 use longhaul_types::Timestamp;
 use tokio::time::Instant;
-
-use crate::dispatch::Offer;
 
 /// Alarms by time. Those with equal times keep their order.
 #[derive(Debug, Default)]

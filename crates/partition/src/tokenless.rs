@@ -1,9 +1,9 @@
-//! Completions of workers that echo no completion tokens: see `dispatch/dispatcher/tokenless.rs`.
+//! Completions of workers that echo no completion tokens: see `dispatcher/tokenless.rs` in [`longhaul_dispatch`].
 
+use longhaul_dispatch::{Attribution, Dispatcher, TokenlessAnswer};
 use longhaul_engine::{InstanceKey, Tables};
 use longhaul_types::Timestamp;
 
-use crate::dispatch::{Attribution, Dispatcher, TokenlessAnswer};
 use crate::leases::{ActivityLease, TurnLease};
 use crate::partition::Partition;
 
@@ -72,7 +72,7 @@ impl Partition {
     /// Returns a number that identifies the present leadership, unless that has given this lease. For tests.
     #[cfg(feature = "testing")]
     #[must_use]
-    pub fn successor_of(&self, lease: crate::LeaseId) -> Option<u64> {
+    pub fn successor_of(&self, lease: longhaul_dispatch::LeaseId) -> Option<u64> {
         self.shared.with_leader(|leader, _, _| {
             let dispatcher = &leader.dispatcher;
             Ok((!dispatcher.is_own(lease)).then(|| dispatcher.leadership()))

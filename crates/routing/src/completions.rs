@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use longhaul_partition::{ComputedOutcome, Partition, WorkKind};
+use longhaul_dispatch::WorkKind;
+use longhaul_partition::{ComputedOutcome, Partition};
 use longhaul_types::HubId;
 
 /// A worker's call that completes, abandons or releases a work item.

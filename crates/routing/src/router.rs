@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
+use longhaul_dispatch::{LeaseId, WorkKind, WorkerStreams};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, InstanceKey};
-use longhaul_partition::{LeaseId, Partitions, Randomness, WorkKind, WorkerStreams};
+use longhaul_partition::{Partitions, Randomness};
 use longhaul_peer::{Class, Contact, Links, RpcEndpoint, RpcSetup, WeakRpcEndpoint};
 use longhaul_types::{HubId, NodeId, PartitionId};
 use tokio::sync::watch;

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use longhaul_dispatch::Claimed;
 use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply};
-use longhaul_partition::{
-    Claimed, Clock, Config, Partition, Partitions, Randomness, ReplicaSetup, Setup,
-};
+use longhaul_partition::{Clock, Config, Partition, Partitions, Randomness, ReplicaSetup, Setup};
 use longhaul_peer::{Links, MemoryLinks};
 use longhaul_replication::{BlockingThread, GroupConfig, GroupId, Network, RemoteConfig};
 use longhaul_storage::{MemStore, PartitionTables, Store};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
-use longhaul_partition::{WorkerName, WorkerStreams};
+use longhaul_dispatch::{WorkerName, WorkerStreams};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_types::{HubId, NodeId};
 use prost::Message;

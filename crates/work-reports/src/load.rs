@@ -1,7 +1,7 @@
 //! Computes the load of workers, for autoscalers.
 
+use longhaul_dispatch::WorkSelector;
 use longhaul_http_types::{Load, Time};
-use longhaul_partition::WorkSelector;
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::WorkKind;
 

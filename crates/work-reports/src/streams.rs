@@ -1,6 +1,6 @@
 //! Decides which work a reported worker stream accepts.
 
-use longhaul_partition::{Filters, NameFilter};
+use longhaul_dispatch::{Filters, NameFilter};
 use longhaul_proto::admin::v1::{StreamFilter, WorkerStream};
 use longhaul_types::WorkKind;
 

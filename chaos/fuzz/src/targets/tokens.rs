@@ -1,9 +1,10 @@
 //! Tokens that workers and clients send back: the context for which a token was issued, changes to it, and the context
 //! in which it is used.
 
+use longhaul_dispatch::WorkKind;
 use longhaul_engine::InstanceKey;
 use longhaul_partition::fuzzing::CompletionTokens;
-use longhaul_partition::{WorkKind, paging};
+use longhaul_partition::paging;
 use longhaul_types::{HubId, InstanceId, PartitionCount};
 
 use crate::input::Input;

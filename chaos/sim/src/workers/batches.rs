@@ -1,8 +1,8 @@
 //! Batches of entity operations: run whole, in part, more than once, or not at all.
 
+use longhaul_dispatch::{AbandonDelay, WorkKind};
 use longhaul_engine::batch::{BatchAnswer, OperationResult};
 use longhaul_engine::history::event::failure_details;
-use longhaul_partition::{AbandonDelay, WorkKind};
 
 use super::worker_transport::{Delivery, HandedBatch, OrchestrationStep};
 use super::{Manner, Worker};

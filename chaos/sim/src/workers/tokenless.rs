@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use longhaul_dispatch::{Attribution, Capabilities, LeaseId, TokenlessAnswer, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_engine::turn::Answer;
-use longhaul_partition::{
-    ActivityResult, Attribution, Capabilities, LeaseId, Partition, ProposeError, TokenlessAnswer,
-    WorkKind,
-};
+use longhaul_partition::{ActivityResult, Partition, ProposeError};
 use longhaul_routing::{CompletionKind, ForwardedCompletion};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;

@@ -4,13 +4,11 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use longhaul_dispatch::{AbandonDelay, Claimed, LeaseId, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_engine::batch::BatchAnswer;
 use longhaul_engine::turn::Answer;
-use longhaul_partition::{
-    AbandonDelay, ActivityResult, Claimed, LeaseId, Partition, Partitions, ProposeError, ReadError,
-    WorkKind,
-};
+use longhaul_partition::{ActivityResult, Partition, Partitions, ProposeError, ReadError};
 use longhaul_routing::claims::Encoder;
 use longhaul_routing::{CompletionHandler, CompletionKind, CompletionResult, ForwardedCompletion};
 use longhaul_types::Timestamp;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use longhaul_dispatch::WorkSelector;
 use longhaul_frontend::Hubs;
 use longhaul_http_types::{Load, Time};
 use longhaul_node::RETRY_TIMEOUT;
-use longhaul_partition::{Clock, WorkSelector};
+use longhaul_partition::Clock;
 use longhaul_proto::keda::external_scaler_server::ExternalScaler;
 use longhaul_proto::keda::{
     GetMetricSpecResponse, GetMetricsRequest, GetMetricsResponse, IsActiveResponse, MetricSpec,

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use longhaul_dispatch::{WorkKind, WorkSelector};
 use longhaul_gateway::keda_calls::{KEY, TASK_HUB};
 use longhaul_http_types::Load;
-use longhaul_partition::{WorkKind, WorkSelector};
 use longhaul_types::{HubName, InvalidHubName, duration, excerpt};
 
 /// Kind of work.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_partition::{FailureSample as Tallied, WorkKind};
+use longhaul_dispatch::{FailureSample as Tallied, WorkKind};
 use longhaul_proto::admin::v1::FailingWork;
 use longhaul_types::{HubId, InstanceId, Timestamp};
 

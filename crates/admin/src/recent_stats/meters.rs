@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use longhaul_dispatch::{DispatchStats, HubStats, LatencyHistogram, QueueStats, WorkKind};
 use longhaul_node::gauges::{Labels, OTHERS, label_value};
-use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, QueueStats, WorkKind};
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::HubId;
 use metrics::{counter, histogram};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
+use longhaul_dispatch::NameStats;
 use longhaul_node::gauges::CountedName;
-use longhaul_partition::NameStats;
 use longhaul_proto::admin::v1::{DurationBucket, OrchestrationName, OrchestrationNames};
 use longhaul_types::{HubId, Timestamp};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use longhaul_partition::{DispatchStats, HubStats, LatencyHistogram, StreamView};
+use longhaul_dispatch::{DispatchStats, HubStats, LatencyHistogram, StreamView};
 use longhaul_proto::admin::v1::Step as WireStep;
 use longhaul_types::{HubId, Timestamp};
 

@@ -3,7 +3,7 @@
 //!
 //! Source: without this, its long activities would be lost with it, or run twice.
 
-use longhaul_partition::WorkerName;
+use longhaul_dispatch::WorkerName;
 use longhaul_proto::backend::v1::{BeginWorkerDrainRequest, BeginWorkerDrainResponse};
 use tonic::{Request, Status};
 

@@ -1,8 +1,7 @@
 //! CompleteActivityWorkItem: the result of an activity, in the form of the event for its orchestration.
 
-use longhaul_partition::{
-    ActivityResult, ComputedOutcome, LeaseId, Partition, ProposeError, WorkKind,
-};
+use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_partition::{ActivityResult, ComputedOutcome, Partition, ProposeError};
 use longhaul_proto::backend::v1::{
     CompleteActivityWorkItemRequest, CompleteActivityWorkItemResponse,
 };

@@ -7,7 +7,8 @@
 //! again. Instead, the orchestration or the batch fails, as with workers.
 
 use bytes::Bytes;
-use longhaul_partition::{Answering, ComputedOutcome, Partition, ProposeError, WorkKind};
+use longhaul_dispatch::WorkKind;
+use longhaul_partition::{Answering, ComputedOutcome, Partition, ProposeError};
 use longhaul_proto::backend::v1::CompleteEntityWorkItemRequest;
 use longhaul_proto::raw::CompletedTurn;
 use longhaul_routing::CompletionKind;

@@ -1,7 +1,7 @@
 //! GetMetrics: the number of work items in a task hub, for autoscalers.
 
 use futures::future::try_join_all;
-use longhaul_partition::{Load, WorkKind};
+use longhaul_dispatch::{Load, WorkKind};
 use longhaul_proto::backend::v1::{
     BackendMetrics, ConnectedWorkerMetrics, GetMetricsRequest, GetMetricsResponse, WorkItemMetrics,
 };

@@ -1,6 +1,7 @@
 //! A work item that a client identifies by its token, and the way to the leader that has its lease.
 
-use longhaul_partition::{ComputedOutcome, LeaseId, Partition, ProposeError, WorkKind};
+use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_partition::{ComputedOutcome, Partition, ProposeError};
 use longhaul_routing::{CompletionKind, CompletionResult, ForwardedCompletion, PartitionClient};
 use longhaul_types::HubId;
 use prost::Message;

@@ -23,7 +23,7 @@ mod wait_for_instance;
 
 use std::sync::Arc;
 
-use longhaul_partition::WorkKind;
+use longhaul_dispatch::WorkKind;
 use longhaul_proto::backend::v1::*;
 use longhaul_proto::preencoded::backend_service_server;
 use longhaul_proto::raw::{CompletedTurn, EncodedHistoryChunk};

@@ -2,7 +2,8 @@
 //! An unknown token is accepted, because the item is not leased any longer. Source: the framework's dispatcher also
 //! releases items that it has completed.
 
-use longhaul_partition::{AbandonDelay, LeaseId, Partition, ProposeError, WorkKind};
+use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind};
+use longhaul_partition::{Partition, ProposeError};
 use longhaul_proto::backend::v1::ReleaseOrchestrationWorkItemRequest;
 use longhaul_routing::CompletionKind;
 use tonic::{Request, Status};

@@ -1,6 +1,6 @@
 //! GetWorkItems: the limits, filters and capabilities of a worker stream.
 
-use longhaul_partition::{ANY_ENTITY, Capabilities, Filters, NameFilter, StreamSpec};
+use longhaul_dispatch::{ANY_ENTITY, Capabilities, Filters, NameFilter, StreamSpec};
 use longhaul_proto::sidecar::{GetWorkItemsRequest, WorkItemFilters, WorkerCapability};
 use longhaul_types::HubId;
 
@@ -118,7 +118,7 @@ fn names(
 
 #[cfg(test)]
 mod tests {
-    use longhaul_partition::WorkKind;
+    use longhaul_dispatch::WorkKind;
     use longhaul_proto::sidecar::{ActivityFilter, EntityFilter, OrchestrationFilter};
 
     use super::*;

@@ -1,6 +1,7 @@
 //! AbandonTask*WorkItem: a worker returns a work item without completing it.
 
-use longhaul_partition::{AbandonDelay, LeaseId, Partition, ProposeError, WorkKind};
+use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind};
+use longhaul_partition::{Partition, ProposeError};
 use longhaul_proto::ABANDON_REASON_HEADER;
 use longhaul_proto::routing::v1::Abandon;
 use longhaul_routing::CompletionKind;

@@ -1,7 +1,8 @@
 //! CompleteActivityTask: the result of an activity.
 
+use longhaul_dispatch::{LeaseId, WorkKind};
 use longhaul_engine::InstanceKey;
-use longhaul_partition::{LeaseId, Partition, ProposeError, WorkKind};
+use longhaul_partition::{Partition, ProposeError};
 use longhaul_proto::sidecar::{ActivityResponse, CompleteTaskResponse};
 use longhaul_routing::{CompletionKind, PartitionClient};
 use longhaul_types::{HubId, InstanceId};

@@ -1,6 +1,7 @@
 //! CompleteEntityTask: the results of a batch of operations.
 
-use longhaul_partition::{LeaseId, Partition, ProposeError, WorkKind};
+use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_partition::{Partition, ProposeError};
 use longhaul_proto::sidecar::{CompleteTaskResponse, EntityBatchResult};
 use longhaul_routing::CompletionKind;
 use longhaul_types::HubId;

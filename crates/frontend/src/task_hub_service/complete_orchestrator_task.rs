@@ -7,11 +7,10 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use longhaul_dispatch::{AbandonDelay, Attribution, LeaseId, TokenlessAnswer, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_engine::turn::Answer;
-use longhaul_partition::{
-    AbandonDelay, Attribution, LeaseId, Partition, ProposeError, TokenlessAnswer, WorkKind,
-};
+use longhaul_partition::{Partition, ProposeError};
 use longhaul_proto::sidecar::{CompleteTaskResponse, OrchestratorResponse};
 use longhaul_routing::{CompletionKind, PartitionClient};
 use longhaul_types::{HubId, InstanceId};

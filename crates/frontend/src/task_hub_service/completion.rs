@@ -10,9 +10,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_partition::{
-    Clock, ComputedOutcome, LeaseId, Partition, Partitions, ProposeError, WorkKind,
-};
+use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_partition::{Clock, ComputedOutcome, Partition, Partitions, ProposeError};
 use longhaul_proto::backend::v1::{
     CompleteActivityWorkItemRequest, ReleaseOrchestrationWorkItemRequest,
 };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use longhaul_auth::StreamHolder;
-use longhaul_partition::{Introduction, StreamSpec};
+use longhaul_dispatch::{Introduction, StreamSpec};
 use longhaul_proto::sidecar::GetWorkItemsRequest;
 use tonic::{Request, Status};
 

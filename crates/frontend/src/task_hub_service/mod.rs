@@ -32,7 +32,8 @@ pub(crate) mod wait_for_instance;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use longhaul_partition::{Clock, LeaseId, Randomness, WorkKind};
+use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_partition::{Clock, Randomness};
 use longhaul_proto::preencoded::task_hub_sidecar_service_server::TaskHubSidecarService;
 use longhaul_proto::sidecar::*;
 use longhaul_routing::Router;
@@ -75,7 +76,7 @@ pub struct Dependencies {
     pub randomness: Arc<dyn Randomness>,
     /// Cancelled when the server begins to shut down. Waiting calls and requests for worker streams then fail, so that
     /// clients and workers connect to another node. The code that cancels it also calls
-    /// [`longhaul_partition::WorkerStreams::drain`].
+    /// [`longhaul_dispatch::WorkerStreams::drain`].
     pub draining: CancellationToken,
     /// Memory for the messages of all calls.
     pub memory: Arc<MessageMemory>,

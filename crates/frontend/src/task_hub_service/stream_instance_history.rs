@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use longhaul_auth::Right;
+use longhaul_dispatch::ItemLocation;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::dispatch::without_rewinds;
-use longhaul_partition::ItemLocation;
 use longhaul_proto::sidecar::StreamInstanceHistoryRequest;
 use tonic::{Request, Status};
 

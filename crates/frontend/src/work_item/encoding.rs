@@ -1,8 +1,8 @@
 //! Encodes claimed work items of all kinds.
 
 use bytes::Bytes;
+use longhaul_dispatch::Claimed;
 use longhaul_engine::instance::Activity;
-use longhaul_partition::Claimed;
 use longhaul_proto::raw::EncodedWorkItem;
 use longhaul_routing::claims::Encoder;
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
 use longhaul_auth::{Caller, Needs, Principal};
-use longhaul_partition::WorkerStreams;
+use longhaul_dispatch::WorkerStreams;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;

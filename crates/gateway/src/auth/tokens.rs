@@ -8,7 +8,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use longhaul_auth::Derived;
-use longhaul_partition::TokenMac;
+use longhaul_dispatch::TokenMac;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -6,9 +6,9 @@ pub(crate) mod settings;
 mod size;
 
 use futures::future::try_join_all;
+use longhaul_dispatch::TenantFigures;
 use longhaul_http_types::{self as api, Time};
 use longhaul_limiter::{HubQueues, Need, Pause, Queue, Tenant};
-use longhaul_partition::TenantFigures;
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::HubId;
 

@@ -4,9 +4,9 @@ mod failure;
 mod payload;
 mod rows;
 
+use longhaul_dispatch::WorkKind as Kind;
 use longhaul_engine::Status as Stored;
 use longhaul_http_types::{Status, Time, WorkKind};
-use longhaul_partition::WorkKind as Kind;
 use longhaul_types::Timestamp;
 
 pub(crate) use failure::{cause, decoded, failure, in_short};

@@ -6,12 +6,13 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::future::join_all;
+use longhaul_dispatch::{ItemLocation, ItemStatus};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{
     Ancestor, ChildRow, Orchestration, Page, Payload, Pending, PendingItem, PendingKind,
     PendingState, Why, encoded,
 };
-use longhaul_partition::{Awaited, ItemLocation, ItemStatus};
+use longhaul_partition::Awaited;
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_types::{InstanceId, Timestamp};

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use axum::extract::State;
 use futures::future::try_join_all;
+use longhaul_dispatch::{DurationHistogram, LatencyHistogram};
 use longhaul_http_types::{
     FailingName, Finding, Health, HubSummary, NameSummary, OldestWork, Overview, OverviewPoint,
     Phrase, Series, Severity, StatusCounts, Time,
 };
-use longhaul_partition::{DurationHistogram, LatencyHistogram};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::HubId;
 use serde::Deserialize;

@@ -1,11 +1,11 @@
 //! Routes for connected workers and the backlog.
 
 use axum::extract::{Path, State};
+use longhaul_dispatch::WorkSelector;
 use longhaul_http_types::{
     Backlog, BacklogRow, ErrorCode, Load, NameFilter, Slots, SlotsByKind, WorkKind, Worker,
     WorkerFilters, Workers,
 };
-use longhaul_partition::WorkSelector;
 use longhaul_proto::admin::v1 as admin;
 use longhaul_work_reports::streams::{accepts, without_placeholders};
 use serde::Deserialize;

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
+use longhaul_dispatch::TenantFigures;
 use longhaul_engine::history::progress::Progress;
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_http_types::{ChainLink, Concern, Phrase, Reason, ReasonKind, Why, WorkKind, phrase};
 use longhaul_limiter::{Account, HubQueues};
-use longhaul_partition::{Awaited, Inspection, TenantFigures};
+use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_routing::ReadError;

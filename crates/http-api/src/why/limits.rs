@@ -1,8 +1,8 @@
 //! Explains the wait of a work item by a pause, or by a limit of its task queue.
 
+use longhaul_dispatch::TenantFigures;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
 use longhaul_limiter::{Hold, Limits, Need, Rate};
-use longhaul_partition::TenantFigures;
 
 use super::{Facts, format, reason};
 

@@ -17,12 +17,13 @@ mod work;
 
 use std::collections::BTreeMap;
 
+use longhaul_dispatch::TenantFigures;
 use longhaul_engine::Status;
 use longhaul_engine::attention::Flag;
 use longhaul_engine::history::progress::Progress;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, Time, Why, WorkKind, phrase};
 use longhaul_limiter::Account;
-use longhaul_partition::{Awaited, Inspection, TenantFigures};
+use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::{InstanceId, Timestamp};
 

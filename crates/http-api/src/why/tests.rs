@@ -8,10 +8,11 @@ mod steps;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use longhaul_dispatch::{ItemLocation, ItemStatus, StreamAddress};
 use longhaul_http_types::Concern::{Attention, Ok as Fine};
 use longhaul_http_types::ReasonKind as Kind;
 use longhaul_limiter::HubQueues;
-use longhaul_partition::{ItemLocation, ItemStatus, Recorded, StreamAddress};
+use longhaul_partition::Recorded;
 use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, Work};
 use longhaul_types::{HubId, NodeId};
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_dispatch::{Filters, ItemLocation, ItemStatus, StreamAddress};
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, WorkKind, WorkerRef, phrase};
 use longhaul_limiter::{Hold, PRIORITY_TAG};
-use longhaul_partition::{Awaited, Filters, ItemLocation, ItemStatus, StreamAddress};
+use longhaul_partition::Awaited;
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::Timestamp;
 use longhaul_work_reports::streams;

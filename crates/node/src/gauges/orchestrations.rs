@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use longhaul_partition::{NameStats, Partitions};
+use longhaul_dispatch::NameStats;
+use longhaul_partition::Partitions;
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::HubId;
 use metrics::{counter, gauge, histogram};

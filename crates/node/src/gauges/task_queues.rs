@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use longhaul_dispatch::QueueFigures;
 use longhaul_limiter::{Definition, Limits, QueueName};
-use longhaul_partition::{LimiterFigures, Partitions, QueueFigures, TaskQueueFigures};
+use longhaul_partition::{LimiterFigures, Partitions, TaskQueueFigures};
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName};
 use metrics::gauge;

@@ -4,7 +4,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use longhaul_partition::{Clock, Partitions, WorkKind};
+use longhaul_dispatch::WorkKind;
+use longhaul_partition::{Clock, Partitions};
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName, Timestamp};
 use metrics::gauge;

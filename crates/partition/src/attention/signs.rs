@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
+use longhaul_dispatch::Patience;
 use longhaul_engine::attention::{Flag, Reason};
 use longhaul_engine::history::progress::{Progress, shows_setback};
 use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, Status, TableFault, Tables};
 
 use super::entity_waits::EntityWaits;
-use crate::dispatch::Patience;
 
 /// Number of turns at which a commit glances. A retry takes two.
 const RECENT_TURNS: usize = 4;

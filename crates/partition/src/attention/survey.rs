@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use longhaul_dispatch::{Patience, Source, StuckWork};
 use longhaul_engine::attention::{Flag, Reason, Selector};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_types::{HubId, Timestamp};
 
 use super::entity_waits::{EntityName, UnacceptedEntities};
-use crate::dispatch::Patience;
-use crate::dispatch::{Source, StuckWork};
 use crate::leader::Leader;
 
 /// Number of instances in a page.

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use futures::StreamExt;
 use futures::future::join_all;
+use longhaul_dispatch::{Capabilities, Filters, NameFilter, StreamSpec};
 use longhaul_engine::attention::Reason;
 use longhaul_engine::attention::Term;
 use longhaul_engine::search::{Direction, InstanceSearch};
@@ -11,8 +12,8 @@ use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
 use longhaul_limiter::{Change, Definition, Pause};
 
 use super::*;
+use crate::Config;
 use crate::testing::{HUB, Node, key};
-use crate::{Capabilities, Config, Filters, NameFilter, StreamSpec};
 
 /// Starts instances that no worker accepts, and waits until they need attention.
 async fn start_unaccepted(node: &Node, numbers: Range<u64>) {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use longhaul_dispatch::{Dispatcher, Item};
 use longhaul_engine::history::read::time_of;
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
@@ -16,7 +17,6 @@ use longhaul_types::Timestamp;
 
 use super::{EarlierLeases, Leader, Notifications};
 use crate::attention::{Signs, Surveys};
-use crate::dispatch::{Dispatcher, Item};
 use crate::task_queues::limiters::Limiters;
 use crate::timers::Timers;
 use crate::waiters::Waiters;

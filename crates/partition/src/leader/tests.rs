@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use longhaul_dispatch::{ReadyCounts, RedeliveryPolicy, Tokens};
 use longhaul_engine::command::{CreateInstance, ReusePolicy, Undo};
 use longhaul_engine::history::event;
 use longhaul_engine::mem::MemTables;
@@ -12,8 +13,6 @@ use longhaul_engine::{Status, apply};
 use longhaul_types::{ExecutionId, InstanceId, PartitionCount};
 
 use super::*;
-use crate::dispatch::Tokens;
-use crate::dispatch::{ReadyCounts, RedeliveryPolicy};
 
 const NOW: Timestamp = Timestamp::EPOCH;
 

@@ -4,11 +4,10 @@
 //! records that they concern. If replicas differ only in the content of a record, that is detected when something that
 //! depends on the content differs.
 
+use longhaul_dispatch::CommandTarget;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Effect, Outcome, Reply, TableFault, Tables};
 use longhaul_types::Timestamp;
-
-use crate::dispatch::CommandTarget;
 
 /// Must be increased when the same entries get another digest than before.
 pub(super) const SCHEME: u32 = 1;

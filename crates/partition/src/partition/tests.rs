@@ -9,12 +9,12 @@ mod remote_streams;
 mod shares;
 
 use futures::{FutureExt, StreamExt};
+use longhaul_dispatch::{Claimed, WorkerStream};
 use longhaul_engine::turn::{Action, Decided};
 
 use super::*;
-use crate::dispatch::Claimed;
 use crate::testing::{HUB, Node, creation_for, key, until};
-use crate::{Clock, Config, WorkerStream};
+use crate::{Clock, Config};
 
 /// Waits for the next item on the stream, and returns its lease.
 async fn claim(node: &Node, stream: &mut WorkerStream) -> LeaseId {
@@ -130,12 +130,15 @@ async fn a_turn_whose_caller_gave_up_is_over_once_it_is_committed() {
     node.stall(false);
     claim(&node, &mut stream).await;
     assert!(partition.turn_lease(id).is_none());
-    let answer = crate::TokenlessAnswer {
+    let answer = longhaul_dispatch::TokenlessAnswer {
         digest: 0,
         is_repeated: false,
     };
     let found = partition.turn_lease_of(&key("a"), answer);
-    assert!(matches!(found, crate::Attribution::Late), "{found:?}");
+    assert!(
+        matches!(found, longhaul_dispatch::Attribution::Late),
+        "{found:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

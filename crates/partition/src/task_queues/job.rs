@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use longhaul_dispatch::{Failure, FailureCause};
 use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
 use longhaul_engine::{Command, Reply};
 
 use super::session::SessionJob;
-use crate::dispatch::{Failure, FailureCause};
 use crate::errors::ProposeError;
 use crate::partition::Partition;
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use longhaul_dispatch::instant;
 use longhaul_limiter::{Answer, Limiter, QueueName, Report, SessionId, Status};
 use longhaul_types::{HashRange, HubId};
 use tokio::sync::oneshot;
 
 use super::Definitions;
 use crate::clock::fresh_number;
-use crate::dispatch::instant;
 use crate::errors::ReadError;
 use crate::partition::Partition;
 

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_dispatch::{HubGate, instant};
 use longhaul_limiter::{Answer, Report, SessionId};
 use longhaul_types::HubId;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::LimiterTransport;
-use crate::dispatch::{HubGate, instant};
 use crate::partition::Partition;
 
 /// Pause after a failure.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use longhaul_dispatch::{Capabilities, StreamSpec, WorkerStream};
 use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
@@ -18,9 +19,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::start_single_node;
-use crate::{
-    Capabilities, Clock, Config, Partition, Partitions, Randomness, Setup, StreamSpec, WorkerStream,
-};
+use crate::{Clock, Config, Partition, Partitions, Randomness, Setup};
 
 pub(crate) const HUB: HubId = HubId(1);
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_dispatch::Load;
 use longhaul_engine::Status;
-use longhaul_partition::Load;
 use longhaul_proto::routing::v1::response;
 use longhaul_types::HubId;
 

@@ -6,8 +6,9 @@ use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use longhaul_dispatch::TenantFigures;
 use longhaul_limiter::{Answer, Report, SessionId, Tenant};
-use longhaul_partition::{LimiterTransport, TenantFigures, limiter_hash};
+use longhaul_partition::{LimiterTransport, limiter_hash};
 use longhaul_proto::routing::v1::{self as wire, response};
 use longhaul_types::HubId;
 

@@ -12,8 +12,8 @@
 
 use std::collections::BTreeSet;
 
+use longhaul_dispatch::{PollSeq, Urgency, Wait, WorkKind};
 use longhaul_limiter::Priority;
-use longhaul_partition::{PollSeq, Urgency, Wait, WorkKind};
 use tokio::time::Instant;
 
 use super::wire::{ByKind, Looked};

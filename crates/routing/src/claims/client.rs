@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use longhaul_partition::{
+use longhaul_dispatch::{
     LeaseHolder, RemotePoller, RemoteWork, StreamHandle, StreamLease, StreamLeases, Urgency,
 };
 use longhaul_peer::{

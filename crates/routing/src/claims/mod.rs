@@ -13,7 +13,7 @@
 //! waited clearly longer. For the slots that are left, it claims items of other nodes. The leader responds to a claim at once.
 //! If it had fewer items than were requested, it pushes the next few items when they are ready, and after those sends a notice of work.
 //!
-//! The leader keeps the lease, on a [`RemoteStream`](longhaul_partition::RemoteStream) that represents the worker
+//! The leader keeps the lease, on a [`RemoteStream`](longhaul_dispatch::RemoteStream) that represents the worker
 //! stream. If the stream ends or the link between the nodes breaks, the leader offers the item again. If the link
 //! breaks, the slots of the items also become free on the stream's node.
 //!
@@ -33,7 +33,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_partition::{Claimed, Partitions};
+use longhaul_dispatch::Claimed;
+use longhaul_partition::Partitions;
 use longhaul_peer::{ConnectionEvents, RpcCaller, RpcCallerId, RpcEndpoint};
 use longhaul_types::NodeId;
 use tokio::task::JoinSet;

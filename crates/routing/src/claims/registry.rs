@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use longhaul_limiter::Priority;
-use longhaul_partition::{
+use longhaul_dispatch::{
     LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLease, Urgency, WorkKind,
 };
+use longhaul_limiter::Priority;
 use longhaul_types::NodeId;
 use tokio::time::Instant;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_partition::{
+use longhaul_dispatch::{
     ClaimResult, Claimed, EncodedItem, RemoteStream, StreamLease, StreamSpec, WorkKind,
     WorkSubscription, WorkerStreams,
 };

@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use bytes::Buf;
 use futures::{FutureExt, StreamExt};
+use longhaul_dispatch::{
+    AbandonDelay, Capabilities, Filters, LeaseId, NameFilter, StreamSpec, WorkerName, WorkerStream,
+};
 use longhaul_engine::Reply;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::turn::{Action, Answer, Decided};
 use longhaul_partition::testing::start_single_node;
-use longhaul_partition::{
-    AbandonDelay, Capabilities, Config, Filters, LeaseId, NameFilter, Partition, Partitions, Setup,
-    StreamSpec, WorkerName, WorkerStream,
-};
+use longhaul_partition::{Config, Partition, Partitions, Setup};
 use longhaul_peer::{Class, Contact, MemoryLinks, RpcHandler, RpcSetup};
 use longhaul_replication::{BlockingThread, GroupConfig, GroupId, Network, RemoteConfig};
 use longhaul_storage::{MemStore, PartitionTables, Store};

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use longhaul_engine::InstanceKey;
-use longhaul_limiter::Priority;
-use longhaul_partition::{
+use longhaul_dispatch::{
     Capabilities, EncodedItem, Filters, NameFilter, PollSeq, StreamLease, StreamSpec, WorkKind,
 };
+use longhaul_engine::InstanceKey;
+use longhaul_limiter::Priority;
 use longhaul_proto::routing::v1 as proto;
 use longhaul_types::{HubId, InstanceId};
 use prost::Message;

@@ -1,6 +1,7 @@
 //! Encodes what a leader knows about the reason why an instance or entity is waiting.
 
-use longhaul_partition::{Awaited, Inspection, ItemLocation, ItemStatus, Recorded, StreamAddress};
+use longhaul_dispatch::{ItemLocation, ItemStatus, StreamAddress};
+use longhaul_partition::{Awaited, Inspection, Recorded};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records::{failures_from_wire, failures_to_wire};
 use longhaul_types::NodeId;

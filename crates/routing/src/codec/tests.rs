@@ -7,12 +7,13 @@ use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use longhaul_dispatch::Load;
 use longhaul_engine::query::{
     EndedFilter, EntityQuery, EntityView, InstanceFilter, Span, StatusSet, TimePosition,
 };
 use longhaul_engine::search::{Direction, SearchPage};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, RequestId, Status};
-use longhaul_partition::{ComputedOutcome, Load, NeededBlobs, WaitFor};
+use longhaul_partition::{ComputedOutcome, NeededBlobs, WaitFor};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::*;

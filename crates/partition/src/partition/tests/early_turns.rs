@@ -235,11 +235,12 @@ async fn a_late_answer_without_a_token_is_not_taken_for_that_of_the_next_turn() 
     completed.await.expect("committed");
     assert_eq!(waiting.next().await, None, "the worker has not answered");
 
-    let answer = crate::TokenlessAnswer {
+    let answer = longhaul_dispatch::TokenlessAnswer {
         digest: 0,
         is_repeated: false,
     };
-    let crate::Attribution::Lease(lease) = partition.turn_lease_of(&key("a"), answer) else {
+    let longhaul_dispatch::Attribution::Lease(lease) = partition.turn_lease_of(&key("a"), answer)
+    else {
         panic!("the early turn is leased");
     };
     let answered = partition.complete_turn(lease, schedules_an_activity());

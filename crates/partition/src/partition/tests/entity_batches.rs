@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures::StreamExt;
+use longhaul_dispatch::{Capabilities, Claimed, StreamSpec, WorkKind, WorkerStream};
 use longhaul_engine::batch::{BatchAnswer, OperationResult};
 use longhaul_engine::history::entity_event::{self, OperationText};
 use longhaul_engine::history::event::{self, INBOUND};
@@ -10,9 +11,7 @@ use longhaul_types::Timestamp;
 
 use crate::testing::cluster::Cluster;
 use crate::testing::{HUB, key};
-use crate::{
-    BatchLease, Capabilities, Claimed, Config, Partition, StreamSpec, WorkKind, WorkerStream,
-};
+use crate::{BatchLease, Config, Partition};
 
 const ENTITY: &str = "@chat@ann";
 

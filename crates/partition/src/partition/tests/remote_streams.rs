@@ -5,6 +5,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
+use longhaul_dispatch::{
+    AbandonDelay, Capabilities, Claimed, EncodedItem, Filters, PollSeq, RemotePoller, RemoteStream,
+    RemoteWork, StreamHandle, StreamSpec, Urgency, WorkKind, WorkListener, WorkSubscription,
+    WorkerStream, WorkerStreams,
+};
 use longhaul_limiter::Priority;
 use longhaul_types::{HashRange, InstanceId, NodeId, PartitionId};
 use tokio::task::JoinHandle;
@@ -15,11 +20,7 @@ use longhaul_engine::InstanceKey;
 use parking_lot::Mutex;
 
 use crate::testing::{HUB, Node, creation, key, until};
-use crate::{
-    AbandonDelay, Capabilities, Claimed, Config, EncodedItem, Filters, Partitions, PollSeq,
-    RemotePoller, RemoteStream, RemoteWork, StreamHandle, StreamSpec, Urgency, WorkKind,
-    WorkListener, WorkSubscription, WorkerStream, WorkerStreams,
-};
+use crate::{Config, Partitions};
 
 /// Records the notices of a subscription and the freed slots of a remote stream.
 #[derive(Clone, Default)]
@@ -56,7 +57,7 @@ impl Told {
 
 const TURN: WorkKind = WorkKind::Orchestration;
 
-fn lease(partitions: &Partitions, claimed: &Claimed) -> crate::LeaseId {
+fn lease(partitions: &Partitions, claimed: &Claimed) -> longhaul_dispatch::LeaseId {
     let found = partitions.open_token(HUB, claimed.kind(), claimed.token());
     found.expect("ours")
 }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use futures::StreamExt;
+use longhaul_dispatch::{AbandonDelay, WorkKind, WorkerStream};
 use tokio::time::{Instant, timeout};
 
+use crate::Config;
 use crate::testing::{HUB, Node};
-use crate::{AbandonDelay, Config, WorkKind, WorkerStream};
 
 /// Much longer than any pause, and shorter than anything else that wakes a stream.
 const SOON: Duration = Duration::from_millis(100);

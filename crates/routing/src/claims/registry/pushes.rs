@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_partition::{EncodedItem, WorkKind};
+use longhaul_dispatch::{EncodedItem, WorkKind};
 use longhaul_types::NodeId;
 use tokio::time::Instant;
 

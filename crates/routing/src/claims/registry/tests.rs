@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_engine::InstanceKey;
-use longhaul_partition::{
+use longhaul_dispatch::{
     Capabilities, EncodedItem, RemotePoller, RemoteWork, StreamSpec, WorkerStream, WorkerStreams,
 };
+use longhaul_engine::InstanceKey;
 use longhaul_types::{HubId, InstanceId, PartitionId};
 use parking_lot::Mutex;
 

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use longhaul_partition::{RemoteStream, WorkKind};
+use longhaul_dispatch::{RemoteStream, WorkKind};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

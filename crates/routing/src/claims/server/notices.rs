@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use longhaul_dispatch::{PollSeq, WorkKind, WorkListener};
 use longhaul_limiter::Priority;
-use longhaul_partition::{PollSeq, WorkKind, WorkListener};
 use longhaul_peer::{RpcCaller, RpcCallerId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;

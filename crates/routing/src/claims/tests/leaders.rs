@@ -129,7 +129,7 @@ async fn an_activity_stays_with_its_worker_while_leaders_change() {
         turn = next(&mut leased.stream) => turn,
         turn = next(&mut other) => turn,
     };
-    assert_eq!(turn.kind(), longhaul_partition::WorkKind::Orchestration);
+    assert_eq!(turn.kind(), longhaul_dispatch::WorkKind::Orchestration);
     until(|| {
         let worker_streams = leased.cluster.router(BYSTANDER).worker_streams();
         worker_streams.streams(None)[0].out[1] == 0 && worker_streams.leases().is_empty()

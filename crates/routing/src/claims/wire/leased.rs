@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use longhaul_dispatch::{LeaseHolder, LeaseId, RECONNECT_MAX, StreamLease, WorkKind};
 use longhaul_engine::InstanceKey;
-use longhaul_partition::{LeaseHolder, LeaseId, RECONNECT_MAX, StreamLease, WorkKind};
 use longhaul_proto::routing::v1 as proto;
 use longhaul_types::{HashRange, HubId, InstanceId, PartitionId};
 use prost::Message;

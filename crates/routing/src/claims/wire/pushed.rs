@@ -1,6 +1,6 @@
 //! Encodes items that a leader pushes to a stream, and their return.
 
-use longhaul_partition::{EncodedItem, WorkKind};
+use longhaul_dispatch::{EncodedItem, WorkKind};
 use longhaul_proto::routing::v1 as proto;
 use longhaul_types::HubId;
 

@@ -1,6 +1,6 @@
 //! Tests that messages are decoded as they were encoded.
 
-use longhaul_partition::{LeaseHolder, LeaseId, NameFilter, StreamLease};
+use longhaul_dispatch::{LeaseHolder, LeaseId, NameFilter, StreamLease};
 use longhaul_types::PartitionId;
 use proptest::{collection, option, prelude::*};
 

@@ -1,10 +1,11 @@
 //! Generates searches and inspections.
 
+use longhaul_dispatch::{ItemLocation, ItemStatus, StreamAddress};
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::cause::{CauseId, Kept};
 use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
-use longhaul_partition::{Awaited, Inspection, ItemLocation, ItemStatus, Recorded, StreamAddress};
+use longhaul_partition::{Awaited, Inspection, Recorded};
 
 use super::*;
 

@@ -1,0 +1,282 @@
+//! Leases queued items to a stream.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use longhaul_engine::dispatch::Past;
+use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
+use longhaul_limiter::Priority;
+use longhaul_types::{Feature, Timestamp};
+
+use super::load_item::{overlong, take};
+use super::{Dispatcher, Queued, Waiting, instant};
+use crate::fair_queue::Taken;
+use crate::history_fetch::HistoryFetch;
+use crate::lease::Lease;
+use crate::tracker::ItemState;
+use crate::{Claimed, Class, Item, LeaseId, Share, StreamState, WorkKind, fingerprint};
+
+/// A stream's request for work.
+pub struct ClaimRequest<'a> {
+    /// The stream that claims.
+    pub stream: &'a Arc<StreamState>,
+    /// The kind of work.
+    pub kind: WorkKind,
+    /// The stream's share of the ready items.
+    pub share: Share,
+    /// The partition's time.
+    pub now: Now,
+    /// Returns whether some stream accepts the class and can replay its histories.
+    pub has_native: &'a dyn Fn(&Class) -> bool,
+}
+
+/// The outcome of a claim, beside its items.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Served {
+    /// Whether the stream has left items that it could have taken, to other streams or for its next claim.
+    pub(crate) left_to_others: bool,
+    /// For how long the last item had waited for its turn; zero if there was none.
+    pub(crate) waited: Duration,
+    /// Whether it has ended because of [`Share::defers_backlog`].
+    pub(crate) has_deferred_backlog: bool,
+    /// Whether it has ended because it has spent its [`ReadBudget`].
+    pub(crate) has_spent_budget: bool,
+}
+
+impl Waiting {
+    /// Takes the next item for a stream that accepts the classes for which `takes` returns true.
+    fn pop(
+        &mut self,
+        stream: u64,
+        now: Timestamp,
+        takes: impl Fn(&Class) -> bool,
+    ) -> Option<Taken<Queued>> {
+        let others = |class: &Class| !class.is_refused_by(stream) && takes(class);
+        self.given_back
+            .pop(now, others)
+            .or_else(|| self.queue.pop(now, &takes))
+    }
+
+    /// Returns the first priority of the items that a stream may take.
+    fn first_priority(&self, takes: impl Fn(&Class) -> bool) -> Option<Priority> {
+        let first =
+            [&self.given_back, &self.queue].map(|it| it.classes().find(|(class, ..)| takes(class)));
+        first
+            .into_iter()
+            .flatten()
+            .map(|(class, ..)| class.priority)
+            .min()
+    }
+}
+
+impl Dispatcher {
+    /// Takes the next item that has a permit, unless one from the ordinary queue goes first.
+    fn take_permitted(
+        &mut self,
+        request: &ClaimRequest<'_>,
+        takes: impl Fn(&Class) -> bool,
+    ) -> Option<Taken<Queued>> {
+        let (hub, kind) = (request.stream.spec.hub, request.kind);
+        let gate = self.task_queues.gate_mut(hub)?;
+        let takes = |class: &Class| !class.is_refused_by(request.stream.id) && takes(class);
+        let accepts = |(of, class): &(WorkKind, Class)| *of == kind && takes(class);
+        let (now, slots) = (
+            instant(),
+            request.share.free.saturating_mul(request.share.takers),
+        );
+        gate.expire(now, |_| true);
+        let priority = gate.ask(accepts, slots)?;
+        let other = self
+            .queues
+            .get(&(hub, kind))
+            .and_then(|it| it.first_priority(takes));
+        if !self.task_queues.gate_goes_first(hub, kind, priority, other) {
+            return None;
+        }
+        let ((_, class), item, waited) =
+            self.task_queues.gate_mut(hub)?.take(accepts, slots, now)?;
+        Some(Taken {
+            class,
+            item,
+            waited,
+            is_ahead_of_turn: false,
+        })
+    }
+
+    /// Takes the next item from the ordinary queue. One that the stream has abandoned is left to other streams once.
+    fn take_queued(
+        &mut self,
+        request: &ClaimRequest<'_>,
+        takes: impl Fn(&Class) -> bool,
+        served: &mut Served,
+    ) -> Option<Taken<Queued>> {
+        let (stream, kind) = (request.stream, request.kind);
+        let waiting = self.queues.get_mut(&(stream.spec.hub, kind))?;
+        let taken = waiting.pop(stream.id, self.now, takes)?;
+        if !taken.class.is_given_back() {
+            let entry = self.tracker.get_mut(&taken.item.item);
+            let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
+            if abandoned_by == Some(stream.id) && request.share.takers > 1 {
+                let flow = taken.item.item.key().clone();
+                waiting
+                    .queue
+                    .push_front(&taken.class, &flow, taken.item, self.now - taken.waited);
+                self.woken.push((stream.spec.hub, kind, taken.class));
+                served.left_to_others = true;
+                return None;
+            }
+            waiting.ages.remove(taken.item.since);
+        }
+        self.ready.subtract(kind, taken.class.priority, 1);
+        Some(taken)
+    }
+
+    /// Leases to a stream its share of the ready items.
+    pub fn claim(
+        &mut self,
+        tables: &mut dyn Tables,
+        request: &ClaimRequest<'_>,
+        nonce: &mut dyn FnMut() -> u64,
+        out: &mut VecDeque<Claimed>,
+    ) -> Result<Served, TableFault> {
+        let ClaimRequest {
+            stream,
+            kind,
+            share,
+            now,
+            has_native,
+        } = *request;
+        self.time_is(now.at);
+        let hub = stream.spec.hub;
+        if self.task_queues.is_paused(hub) {
+            return Ok(Served::default());
+        }
+        let queued = self
+            .queues
+            .get(&(hub, kind))
+            .map_or(0, |it| it.queue.len() + it.given_back.len());
+        let ready = queued
+            + self
+                .task_queues
+                .offered(hub, kind)
+                .map(|(_, items)| items)
+                .sum::<usize>();
+        let limit = share.of(ready);
+        let capabilities = stream.spec.capabilities;
+        let takes = |class: &Class| {
+            class.priority <= share.last_priority
+                && stream.admits(kind, class)
+                && stream.has_room_for(kind, class)
+                && (class.is_spoken_by(capabilities) || !has_native(class))
+        };
+        let (mut left, mut served) = (limit, Served::default());
+        let budget = ReadBudget::begin(tables);
+        while left > 0 && !stream.is_stalled() {
+            if budget.is_spent(tables) {
+                (served.has_spent_budget, served.left_to_others) = (true, true);
+                return Ok(served);
+            }
+            let taken = self
+                .take_permitted(request, takes)
+                .or_else(|| self.take_queued(request, takes, &mut served));
+            let Some(Taken {
+                class,
+                item: Queued { item, ticket, .. },
+                waited,
+                is_ahead_of_turn,
+            }) = taken
+            else {
+                return Ok(served);
+            };
+            match self.tracker.place(&item) {
+                Some(
+                    ItemState::Queued { ticket: it, lost }
+                    | ItemState::Delayed { ticket: it, lost },
+                ) if it == ticket => {
+                    self.delays.remove(&ticket);
+                    if let Some(lost) = lost.and_then(|it| self.leases.remove(&it)) {
+                        self.late.note_ended(&lost);
+                    }
+                }
+                Some(ItemState::Leased { lease })
+                    if lease == ticket && self.take_from_slow_worker(lease) => {}
+                _ => continue,
+            }
+            if let Some((bytes, context)) = overlong(tables, &item, now, capabilities)? {
+                self.hold(item, class, stream.id, bytes, &context);
+                continue;
+            }
+            let mut id = LeaseId {
+                number: self.next_number(),
+                nonce: nonce(),
+            };
+            let token = |fingerprint: Option<u64>| {
+                id.nonce = fingerprint.unwrap_or(id.nonce);
+                self.tokens
+                    .issue(self.first_partition, kind, item.key(), id)
+            };
+            let early = self.early.get(item.key()).map(|it| &it.message);
+            let Some((mut body, mut claimed)) = take(
+                tables,
+                &item,
+                early,
+                now,
+                capabilities,
+                &self.batch_limits,
+                token,
+            )?
+            else {
+                self.tracker.remove(&item);
+                // The clock was set back after this item was queued, so it is not due any longer.
+                if let Item::Turn(key) = item {
+                    self.released.push(key);
+                }
+                continue;
+            };
+            if !capabilities.computes_turns {
+                self.repeat_turn(&mut body, &mut claimed);
+            }
+            let has_alias = kind == WorkKind::Activity
+                && stream.needs_task_aliases()
+                && tables.partition().level.has(Feature::TaskAliases);
+            if let Claimed::Activity {
+                activity, alias, ..
+            } = &mut claimed
+                && let Item::Activity(_, seq) = &item
+            {
+                *alias = has_alias.then(|| fingerprint::task_alias(&activity.execution, *seq));
+            }
+            if let Some(since) = self.tracker.since(&item) {
+                let work = self.stats.work(item.key().hub, kind);
+                work.dispatched.record(self.now.since(since));
+                self.count_dispatch(&item, &class, self.now.since(since));
+            }
+            let history = match &claimed {
+                Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
+                    // Nodes of earlier releases do not report that they have sent a history.
+                    match tables.partition().level.has(Feature::HistoryReceipts) {
+                        true => HistoryFetch::Incomplete,
+                        false => HistoryFetch::Sent,
+                    }
+                }
+                _ => HistoryFetch::NotNeeded,
+            };
+            self.add_lease(Lease {
+                stream: Some(stream.clone()),
+                history,
+                has_alias,
+                ..Lease::new(id, item, class, body, now.at)
+            });
+            out.push_back(claimed);
+            served.waited = waited;
+            left -= 1;
+            if is_ahead_of_turn && share.defers_backlog && left > 0 {
+                served.has_deferred_backlog = true;
+                break;
+            }
+        }
+        served.left_to_others = left == 0 && limit < share.free && (limit as usize) < ready;
+        Ok(served)
+    }
+}

@@ -1,0 +1,254 @@
+//! Finds the instances whose work items do not advance: refused by workers, leased for long, or accepted by no worker.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::time::Duration;
+
+use longhaul_engine::attention::{Flag, Reason, Selector};
+use longhaul_engine::{InstanceKey, Now};
+use longhaul_types::{HubId, Timestamp};
+
+use super::Dispatcher;
+use crate::Patience;
+use crate::fair_queue::Rank;
+use crate::lease::Body;
+use crate::{Class, WorkKind};
+
+/// The long leases and the classes without a worker at one time. Its cost depends on the numbers of leases and classes, not on
+/// that of queued items.
+#[derive(Debug)]
+pub struct StuckWork {
+    now: Now,
+    waiting: Duration,
+    hanging: BTreeMap<InstanceKey, Flag>,
+    /// Classes in the ordinary queues that no worker accepts.
+    queued: Vec<Unaccepted>,
+    /// The same at the gates of task queues.
+    gated: Vec<Unaccepted>,
+}
+
+/// A class that no worker accepts.
+#[derive(Debug)]
+struct Unaccepted {
+    hub: HubId,
+    kind: WorkKind,
+    class: Class,
+    /// When its last worker has left.
+    since: Timestamp,
+}
+
+/// Instances that may need attention because of their work items, and how far they have been listed.
+#[derive(Debug)]
+pub enum Source {
+    /// Instances whose items were given back again and again.
+    Refused(Option<InstanceKey>),
+    /// Instances whose items have been at workers for long.
+    Hanging(Vec<InstanceKey>),
+    /// The queued items of a class that no worker accepts.
+    Queued((HubId, WorkKind, Class), Option<Rank>),
+    /// Items at the gate of a task hub that no worker accepts.
+    Gated(HubId, Option<(InstanceKey, u64)>),
+}
+
+impl StuckWork {
+    /// Returns the sources of all instances that `selector` may select, of one hub or of all.
+    pub fn sources(&self, hub: Option<HubId>, selector: &Selector) -> Vec<Source> {
+        let is_wanted = |it: &&Unaccepted| {
+            hub.is_none_or(|hub| hub == it.hub)
+                && selector.may_admit(Reason::NoWorker, Some(&it.class.name))
+        };
+        let queued = self.queued.iter().filter(is_wanted);
+        let mut sources = Vec::from_iter(
+            queued.map(|it| Source::Queued((it.hub, it.kind, it.class.clone()), None)),
+        );
+        let mut gated = Vec::from_iter(self.gated.iter().filter(is_wanted).map(|it| it.hub));
+        gated.dedup();
+        sources.extend(gated.into_iter().map(|hub| Source::Gated(hub, None)));
+        if selector.may_admit(Reason::Parked, None) || selector.may_admit(Reason::Refused, None) {
+            sources.push(Source::Refused(None));
+        }
+        if selector.may_admit(Reason::Hanging, None) {
+            sources.push(Source::Hanging(self.hanging.keys().cloned().collect()));
+        }
+        sources
+    }
+
+    /// Returns whether a wait that has begun at this time of the partition is long.
+    fn is_long(&self, since: Timestamp) -> bool {
+        self.now.at.since(since) >= self.waiting
+    }
+
+    fn flag(&self, reason: Reason, since: Timestamp, name: &std::sync::Arc<str>) -> Flag {
+        Flag {
+            reason,
+            since: since - self.now.ahead,
+            name: name.clone(),
+        }
+    }
+}
+
+impl Dispatcher {
+    /// Finds the long leases, and the classes for which `lacks_workers_for` returns a long time.
+    pub fn stuck_work(
+        &self,
+        now: Now,
+        patience: Patience,
+        lacks_workers_for: impl Fn(HubId, WorkKind, &Class) -> Option<Duration>,
+    ) -> StuckWork {
+        let mut stuck = StuckWork {
+            now,
+            waiting: patience.waiting,
+            hanging: BTreeMap::new(),
+            queued: Vec::new(),
+            gated: Vec::new(),
+        };
+        let long = self.leases.values().filter(|lease| {
+            now.at.since(lease.since) >= patience.hanging
+                && self.is_active(lease)
+                && !matches!(lease.body, Body::Kept)
+        });
+        for lease in long {
+            let flag = stuck.flag(Reason::Hanging, lease.since, &lease.class.name);
+            let first = stuck
+                .hanging
+                .entry(lease.item.key().clone())
+                .or_insert_with(|| flag.clone());
+            *first = flag.min(first.clone());
+        }
+        // Entities are no instances, and the work of a paused hub waits on purpose.
+        let unaccepted = |(hub, kind, class): (HubId, WorkKind, Class)| {
+            if kind == WorkKind::Entity || self.task_queues.is_paused(hub) || class.is_given_back()
+            {
+                return None;
+            }
+            let time = lacks_workers_for(hub, kind, &class).filter(|it| *it >= patience.waiting)?;
+            Some(Unaccepted {
+                hub,
+                kind,
+                class,
+                since: now.at - time,
+            })
+        };
+        for ((hub, kind), waiting) in &self.queues {
+            let classes = waiting
+                .queue
+                .classes()
+                .map(|(class, ..)| (*hub, *kind, class.clone()));
+            stuck.queued.extend(classes.filter_map(unaccepted));
+        }
+        for (hub, gate) in self.task_queues.gates() {
+            let lanes = gate.lanes().filter(|lane| lane.items > 0);
+            let classes = lanes.map(|lane| (hub, lane.key.class.0, lane.key.class.1.clone()));
+            stuck.gated.extend(classes.filter_map(unaccepted));
+        }
+        stuck
+    }
+
+    /// Returns the next instances of a source, at most `limit`. Returns none at its end.
+    pub fn list_stuck(
+        &self,
+        stuck: &StuckWork,
+        source: &mut Source,
+        limit: usize,
+    ) -> Vec<InstanceKey> {
+        match source {
+            Source::Refused(after) => {
+                let range = (after.as_ref().map_or(Unbounded, Excluded), Unbounded);
+                let page = Vec::from_iter(
+                    self.tracker
+                        .refused()
+                        .range::<InstanceKey, _>(range)
+                        .take(limit)
+                        .cloned(),
+                );
+                *after = page.last().cloned();
+                page
+            }
+            Source::Hanging(rest) => rest.split_off(rest.len().saturating_sub(limit)),
+            Source::Queued((hub, kind, class), after) => {
+                let waiting = self.queues.get(&(*hub, *kind)).into_iter();
+                let flows = waiting.flat_map(|waiting| waiting.queue.flows(class, *after));
+                let old = flows.take_while(
+                    |(rank, _)| !matches!(rank, Rank::Since(since, _) if !stuck.is_long(*since)),
+                );
+                let (ranks, page): (Vec<Rank>, _) = old
+                    .take(limit)
+                    .map(|(rank, key)| (rank, key.clone()))
+                    .unzip();
+                *after = ranks.last().copied();
+                page
+            }
+            Source::Gated(hub, after) => {
+                let range = (after.take().map_or(Unbounded, Excluded), Unbounded);
+                let items = self.task_queues.gate(*hub).map(|gate| gate.items(range));
+                let page = Vec::from_iter(
+                    items
+                        .into_iter()
+                        .flatten()
+                        .take(limit)
+                        .map(|(item, _)| item),
+                );
+                *after = page.last().map(|it| (*it).clone());
+                page.into_iter().map(|(key, _)| key.clone()).collect()
+            }
+        }
+    }
+
+    /// Returns the first reason for attention that the work items of an instance give. Reads no records.
+    pub fn flag_of(&self, stuck: &StuckWork, key: &InstanceKey) -> Option<Flag> {
+        if key.id.is_entity() || !self.tracker.is_live(key) {
+            return None;
+        }
+        // A worker that has kept the item for long does not refuse it.
+        let refusals = self
+            .tracker
+            .refusals(key)
+            .filter(|it| !it.leased_at.is_some_and(|at| stuck.is_long(at)));
+        let refused = refusals.map(|it| {
+            let reason = if it.is_parked {
+                Reason::Parked
+            } else {
+                Reason::Refused
+            };
+            stuck.flag(reason, it.since, it.name)
+        });
+        let of_hub = stuck.queued.iter().filter(|it| it.hub == key.hub);
+        let queued = of_hub.filter_map(|it| {
+            let queue = &self.queues.get(&(it.hub, it.kind))?.queue;
+            Some((queue.waits_since(&it.class, key)?.max(it.since), &it.class))
+        });
+        let unaccepted = queued
+            .chain(self.first_gated(stuck, key))
+            .filter(|(since, _)| stuck.is_long(*since));
+        let unaccepted =
+            unaccepted.map(|(since, class)| stuck.flag(Reason::NoWorker, since, &class.name));
+        refused
+            .chain(stuck.hanging.get(key).cloned())
+            .chain(unaccepted)
+            .min()
+    }
+
+    /// Returns the first item of an instance that waits at a gate and that no worker accepts, and since when it has waited.
+    fn first_gated(&self, stuck: &StuckWork, key: &InstanceKey) -> Option<(Timestamp, &Class)> {
+        let gate = self
+            .task_queues
+            .gate(key.hub)
+            .filter(|_| !stuck.gated.is_empty())?;
+        gate.items((key.clone(), 0)..=(key.clone(), u64::MAX))
+            .find_map(|((_, ticket), lane)| {
+                let (kind, class) = &lane?.class;
+                let mut gated = stuck.gated.iter();
+                let found =
+                    gated.find(|it| (it.hub, it.kind, &it.class) == (key.hub, *kind, class))?;
+                Some((
+                    self.tracker.queued_since(key, *ticket)?.max(found.since),
+                    class,
+                ))
+            })
+    }
+
+    /// Records that an instance has ended whose activity has just been offered.
+    pub fn note_ended(&mut self, key: &InstanceKey) {
+        self.tracker.set_ended(key, true);
+    }
+}

@@ -1,0 +1,200 @@
+//! The numbers of task queues and tenants in one partition, for people and autoscalers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use longhaul_limiter::{QueueName, Tenant};
+use longhaul_types::{HubId, InstanceId, Timestamp};
+
+use super::super::Dispatcher;
+use crate::{Class, Item};
+
+/// The rate is the average of this many whole seconds.
+const RATE_SECONDS: usize = 5;
+
+/// Maximum number of instances that are named as holding places, and of those among which they are looked for.
+const HOLDERS_MAX: usize = 3;
+const HOLDERS_SEARCHED_MAX: usize = 1_000;
+
+/// For how long a tag that names no task queue is reported.
+const UNKNOWN_TAG_AGE_MAX: Duration = Duration::from_secs(600);
+
+/// The numbers of a task queue.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct QueueFigures {
+    /// Items that wait for the limits or for a worker.
+    pub waiting: u64,
+    /// Since when the oldest of them has waited.
+    pub oldest: Option<Timestamp>,
+    /// Activities and batches at workers.
+    pub running: u64,
+    /// Instances that count against a limit.
+    pub instances: u64,
+    /// Some of those.
+    pub holders: Vec<InstanceId>,
+    /// Items that were handed out in each of the last seconds, on average.
+    pub per_second: f64,
+}
+
+/// The numbers of a tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TenantFigures {
+    /// Items that wait.
+    pub waiting: u64,
+    /// Activities and batches at workers.
+    pub running: u64,
+    /// Instances that count against a limit.
+    pub instances: u64,
+}
+
+impl TenantFigures {
+    /// Adds up the numbers of several partitions by tenant.
+    pub fn add_up(parts: impl Iterator<Item = (Tenant, Self)>) -> BTreeMap<Tenant, Self> {
+        let mut all: BTreeMap<Tenant, Self> = BTreeMap::new();
+        for (tenant, part) in parts {
+            let sum = all.entry(tenant).or_default();
+            sum.waiting += part.waiting;
+            sum.running += part.running;
+            sum.instances += part.instances;
+        }
+        all
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Totals {
+    pub(super) running: u64,
+    pub(super) instances: u64,
+    /// The last seconds, each with the number of items that were handed out in it.
+    dispatched: [(i64, u32); RATE_SECONDS + 1],
+}
+
+impl Totals {
+    fn per_second(&self, now: Timestamp) -> f64 {
+        let whole = now.seconds - RATE_SECONDS as i64..now.seconds;
+        let counts = self
+            .dispatched
+            .iter()
+            .filter(|(second, _)| whole.contains(second));
+        counts.map(|(_, count)| f64::from(*count)).sum::<f64>() / RATE_SECONDS as f64
+    }
+}
+
+impl Dispatcher {
+    /// Counts an item that is handed out after this wait.
+    pub(in super::super) fn count_dispatch(
+        &mut self,
+        item: &Item,
+        class: &Class,
+        waited: Duration,
+    ) {
+        let hub = item.key().hub;
+        let (Some(queue), Some(limited)) = (&class.queue, self.task_queues.hubs.get_mut(&hub))
+        else {
+            return;
+        };
+        self.stats.queue(hub, queue).dispatched.record(waited);
+        let seconds = &mut limited.totals.entry(queue.clone()).or_default().dispatched;
+        let (second, count) =
+            &mut seconds[self.now.seconds.rem_euclid(seconds.len() as i64) as usize];
+        *count = if *second == self.now.seconds {
+            *count + 1
+        } else {
+            1
+        };
+        *second = self.now.seconds;
+    }
+
+    /// Returns the numbers of the task queues that have work here, of one hub or of all.
+    pub fn queue_figures(&self, only: Option<HubId>) -> BTreeMap<(HubId, QueueName), QueueFigures> {
+        let mut all: BTreeMap<_, QueueFigures> = BTreeMap::new();
+        let is_wanted = |hub: &HubId| only.is_none_or(|it| it == *hub);
+        let mut add_waiting = |hub, queue: &QueueName, items: usize, since: Option<i64>| {
+            let figures: &mut QueueFigures = all.entry((hub, queue.clone())).or_default();
+            figures.waiting += items as u64;
+            let since = since.map(|seconds| Timestamp { seconds, nanos: 0 });
+            figures.oldest = figures.oldest.into_iter().chain(since).min();
+        };
+        for (hub, gate) in self.task_queues.gates().filter(|(hub, _)| is_wanted(hub)) {
+            for lane in gate.lanes() {
+                add_waiting(hub, &lane.key.queue, lane.items, lane.oldest);
+            }
+        }
+        for ((hub, _), waiting) in self.queues.iter().filter(|((hub, _), _)| is_wanted(hub)) {
+            for (class, items, first) in waiting.queue.classes() {
+                class
+                    .queue
+                    .iter()
+                    .for_each(|queue| add_waiting(*hub, queue, items, Some(first.since)));
+            }
+        }
+        for (hub, limited) in self
+            .task_queues
+            .hubs
+            .iter()
+            .filter(|(hub, _)| is_wanted(hub))
+        {
+            for (queue, totals) in &limited.totals {
+                let figures = all.entry((*hub, queue.clone())).or_default();
+                (figures.running, figures.instances) = (totals.running, totals.instances);
+                figures.per_second = totals.per_second(self.now);
+            }
+            for (key, account) in limited.places.accounts.iter().take(HOLDERS_SEARCHED_MAX) {
+                let holders = &mut all
+                    .entry((*hub, account.queue.clone()))
+                    .or_default()
+                    .holders;
+                holders.extend((holders.len() < HOLDERS_MAX).then(|| key.id.clone()));
+            }
+        }
+        all
+    }
+
+    /// Returns the numbers of a task queue's tenants, or of one of them. Looks at all its items and instances.
+    pub fn tenant_figures(
+        &self,
+        hub: HubId,
+        queue: &str,
+        only: Option<&str>,
+    ) -> BTreeMap<Tenant, TenantFigures> {
+        let mut all: BTreeMap<Tenant, TenantFigures> = BTreeMap::new();
+        let Some(limited) = self.task_queues.hubs.get(&hub) else {
+            return all;
+        };
+        let mut count = |tenant: &Tenant, number: fn(&mut TenantFigures) -> &mut u64| {
+            if only.is_none_or(|it| it == &**tenant) {
+                *number(all.entry(tenant.clone()).or_default()) += 1;
+            }
+        };
+        for tenant in limited.gate.tenants(queue) {
+            count(tenant, |it| &mut it.waiting);
+        }
+        for lease in self
+            .task_queues
+            .leases
+            .values()
+            .filter(|it| it.hub == hub && &*it.account.queue == queue)
+        {
+            count(&lease.account.tenant, |it| &mut it.running);
+        }
+        for account in limited
+            .places
+            .accounts
+            .values()
+            .filter(|it| &*it.queue == queue)
+        {
+            count(&account.tenant, |it| &mut it.instances);
+        }
+        all
+    }
+
+    /// Returns for each hub a recent value of the tag for task queues that has named none.
+    pub fn unknown_queues(&self) -> impl Iterator<Item = (HubId, String)> {
+        let recent = self
+            .task_queues
+            .unknown_tags
+            .iter()
+            .filter(|(_, (_, at))| self.now.since(*at) < UNKNOWN_TAG_AGE_MAX);
+        recent.map(|(hub, (name, _))| (*hub, name.clone()))
+    }
+}

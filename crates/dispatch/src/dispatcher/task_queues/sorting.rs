@@ -1,0 +1,321 @@
+//! Gives items their task queue and priority, and puts them into the ordinary queue or to the gate.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use longhaul_engine::history::read::activity_tags;
+use longhaul_engine::instance::Activity;
+use longhaul_engine::lists::map;
+use longhaul_engine::{Instance, ReadBudget, Status, TableFault, Tables};
+use longhaul_limiter::{LaneKey, Need, Place, Priority, QUEUE_TAG, Selection, Tags, Work};
+use longhaul_types::{HubId, Timestamp};
+
+use super::super::{Dispatcher, End, Entry, Queued};
+use super::LimitedHub;
+use super::usage::counts;
+use crate::tracker::ItemState;
+use crate::{Class, Item, WorkKind};
+
+/// Pause between two slices of the work after a change of the definitions, in which commands get the partition's lock.
+pub(super) const SLICE_PAUSE: Duration = Duration::from_millis(1);
+
+/// Maximum length of a tag's value in a message, in characters.
+const SHOWN_CHARS_MAX: usize = 64;
+
+/// Items that are not claimable until they are sorted again.
+#[derive(Default)]
+pub(super) struct Resorting(VecDeque<Box<dyn Iterator<Item = (Class, Queued)> + Send>>);
+
+impl Resorting {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn next(&mut self) -> Option<(Class, Queued)> {
+        loop {
+            if let Some(next) = self.0.front_mut()?.next() {
+                return Some(next);
+            }
+            self.0.pop_front();
+        }
+    }
+}
+
+impl std::fmt::Debug for Resorting {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} queues to sort again", self.0.len())
+    }
+}
+
+/// Returns the properties of an item that select its task queue.
+pub(super) fn work<'a>(
+    item: &'a Item,
+    name: &'a str,
+    instance: Option<&'a Instance>,
+    own_tags: Option<&'a Tags>,
+) -> Work<'a> {
+    Work {
+        kind: item.kind(),
+        name,
+        id: item.key().id.as_str(),
+        orchestration: instance
+            .filter(|_| item.kind() == WorkKind::Activity)
+            .map(|it| &*it.name),
+        own_tags,
+        instance_tags: instance.and_then(|it| it.tags.as_deref()),
+    }
+}
+
+/// Calls `decide` with these properties, and with the item's instance unless that is an entity.
+pub(super) fn with_work<R>(
+    tables: &mut dyn Tables,
+    item: &Item,
+    name: &str,
+    decide: impl FnOnce(&Work<'_>, Option<&Instance>) -> R,
+) -> Result<R, TableFault> {
+    let own_tags = match item {
+        Item::Activity(key, seq) => {
+            map::get::<Activity>(tables, key, *seq)?.map(|it| activity_tags(&it.event))
+        }
+        Item::Turn(_) | Item::Batch(_) => None,
+    };
+    let instance = match item {
+        Item::Turn(key) | Item::Activity(key, _) => tables.instance(key)?,
+        Item::Batch(_) => None,
+    };
+    Ok(decide(
+        &work(item, name, instance, own_tags.as_ref()),
+        instance,
+    ))
+}
+
+/// Returns the value of the tag for the priority if that is invalid: of an activity, or else of the instance's turn.
+pub fn ignored_priority(
+    item: &Item,
+    instance: &Instance,
+    activity: Option<&Activity>,
+) -> Option<String> {
+    let own_tags = activity.map(|it| activity_tags(&it.event));
+    let value = work(item, "", Some(instance), own_tags.as_ref())
+        .tagged_priority()?
+        .err()?;
+    Some(value.chars().take(SHOWN_CHARS_MAX).collect())
+}
+
+impl LimitedHub {
+    /// Returns the task queue of an item, and its need if it has to wait at the gate.
+    fn select(
+        &self,
+        item: &Item,
+        work: &Work<'_>,
+        instance: Option<&Instance>,
+    ) -> Option<(Selection, Option<Need>)> {
+        let queues = self.gate.queues();
+        let selection = queues.select(work)?;
+        let needs_place = |it: &Instance| {
+            it.status == Status::Pending
+                && !self.places.has(item.key())
+                && counts(queues, &selection.queue, work, it)
+        };
+        let need = match item {
+            Item::Turn(_) if instance.is_some_and(needs_place) => Need::Start,
+            Item::Turn(_) => Need::Turn,
+            Item::Activity(..) | Item::Batch(_) => Need::Run,
+        };
+        let waits = selection.queue.definition.holds(need);
+        Some((selection, waits.then_some(need)))
+    }
+}
+
+impl Dispatcher {
+    /// Returns the class of a new item with the priority of its tags.
+    pub fn prioritize(
+        &mut self,
+        tables: &mut dyn Tables,
+        item: &Item,
+        mut class: Class,
+    ) -> Result<Class, TableFault> {
+        let hub = item.key().hub;
+        if self.task_queues.gate(hub).is_none() {
+            class.priority = with_work(tables, item, &class.name, |work, _| {
+                self.note_unknown_tag(hub, work);
+                work.tagged_priority()
+                    .and_then(Result::ok)
+                    .unwrap_or_default()
+            })?;
+        }
+        Ok(class)
+    }
+
+    fn note_unknown_tag(&mut self, hub: HubId, work: &Work<'_>) {
+        let is_unknown = |name: &&str| {
+            self.task_queues
+                .gate(hub)
+                .is_none_or(|it| it.queues().get(name).is_none())
+        };
+        if let Some(name) = work.tag(QUEUE_TAG).filter(is_unknown) {
+            let name = name.chars().take(SHOWN_CHARS_MAX).collect();
+            self.task_queues.unknown_tags.insert(hub, (name, self.now));
+        }
+    }
+
+    /// Returns whether an item has to pass the gate, or its hub is paused.
+    pub(in super::super) fn is_limited(
+        &self,
+        tables: &mut dyn Tables,
+        item: &Item,
+        name: &str,
+    ) -> Result<bool, TableFault> {
+        let Some(limited) = self.task_queues.hubs.get(&item.key().hub) else {
+            return Ok(false);
+        };
+        let selected = with_work(tables, item, name, |work, instance| {
+            limited.select(item, work, instance)
+        })?;
+        Ok(limited.gate.queues().pause().is_some()
+            || selected.is_some_and(|(_, need)| need.is_some()))
+    }
+
+    /// Queues an entry: at once, unless its task queue has to be selected first.
+    pub(in super::super) fn enqueue(&mut self, entry: Entry) {
+        match self.task_queues.hub_mut(entry.item.key().hub) {
+            Some(_) => self.task_queues.unsorted.push(entry),
+            None => self.push(entry),
+        }
+    }
+
+    pub(super) fn sort_entry(
+        &mut self,
+        tables: &mut dyn Tables,
+        mut entry: Entry,
+    ) -> Result<(), TableFault> {
+        let (hub, item) = (entry.item.key().hub, &entry.item);
+        if !self.is_current(item, entry.ticket) {
+            return Ok(());
+        }
+        let (selected, tagged, created_at) =
+            with_work(tables, item, &entry.class.name, |work, instance| {
+                self.note_unknown_tag(hub, work);
+                let selected = self
+                    .task_queues
+                    .hubs
+                    .get(&hub)
+                    .and_then(|it| it.select(item, work, instance));
+                let created_at = instance.map(|it| {
+                    it.created_at
+                        .max(it.scheduled_start.unwrap_or(it.created_at))
+                });
+                (
+                    selected,
+                    work.tagged_priority().and_then(Result::ok),
+                    created_at,
+                )
+            })?;
+        let queue = selected.as_ref().map(|(selection, _)| &selection.queue);
+        entry.class.priority = tagged
+            .or(queue.and_then(|it| it.definition.priority))
+            .unwrap_or(Priority::DEFAULT);
+        entry.class.queue = queue.map(|it| it.name.clone());
+        let (Some((Selection { queue, tenant }, Some(need))), Some(gate)) =
+            (selected, self.task_queues.gate_mut(hub))
+        else {
+            self.push(entry);
+            return Ok(());
+        };
+        let place = match (need, entry.end) {
+            (Need::Start, _) => Place::Since(micros(created_at.unwrap_or(entry.since))),
+            (_, End::Front) => Place::First,
+            (_, End::Back) => Place::InTurn,
+        };
+        let (class, queued) = entry.into_queued();
+        let key = LaneKey {
+            priority: class.priority,
+            class: (queued.item.kind(), class.first(false)),
+            queue: queue.name.clone(),
+            need,
+        };
+        gate.hold(key, tenant, place, queued);
+        Ok(())
+    }
+
+    /// Returns whether a queue entry with this ticket still stands for its item.
+    fn is_current(&self, item: &Item, ticket: u64) -> bool {
+        match self.tracker.place(item) {
+            Some(ItemState::Queued { ticket: it, .. } | ItemState::Delayed { ticket: it, .. }) => {
+                it == ticket
+            }
+            Some(ItemState::Leased { lease }) => {
+                lease == ticket && self.leases.get(&lease).is_some_and(|it| it.is_offered)
+            }
+            None => false,
+        }
+    }
+
+    /// Returns how often items were sorted again; `None` while that keeps items out of the queues, of one hub or of any.
+    pub fn resortings(&self, hub: Option<HubId>) -> Option<u64> {
+        let mut hubs = self.task_queues.hubs.iter();
+        hubs.all(|(of, it)| it.resorting.is_empty() || hub.is_some_and(|hub| hub != *of))
+            .then_some(self.task_queues.resortings)
+    }
+
+    /// Takes all items of a hub out of the queues, to sort them in slices.
+    pub(super) fn begin_resorting(&mut self, hub: HubId) {
+        self.task_queues.resortings += 1;
+        let limited = self.task_queues.hub_mut(hub).expect("it has definitions");
+        let gated = limited
+            .gate
+            .drain()
+            .map(|((_, class), queued)| (class, queued));
+        limited.resorting.0.push_back(Box::new(gated));
+        let waiting = WorkKind::ALL.map(|kind| Some((kind, self.queues.remove(&(hub, kind))?)));
+        for (kind, waiting) in waiting.into_iter().flatten() {
+            for mut queue in [waiting.given_back, waiting.queue] {
+                for (class, items, _) in queue.classes() {
+                    self.ready.subtract(kind, class.priority, items);
+                }
+                let all = std::iter::from_fn(move || queue.pop(Timestamp::EPOCH, |_| true));
+                limited
+                    .resorting
+                    .0
+                    .push_back(Box::new(all.map(|it| (it.class, it.item))));
+            }
+        }
+    }
+
+    pub(super) fn resort(
+        &mut self,
+        tables: &mut dyn Tables,
+        hub: HubId,
+        limit: usize,
+    ) -> Result<(), TableFault> {
+        let budget = ReadBudget::begin(tables);
+        for _ in 0..limit {
+            if budget.is_spent(tables) {
+                break;
+            }
+            let Some((class, Queued { item, ticket, .. })) = self
+                .task_queues
+                .hub_mut(hub)
+                .and_then(|it| it.resorting.next())
+            else {
+                break;
+            };
+            let since = self.tracker.since(&item).unwrap_or(self.now);
+            self.sort_entry(
+                tables,
+                Entry {
+                    item,
+                    class,
+                    ticket,
+                    since,
+                    end: End::Back,
+                },
+            )?;
+        }
+        Ok(())
+    }
+}
+
+fn micros(at: Timestamp) -> i64 {
+    i64::try_from(at.since(Timestamp::EPOCH).as_micros()).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,110 @@
+//! Leases work items to workers. Tracks which items are ready, which are leased, and to which stream. This state is not
+//! replicated: only the leader has it.
+//!
+//! ```text
+//!   Dispatcher      the items of one partition: queued, delayed or leased
+//!       ▲ claims, through HostedPartition
+//!   WorkerStreams   the streams of this node, and those of other nodes that take work from here
+//! ```
+//!
+//! This crate contains no code for consensus, storage or gRPC. `longhaul-partition` tells a dispatcher which work is ready.
+
+mod batch_limits;
+mod command_target;
+mod dispatcher;
+mod fair_queue;
+mod filters;
+mod fingerprint;
+mod history_fetch;
+mod late_answers;
+mod lease;
+mod load;
+mod name_stats;
+mod patience;
+mod queue_age;
+mod ready_counts;
+mod redelivery_policy;
+mod stats;
+mod stream_leases;
+mod stream_state;
+mod suspicion;
+mod token;
+mod token_mac;
+mod tracker;
+mod waits;
+mod worker_streams;
+
+pub use command_target::CommandTarget;
+pub use dispatcher::{
+    Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate, Offer,
+    Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority, instant,
+};
+pub use dispatcher::{
+    Attribution, Backlog, FailureCause, HeldWork, ItemLocation, ItemStatus, QueueFigures,
+    RECONNECT_MAX, StreamAddress, TenantFigures, TokenlessAnswer,
+};
+pub use fair_queue::Class;
+pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
+pub use history_fetch::HistoryFetch;
+pub use lease::ActivityOut;
+pub use lease::Parts;
+pub use lease::{AbandonDelay, Claimed, LeaseId, PartialTooLarge};
+pub use load::Load;
+use longhaul_engine::InstanceKey;
+pub use longhaul_types::WorkKind;
+pub use name_stats::{DurationHistogram, NameStats};
+pub use patience::Patience;
+pub use ready_counts::ReadyCounts;
+pub use redelivery_policy::RedeliveryPolicy;
+pub use stats::{
+    DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,
+};
+pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
+pub use stream_state::{Capabilities, EncodedItem, Introduction, StreamSpec, WorkerName};
+pub use stream_state::{Foreign, Share, StreamState};
+pub use token::Tokens;
+pub use token_mac::{TAG_BYTES, TokenMac};
+pub use waits::{Urgency, Wait};
+pub use worker_streams::{
+    ClaimResult, HostedPartition, PollSeq, Reminder, RemotePoller, RemoteStream, RemoteWork,
+    StreamHandle, StreamView, WeakWorkerStreams, WorkListener, WorkSubscription, WorkerStream,
+    WorkerStreams,
+};
+
+/// Identifies a work item.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Item {
+    /// A turn of an orchestration.
+    Turn(InstanceKey),
+    /// A batch of an entity's operations.
+    Batch(InstanceKey),
+    /// An activity, with its number in the instance.
+    Activity(InstanceKey, u64),
+}
+
+impl Item {
+    /// Returns the item of which an instance has only one: its turn, or its batch if it is an entity.
+    pub(crate) fn main_of(key: &InstanceKey) -> Self {
+        if key.id.is_entity() {
+            Self::Batch(key.clone())
+        } else {
+            Self::Turn(key.clone())
+        }
+    }
+
+    /// Returns its instance or entity.
+    pub fn key(&self) -> &InstanceKey {
+        match self {
+            Self::Turn(key) | Self::Batch(key) | Self::Activity(key, _) => key,
+        }
+    }
+
+    /// Returns the kind of work.
+    pub fn kind(&self) -> WorkKind {
+        match self {
+            Self::Turn(_) => WorkKind::Orchestration,
+            Self::Batch(_) => WorkKind::Entity,
+            Self::Activity(..) => WorkKind::Activity,
+        }
+    }
+}

@@ -1,0 +1,401 @@
+//! A worker stream as the dispatcher sees it: its filters, its slots, and how it is woken.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
+
+use bytes::Bytes;
+use futures::task::AtomicWaker;
+use longhaul_engine::InstanceKey;
+use longhaul_limiter::Priority;
+use longhaul_types::{HubId, NodeId, Timestamp};
+use parking_lot::Mutex;
+
+use super::fair_queue::Class;
+use super::waits::Waits;
+use super::{Filters, WorkKind};
+
+/// The settings with which a worker opens a stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamSpec {
+    /// Its task hub.
+    pub hub: HubId,
+    /// The name that the worker gives itself.
+    pub worker_id: Option<String>,
+    /// Maximum number of leased items, by [`WorkKind`].
+    pub limits: [u32; 3],
+    /// The work that the worker accepts; `None` for all work.
+    pub filters: Option<Filters>,
+    /// The worker's capabilities.
+    pub capabilities: Capabilities,
+}
+
+/// Information about the client that has opened a stream. It is only displayed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Introduction {
+    /// The SDK and its version.
+    pub sdk: Option<String>,
+    /// Network address of the client.
+    pub address: Option<SocketAddr>,
+    /// The identity with which the worker has signed in; `None` if it need not.
+    pub subject: Option<String>,
+    /// When the stream was opened.
+    pub at: Timestamp,
+}
+
+/// The capabilities of a worker.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Capabilities {
+    /// It fetches long histories separately.
+    pub history_streaming: bool,
+    /// It is a client that computes turns, including history and messages, instead of a worker that only returns
+    /// decisions.
+    pub computes_turns: bool,
+    /// Maximum size of a message that it can receive, in bytes; `None` for no limit.
+    pub message_bytes_max: Option<u32>,
+    /// Its SDK may echo no tokens, and does not show task ids to activities. So it can get a number that names the activity instead.
+    pub accepts_task_aliases: bool,
+}
+
+/// The share of the ready items that a stream may take at once.
+#[derive(Clone, Copy, Debug)]
+pub struct Share {
+    /// Number of the stream's free slots.
+    pub(crate) free: u32,
+    /// Number of streams that share the ready items, including this one.
+    pub(crate) takers: u32,
+    /// Whether the claim ends when only a backlog is left, because running instances may wait in other partitions.
+    pub(crate) defers_backlog: bool,
+    /// Items with a later priority are left, because other partitions may have some with an earlier one.
+    pub(crate) last_priority: Priority,
+}
+
+impl Share {
+    pub(crate) fn new(free: u32, takers: u32) -> Self {
+        Self {
+            free,
+            takers,
+            defers_backlog: false,
+            last_priority: Priority::LAST,
+        }
+    }
+
+    /// Returns how many of `ready` items the stream may take.
+    pub(crate) fn of(self, ready: usize) -> u32 {
+        let share = ready.div_ceil(self.takers as usize);
+        self.free.min(u32::try_from(share).unwrap_or(u32::MAX))
+    }
+}
+
+/// Identifies a worker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WorkerName {
+    /// The name that it has given itself.
+    Given(String),
+    /// Its connection to this node, if it has no name.
+    Connection(u64),
+}
+
+/// Called when a slot is free again, instead of waking the stream. Gets the number of the lease that has ended, if one
+/// has.
+type Freed = Box<dyn Fn(WorkKind, Option<u64>) + Send + Sync>;
+
+/// The origin of a stream that is open on another node.
+pub struct Foreign {
+    /// The node, and the stream's number there.
+    pub(crate) of: (NodeId, u64),
+    pub(crate) tell: Freed,
+}
+
+/// The state of a stream that partitions use.
+pub struct StreamState {
+    pub(crate) id: u64,
+    /// The settings with which it was opened.
+    pub spec: StreamSpec,
+    pub(crate) waker: AtomicWaker,
+    /// Whether it has polled for work since it was last woken, so that it has to be woken again.
+    looking: AtomicBool,
+    /// Whether it has not polled although it was woken, because its client does not read the connection. Also true for
+    /// a new stream.
+    late: AtomicBool,
+    out: [AtomicU32; 3],
+    /// Weight of its leased items that are suspected of ending workers, by kind: see [`super::suspicion`].
+    pub(super) suspects: [AtomicU32; 3],
+    /// The second in which one of its completions was last committed on this node.
+    pub(super) answered_at: AtomicI64,
+    /// Number of partitions in which another stream has just taken over one of its turns, while it completed nothing. It gets
+    /// no new items meanwhile.
+    pub(super) stalls: AtomicU32,
+    /// Whether its worker is known to send completion tokens back.
+    echoes_tokens: AtomicBool,
+    /// Whether its worker has closed it, and may still complete its items.
+    pub(crate) is_closed: AtomicBool,
+    pub(crate) waits: Mutex<Waits>,
+    /// Items that arrive from other nodes.
+    pub(crate) inbox: Inbox,
+    pub(crate) introduction: OnceLock<Introduction>,
+    /// The node of the stream and its number there, if it is open on another node.
+    pub(crate) origin: Option<(NodeId, u64)>,
+    /// Whether items that other nodes have pushed may be waiting for the stream.
+    pub(crate) has_pushed: AtomicBool,
+    /// Set for a stream that is open on another node.
+    freed: Option<Freed>,
+    /// Whether its worker is about to disconnect. It gets no new items, and completes those that it has.
+    draining: AtomicBool,
+    /// The connection on which it was opened, if that is known.
+    pub(crate) connection: OnceLock<u64>,
+    /// Number of the call that has opened it, if that has a credential.
+    pub(crate) call: OnceLock<u64>,
+    /// Whether its worker does not answer pings. It gets no new items until the worker does.
+    pub(crate) unresponsive: AtomicBool,
+    /// Whether the credential of its worker has expired. It gets no new items until that is renewed.
+    pub(crate) expired: AtomicBool,
+}
+
+impl std::fmt::Debug for StreamState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "worker stream {}", self.id)
+    }
+}
+
+impl StreamState {
+    /// Creates the state of a new stream. `foreign` is set if the stream is open on another node.
+    pub(crate) fn new(id: u64, spec: StreamSpec, foreign: Option<Foreign>) -> Self {
+        Self {
+            id,
+            waker: AtomicWaker::new(),
+            looking: AtomicBool::new(false),
+            late: AtomicBool::new(true),
+            out: Default::default(),
+            suspects: Default::default(),
+            answered_at: AtomicI64::new(0),
+            stalls: AtomicU32::new(0),
+            echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
+            is_closed: AtomicBool::new(false),
+            waits: Mutex::default(),
+            inbox: Inbox::default(),
+            has_pushed: AtomicBool::new(false),
+            introduction: OnceLock::new(),
+            origin: foreign.as_ref().map(|foreign| foreign.of),
+            freed: foreign.map(|foreign| foreign.tell),
+            draining: AtomicBool::new(false),
+            connection: OnceLock::new(),
+            call: OnceLock::new(),
+            unresponsive: AtomicBool::new(false),
+            expired: AtomicBool::new(false),
+            spec,
+        }
+    }
+
+    /// Returns the number of leased items, by [`WorkKind`].
+    pub(crate) fn leased(&self) -> [u32; 3] {
+        WorkKind::ALL.map(|kind| self.out[kind as usize].load(Ordering::Relaxed))
+    }
+
+    /// Returns the number of free slots. There are none while the stream drains, its worker does not answer pings, or the
+    /// worker's credential has expired.
+    pub(crate) fn free(&self, kind: WorkKind) -> u32 {
+        if self.is_held() {
+            return 0;
+        }
+        let index = kind as usize;
+        self.spec.limits[index].saturating_sub(self.out[index].load(Ordering::Acquire))
+    }
+
+    /// Returns by how many slots the stream exceeds its limit; `u32::MAX` while it takes no new items.
+    pub(crate) fn excess(&self, kind: WorkKind) -> u32 {
+        if self.is_held() {
+            return u32::MAX;
+        }
+        let index = kind as usize;
+        let out = self.out[index].load(Ordering::Acquire);
+        out.saturating_sub(self.spec.limits[index])
+    }
+
+    fn is_held(&self) -> bool {
+        self.is_draining()
+            || self.is_stalled()
+            || self.unresponsive.load(Ordering::Relaxed)
+            || self.expired.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        self.stalls.load(Ordering::Relaxed) > 0
+    }
+
+    /// Records that its worker has sent a completion token back.
+    pub(super) fn note_token(&self) {
+        if !self.echoes_tokens() {
+            self.echoes_tokens.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn echoes_tokens(&self) -> bool {
+        self.echoes_tokens.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the results of its activities may have to be recognised by their task ids.
+    pub(super) fn needs_task_aliases(&self) -> bool {
+        self.spec.capabilities.accepts_task_aliases && !self.echoes_tokens()
+    }
+
+    /// Returns whether it may take an item of this class beside the suspects that it has.
+    pub(super) fn has_room_for(&self, kind: WorkKind, class: &Class) -> bool {
+        class
+            .suspicion
+            .fits_beside(self.suspects[kind as usize].load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_connection(&self, connection: u64) {
+        // Only the first call has an effect.
+        self.connection.get_or_init(|| connection);
+    }
+
+    pub(crate) fn is_of(&self, worker: &WorkerName) -> bool {
+        match (worker, &self.spec.worker_id) {
+            (WorkerName::Given(name), Some(worker_id)) => name == worker_id,
+            (WorkerName::Connection(number), None) => self.connection.get() == Some(number),
+            (WorkerName::Given(_), None) | (WorkerName::Connection(_), Some(_)) => false,
+        }
+    }
+
+    /// Marks the stream as draining, because its worker is about to disconnect.
+    pub(crate) fn drain(&self) {
+        self.draining.store(true, Ordering::SeqCst);
+    }
+
+    /// Returns whether its worker is about to disconnect.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::SeqCst)
+    }
+
+    /// Returns the number of leased items of all kinds.
+    pub(crate) fn out(&self) -> u32 {
+        self.out.iter().map(|out| out.load(Ordering::Acquire)).sum()
+    }
+
+    /// Takes a slot. Claims cannot exceed the limit, because only the stream itself claims. Leases that a new leader
+    /// takes over can exceed it.
+    pub(crate) fn take_slot(&self, kind: WorkKind) {
+        self.take_slots(kind, 1);
+    }
+
+    pub(crate) fn take_slots(&self, kind: WorkKind, slots: u32) {
+        self.out[kind as usize].fetch_add(slots, Ordering::AcqRel);
+    }
+
+    /// Frees a slot, and lets the stream poll for more work. The worker may still be busy with its item.
+    pub(crate) fn free_slot(&self, kind: WorkKind) {
+        self.free_one(kind, None);
+    }
+
+    /// Frees a slot like [`StreamState::free_slot`], because a lease has ended.
+    pub(crate) fn end_lease(&self, kind: WorkKind, number: u64) {
+        self.free_one(kind, Some(number));
+    }
+
+    pub(crate) fn free_one(&self, kind: WorkKind, ended: Option<u64>) {
+        match &self.freed {
+            None => self.free_slots(kind, 1),
+            Some(freed) => {
+                self.out[kind as usize].fetch_sub(1, Ordering::AcqRel);
+                freed(kind, ended);
+            }
+        }
+    }
+
+    /// Frees slots of a stream of this node.
+    pub(crate) fn free_slots(&self, kind: WorkKind, slots: u32) {
+        self.out[kind as usize].fetch_sub(slots, Ordering::AcqRel);
+        self.waker.wake();
+    }
+
+    /// Announces a poll for work. Must be called before the poll, so that work that becomes ready later wakes the
+    /// stream.
+    pub(crate) fn look(&self) {
+        self.looking.store(true, Ordering::SeqCst);
+        self.late.store(false, Ordering::Relaxed);
+    }
+
+    /// Updates whether the stream is late. Called when it has had enough time to poll since it was woken.
+    pub(crate) fn note_if_late(&self) {
+        let late = !self.looking.load(Ordering::SeqCst);
+        self.late.store(late, Ordering::Relaxed);
+    }
+
+    /// Returns whether the stream is expected to take an item of this class that has just become ready.
+    pub(crate) fn is_about_to_take(&self, kind: WorkKind, class: &Class) -> bool {
+        !self.late.load(Ordering::Relaxed) && self.can_take(kind, class)
+    }
+
+    /// Returns whether the stream gets an item of this class if it claims one.
+    pub(crate) fn can_take(&self, kind: WorkKind, class: &Class) -> bool {
+        self.free(kind) > 0
+            && self.is_native(kind, class)
+            && !class.is_refused_by(self.id)
+            && self.has_room_for(kind, class)
+    }
+
+    /// Wakes the stream if it waits for work. Returns whether it does.
+    pub(crate) fn wake_if_looking(&self) -> bool {
+        let is_looking = self.looking.swap(false, Ordering::SeqCst);
+        if is_looking {
+            self.waker.wake();
+        }
+        is_looking
+    }
+
+    pub(crate) fn admits(&self, kind: WorkKind, class: &Class) -> bool {
+        self.spec
+            .filters
+            .as_ref()
+            .is_none_or(|filters| filters.admit(kind, class))
+    }
+
+    /// Returns whether the stream accepts the class and can replay its histories.
+    pub(crate) fn is_native(&self, kind: WorkKind, class: &Class) -> bool {
+        !self.is_draining()
+            && class.is_spoken_by(self.spec.capabilities)
+            && self.admits(kind, class)
+    }
+}
+
+/// A work item from a partition that another node leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EncodedItem {
+    /// The kind of work. Each kind has its own limit per stream.
+    pub kind: WorkKind,
+    /// Completion token.
+    pub token: String,
+    /// The instance or entity of the item.
+    pub key: InstanceKey,
+    /// The encoded `WorkItem`, as the worker receives it.
+    pub bytes: Bytes,
+}
+
+/// Items from other nodes that the stream has not taken yet.
+#[derive(Default)]
+pub(crate) struct Inbox {
+    items: Mutex<VecDeque<EncodedItem>>,
+    /// Whether there are any. Saves the lock on nodes that get no items from others.
+    any: AtomicBool,
+}
+
+impl Inbox {
+    pub(crate) fn put(&self, items: impl IntoIterator<Item = EncodedItem>) {
+        let mut waiting = self.items.lock();
+        waiting.extend(items);
+        self.any.store(!waiting.is_empty(), Ordering::SeqCst);
+    }
+
+    pub(crate) fn take(&self) -> Option<EncodedItem> {
+        if !self.any.load(Ordering::SeqCst) {
+            return None;
+        }
+        let mut waiting = self.items.lock();
+        let item = waiting.pop_front();
+        self.any.store(!waiting.is_empty(), Ordering::SeqCst);
+        item
+    }
+}

@@ -1,0 +1,105 @@
+//! Takes a stream's share of the ready items from the partitions that this node leads: by priority, then the oldest first.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use longhaul_limiter::Priority;
+use tokio::time::Instant;
+
+use super::{HostedPartition, WorkerStreams};
+use crate::{Claimed, Served, Share, StreamState, WorkKind};
+
+impl WorkerStreams {
+    /// Leases up to `slots` items to a stream. Reports the longest wait that it has seen.
+    pub(super) fn claim(
+        &self,
+        stream: &Arc<StreamState>,
+        (kind, slots): (WorkKind, u32),
+        partitions: &[Arc<dyn HostedPartition>],
+        out: &mut VecDeque<Claimed>,
+    ) -> Served {
+        let mut served = Served::default();
+        let mut ready: Vec<_> = partitions.iter().filter(|it| it.has_ready(kind)).collect();
+        if ready.is_empty() || slots == 0 {
+            return served;
+        }
+        if ready.len() > 1 {
+            // New streams have no estimates, and begin with different partitions.
+            let first = stream.id % ready.len() as u64;
+            ready.rotate_left(usize::try_from(first).unwrap_or_default());
+            let (waits, now) = (stream.waits.lock(), Instant::now());
+            ready.sort_by_key(|it| Reverse(waits.of_partition(it.id(), kind, now)));
+        }
+        let end = out.len() + slots as usize;
+        for priority in Priority::ALL {
+            let mut left = Vec::from_iter(ready.iter().filter(|it| it.ready().has(kind, priority)));
+            // Backlogs fill only the slots that the running instances of all partitions leave.
+            for defers_backlog in [left.len() > 1, false] {
+                left.retain(|partition| {
+                    let free = u32::try_from(end.saturating_sub(out.len())).unwrap_or(slots);
+                    if free == 0 {
+                        return false;
+                    }
+                    let takers = self.takers(stream, kind, partition.ready().count(kind));
+                    let share = Share {
+                        free,
+                        takers,
+                        defers_backlog,
+                        last_priority: priority,
+                    };
+                    let here = partition.claim(stream, kind, share, out);
+                    let mut waits = stream.waits.lock();
+                    waits.set_partition(partition.id(), kind, here.waited);
+                    served.left_to_others |= here.left_to_others;
+                    served.has_spent_budget |= here.has_spent_budget;
+                    served.waited = served.waited.max(here.waited);
+                    waits.set_node(kind, served.waited);
+                    here.has_deferred_backlog
+                });
+                // The next claim reads the rest, whose slots must not go to later items.
+                if served.has_spent_budget {
+                    return served;
+                }
+            }
+        }
+        served
+    }
+
+    /// Returns among how many streams a stream shares `ready` items: those of this node that have a free slot, and for a
+    /// stream of another node also those of nodes whose last claim was not filled. Stops counting where the share is one.
+    pub(super) fn takers(&self, stream: &StreamState, kind: WorkKind, ready: usize) -> u32 {
+        let by_hub = self.0.by_hub.read();
+        let Some(takers) = by_hub.get(&stream.spec.hub) else {
+            return 1;
+        };
+        let here = takers.streams.iter().filter(|it| it.free(kind) > 0);
+        let mut count = u32::try_from(here.take(ready.max(2)).count()).unwrap_or(u32::MAX);
+        if stream.origin.is_some() {
+            let elsewhere = takers.watches.iter().map(|it| it.hungry_streams(kind));
+            count = elsewhere.fold(count, u32::saturating_add);
+        }
+        count.max(1)
+    }
+}
+
+/// Returns the first priority of the items that are ready for a stream; `None` if there are none. Partitions in which all items
+/// have the default priority are not locked, so their items count even if the stream does not accept them.
+pub(super) fn first_priority(
+    stream: &StreamState,
+    kind: WorkKind,
+    partitions: &[Arc<dyn HostedPartition>],
+) -> Option<Priority> {
+    let of_partition = |partition: &Arc<dyn HostedPartition>| {
+        let has = |priority| partition.ready().has(kind, priority);
+        if Priority::ALL
+            .into_iter()
+            .any(|it| it != Priority::DEFAULT && has(it))
+        {
+            partition.read(|it| it.first_priority(kind, stream))?
+        } else {
+            has(Priority::DEFAULT).then_some(Priority::DEFAULT)
+        }
+    };
+    partitions.iter().filter_map(of_partition).min()
+}

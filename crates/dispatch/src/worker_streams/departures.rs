@@ -1,0 +1,49 @@
+//! Remembers which work the workers accepted that have left, so that the restart of a worker is not taken for the lack of one.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use longhaul_types::HubId;
+use tokio::time::Instant;
+
+use super::accepted_work::AcceptedWork;
+use crate::{Class, WorkKind};
+
+/// Number of different workers that are remembered.
+const REMEMBERED_MAX: usize = 256;
+
+#[derive(Debug)]
+pub(super) struct Departures {
+    /// When the last worker of each kind has left, oldest first.
+    left: VecDeque<(AcceptedWork, Instant)>,
+    /// Any worker may have been there until this time: the start of the node, or the newest departure that is forgotten.
+    known_since: Instant,
+}
+
+impl Default for Departures {
+    fn default() -> Self {
+        Self {
+            left: VecDeque::new(),
+            known_since: Instant::now(),
+        }
+    }
+}
+
+impl Departures {
+    pub(super) fn record(&mut self, accepted: AcceptedWork) {
+        self.left.retain(|(it, _)| *it != accepted);
+        self.left.push_back((accepted, Instant::now()));
+        if self.left.len() > REMEMBERED_MAX
+            && let Some((_, at)) = self.left.pop_front()
+        {
+            self.known_since = at;
+        }
+    }
+
+    /// Returns the time that has at least passed since a worker left that accepted the class.
+    pub(super) fn since_last(&self, hub: HubId, kind: WorkKind, class: &Class) -> Duration {
+        let mut left = self.left.iter();
+        let last = left.rfind(|(it, _)| it.hub == hub && it.is_native(kind, class));
+        last.map_or(self.known_since, |(_, at)| *at).elapsed()
+    }
+}

@@ -1,0 +1,516 @@
+//! The worker streams of this node. Each one takes work from the partitions that are led here, and from other nodes.
+//!
+//! ```text
+//!   stream.rs   one stream: claims work while it has free slots
+//!   mod.rs      all streams: opens, drains and closes them
+//!   wake.rs     wakes one stream for each work item that becomes ready
+//!   claim.rs    takes a stream's share of the ready items, the oldest first
+//!   hosted_partition.rs  the partitions of this node, as streams see them
+//!   remote.rs   work of partitions that other nodes lead, and streams of other nodes that take work from here
+//!   arrivals.rs callers that wait for work without taking it, such as autoscalers
+//!   departures.rs  the work that streams accepted that have ended
+//! ```
+
+mod accepted_work;
+mod arrivals;
+mod claim;
+mod departures;
+mod hosted_partition;
+mod remote;
+mod stream;
+mod wake;
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use longhaul_types::{HubId, NodeId, PartitionId};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Notify;
+
+use self::accepted_work::AcceptedWork;
+use self::arrivals::AwaitedWork;
+use self::departures::Departures;
+pub use self::hosted_partition::HostedPartition;
+use self::remote::SubscriptionState;
+pub use self::remote::{
+    ClaimResult, PollSeq, RemotePoller, RemoteStream, RemoteWork, StreamHandle, WorkListener,
+    WorkSubscription,
+};
+pub use self::stream::WorkerStream;
+pub use self::wake::Reminder;
+use self::wake::Rotation;
+use crate::{
+    Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, StreamLease, StreamLeases,
+    StreamSpec, StreamState, WorkKind, WorkerName,
+};
+
+/// The worker streams of this node. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct WorkerStreams(Arc<Registry>);
+
+/// A weak reference for partitions. Streams refer to partitions, so that a strong one would keep both alive.
+#[derive(Clone)]
+pub struct WeakWorkerStreams(Weak<Registry>);
+
+impl WeakWorkerStreams {
+    /// Returns the worker streams, unless they were dropped.
+    pub fn upgrade(&self) -> Option<WorkerStreams> {
+        self.0.upgrade().map(WorkerStreams)
+    }
+}
+
+#[derive(Default)]
+struct Registry {
+    by_hub: RwLock<HashMap<HubId, HubStreams>>,
+    partitions: RwLock<Arc<[Arc<dyn HostedPartition>]>>,
+    last_id: AtomicU64,
+    draining: AtomicBool,
+    remote_work: OnceLock<Arc<dyn RemoteWork>>,
+    leases: StreamLeases,
+    departures: Mutex<Departures>,
+    /// Notified when work has become ready about which other nodes were not told, because a stream here is about to
+    /// take it.
+    kept_here: Notify,
+}
+
+/// The streams that take work of one hub.
+#[derive(Default)]
+struct HubStreams {
+    streams: Vec<Arc<StreamState>>,
+    /// Subscriptions for streams of other nodes.
+    watches: Vec<Arc<SubscriptionState>>,
+    /// Work for which callers of [`WorkerStreams::arrival`] wait.
+    awaited: Vec<Arc<AwaitedWork>>,
+    /// The stream and the subscription that are woken next, by kind.
+    next_stream: [Rotation; 3],
+    next_watch: [Rotation; 3],
+}
+
+impl HubStreams {
+    /// Wakes the streams of the other kind when a stream with the capabilities `left` takes no more work. They may now
+    /// get instances that were left to that stream because they cannot replay them.
+    fn wake_streams_of_other_kind(&self, left: Capabilities) {
+        let others = |it: Capabilities| it.computes_turns != left.computes_turns;
+        let streams = self.streams.iter();
+        for state in streams.filter(|it| others(it.spec.capabilities)) {
+            state.wake_if_looking();
+        }
+        let watches = self.watches.iter();
+        for watch in watches.filter(|it| others(it.accepted.capabilities)) {
+            watch.wake_if_looking(WorkKind::Orchestration);
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.streams.is_empty() && self.watches.is_empty() && self.awaited.is_empty()
+    }
+}
+
+/// A worker stream of this node, for the dashboard and the CLI.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamView {
+    /// Number of the stream on this node.
+    pub number: u64,
+    /// The settings with which it was opened.
+    pub spec: StreamSpec,
+    /// Information about its client.
+    pub introduction: Option<Introduction>,
+    /// Numbers of leased items, by [`WorkKind`].
+    pub out: [u32; 3],
+    /// Whether it gets no new items, because its worker is about to disconnect or has an expired credential.
+    pub draining: bool,
+    /// Whether its worker does not answer pings.
+    pub unresponsive: bool,
+}
+
+impl StreamView {
+    fn of(state: &StreamState) -> Self {
+        Self {
+            number: state.id,
+            spec: state.spec.clone(),
+            introduction: state.introduction.get().cloned(),
+            out: state.leased(),
+            draining: state.is_draining() || state.expired.load(Ordering::Relaxed),
+            unresponsive: state.unresponsive.load(Ordering::Relaxed),
+        }
+    }
+}
+
+impl std::fmt::Debug for WorkerStreams {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("WorkerStreams")
+    }
+}
+
+impl WorkerStreams {
+    /// Returns a weak reference.
+    pub fn downgrade(&self) -> WeakWorkerStreams {
+        WeakWorkerStreams(Arc::downgrade(&self.0))
+    }
+
+    /// Sets the partitions that have a replica here. Called whenever they change.
+    pub fn set_partitions(&self, partitions: impl Iterator<Item = impl HostedPartition>) {
+        *self.0.partitions.write() = partitions.map(|it| Arc::new(it) as _).collect();
+    }
+
+    pub(crate) fn partitions(&self) -> Arc<[Arc<dyn HostedPartition>]> {
+        self.0.partitions.read().clone()
+    }
+
+    /// Opens a stream.
+    #[must_use]
+    pub fn open(&self, spec: StreamSpec) -> WorkerStream {
+        let state = self.new_state(spec, None);
+        let mut by_hub = self.0.by_hub.write();
+        let takers = by_hub.entry(state.spec.hub).or_default();
+        takers.streams.push(state.clone());
+        drop(by_hub);
+        let remote_work = self.0.remote_work.get();
+        WorkerStream {
+            outlook: remote_work.map(|remote_work| {
+                remote_work.open(StreamHandle::new(&state, self.0.leases.clone()))
+            }),
+            state,
+            worker_streams: self.clone(),
+            claimed: VecDeque::new(),
+            pause: None,
+        }
+    }
+
+    fn new_state(&self, spec: StreamSpec, foreign: Option<Foreign>) -> Arc<StreamState> {
+        let id = self.0.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        Arc::new(StreamState::new(id, spec, foreign))
+    }
+
+    /// Sets the source of remote work. Returns false if it was set before.
+    fn set_remote_work_once(&self, remote_work: Arc<dyn RemoteWork>) -> bool {
+        self.0.remote_work.set(remote_work).is_ok()
+    }
+
+    fn add_watch(&self, watch: Arc<SubscriptionState>) {
+        let mut by_hub = self.0.by_hub.write();
+        by_hub
+            .entry(watch.accepted.hub)
+            .or_default()
+            .watches
+            .push(watch);
+    }
+
+    fn unwatch(&self, watch: &Arc<SubscriptionState>) {
+        self.0.departures.lock().record(watch.accepted.clone());
+        self.remove(watch.accepted.hub, |takers| {
+            takers.watches.retain(|other| !Arc::ptr_eq(other, watch));
+            takers.wake_streams_of_other_kind(watch.accepted.capabilities);
+        });
+    }
+
+    /// Must be called before the stream stops taking work.
+    fn record_departure(&self, spec: &StreamSpec) {
+        self.0.departures.lock().record(AcceptedWork::of(spec));
+    }
+
+    fn remove(&self, hub: HubId, remove: impl FnOnce(&mut HubStreams)) {
+        let mut by_hub = self.0.by_hub.write();
+        if let Some(takers) = by_hub.get_mut(&hub) {
+            remove(takers);
+            if takers.is_empty() {
+                by_hub.remove(&hub);
+            }
+        }
+    }
+
+    /// Returns the leases that streams here hold and that no leader here knows.
+    #[must_use]
+    pub fn leases(&self) -> &StreamLeases {
+        &self.0.leases
+    }
+
+    /// Waits until this node's replica of a partition, if there is one, has ended its leadership. After that,
+    /// [`WorkerStreams::leases`] contains its leases.
+    pub async fn step_down(&self, id: PartitionId) {
+        let partitions = self.partitions();
+        let Some(partition) = partitions.iter().find(|it| it.id() == id) else {
+            return;
+        };
+        partition.until_stepped_down().await;
+    }
+
+    /// Returns the leases that no other node may know after this one has stopped. Their workers are marked as
+    /// reconnecting.
+    #[must_use]
+    pub fn leases_at_stop(&self) -> Vec<StreamLease> {
+        let mut leases = self.0.leases.all();
+        for partition in self.partitions().iter() {
+            leases.extend(
+                partition
+                    .read(Dispatcher::leases_known_here)
+                    .unwrap_or_default(),
+            );
+        }
+        for lease in &mut leases {
+            lease.holder = lease.holder.without_stream();
+        }
+        leases
+    }
+
+    /// Returns whether there may be leases that a new leader on this node does not know.
+    pub fn may_hold_leases(&self) -> bool {
+        self.0.remote_work.get().is_some() || !self.0.leases.is_empty()
+    }
+
+    /// Asks all nodes to report the leases of their streams in a partition that this node leads now, and takes over
+    /// those of streams on this node.
+    pub async fn report_leases(&self, partition: &dyn HostedPartition) {
+        if let Some(remote_work) = self.0.remote_work.get() {
+            remote_work
+                .report_leases(partition.id(), partition.range())
+                .await;
+        }
+        let leases = self.0.leases.in_range(partition.range());
+        self.0.leases.end(leases.iter().map(|it| it.id.parts().0));
+        for lease in leases {
+            match lease.holder {
+                LeaseHolder::Reconnecting { .. } => {
+                    partition.take_over(&lease, None);
+                }
+                LeaseHolder::Stream(number) => {
+                    if let Some(stream) = self.stream(number) {
+                        partition.take_over(&lease, Some(&stream));
+                        if self.stream(number).is_none() {
+                            // It has ended meanwhile.
+                            partition.stream_lost(number);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn stream(&self, number: u64) -> Option<Arc<StreamState>> {
+        let by_hub = self.0.by_hub.read();
+        let mut streams = by_hub.values().flat_map(|takers| &takers.streams);
+        streams.find(|stream| stream.id == number).cloned()
+    }
+
+    pub(crate) fn close(&self, state: &Arc<StreamState>) {
+        let draining = self.is_draining();
+        if draining {
+            self.0.leases.reconnect_stream(state.id);
+        }
+        self.0.leases.end_stream(state.id);
+        self.record_departure(&state.spec);
+        self.remove(state.spec.hub, |takers| {
+            takers.streams.retain(|other| other.id != state.id);
+            takers.wake_streams_of_other_kind(state.spec.capabilities);
+        });
+        for partition in self.partitions().iter() {
+            match draining {
+                true => partition.stream_reconnects(state.id),
+                false => partition.stream_lost(state.id),
+            }
+        }
+    }
+
+    /// Leases no more work to any stream. Each stream ends when none of its items is leased.
+    pub fn drain(&self) {
+        self.0.draining.store(true, Ordering::Release);
+        let by_hub = self.0.by_hub.read();
+        for state in by_hub.values().flat_map(|takers| &takers.streams) {
+            state.waker.wake();
+        }
+    }
+
+    /// Returns whether [`WorkerStreams::drain`] was called.
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
+        self.0.draining.load(Ordering::Acquire)
+    }
+
+    /// Returns the streams that workers of a hub, or of all hubs, have opened on this node.
+    #[must_use]
+    pub fn streams(&self, hub: Option<HubId>) -> Vec<StreamView> {
+        let by_hub = self.0.by_hub.read();
+        let of_hub = by_hub
+            .iter()
+            .filter(|(of, _)| hub.is_none_or(|hub| hub == **of));
+        let streams = of_hub.flat_map(|(_, takers)| &takers.streams);
+        let mut views: Vec<StreamView> = streams.map(|state| StreamView::of(state)).collect();
+        views.sort_unstable_by_key(|view| view.number);
+        views
+    }
+
+    /// Returns the number of leased items on all streams.
+    #[must_use]
+    pub fn out(&self) -> u64 {
+        let by_hub = self.0.by_hub.read();
+        let streams = by_hub.values().flat_map(|takers| &takers.streams);
+        streams.map(|state| u64::from(state.out())).sum()
+    }
+
+    /// Waits until work has become ready about which other nodes were not told.
+    async fn kept_something(&self) {
+        self.0.kept_here.notified().await;
+    }
+
+    /// Returns the hubs for which other nodes have subscriptions. Also updates which of the streams here are late.
+    fn watched_hubs(&self) -> Vec<HubId> {
+        let by_hub = self.0.by_hub.read();
+        let watched = by_hub.iter().filter(|(_, it)| !it.watches.is_empty());
+        let watched = watched.map(|(hub, takers)| {
+            for state in &takers.streams {
+                state.note_if_late();
+            }
+            *hub
+        });
+        watched.collect()
+    }
+
+    /// Returns the subscriptions that wait for work of this kind.
+    fn watches(&self, hub: HubId, kind: WorkKind) -> Vec<Arc<SubscriptionState>> {
+        let by_hub = self.0.by_hub.read();
+        let watches = by_hub.get(&hub).into_iter().flat_map(|it| &it.watches);
+        let looking = watches.filter(|it| it.is_looking(kind));
+        looking.cloned().collect()
+    }
+
+    /// Returns whether a stream that takes work now, here or on another node, accepts the class and can replay its
+    /// histories.
+    pub fn has_native(&self, hub: HubId, kind: WorkKind, class: &Class) -> bool {
+        let by_hub = self.0.by_hub.read();
+        by_hub.get(&hub).is_some_and(|takers| {
+            let mut streams = takers.streams.iter();
+            let mut watches = takers.watches.iter();
+            streams.any(|it| it.is_native(kind, class))
+                || watches.any(|it| it.accepted.is_native(kind, class))
+        })
+    }
+
+    /// Returns for how long there has been no such stream; `None` if there is one.
+    pub fn lacks_native_for(&self, hub: HubId, kind: WorkKind, class: &Class) -> Option<Duration> {
+        let is_lacking = !self.has_native(hub, kind, class);
+        is_lacking.then(|| self.0.departures.lock().since_last(hub, kind, class))
+    }
+
+    /// Gives no new items to the streams of a worker. They stay open, and their items stay leased. Returns whether
+    /// there are such streams.
+    #[must_use]
+    pub fn drain_worker(&self, hub: HubId, worker: &WorkerName) -> bool {
+        self.drain_streams(hub, |stream| stream.is_of(worker))
+    }
+
+    /// Ends the wait for the completions of a worker's closed streams, because it has opened another one. So it has not
+    /// stopped, and may have lost items with the old stream.
+    fn end_closed_streams(&self, of: &StreamState) {
+        if let Some(connection) = of.connection.get() {
+            self.each(
+                |state| state.connection.get() == Some(connection),
+                |state| {
+                    let is_of_worker = (state.spec.hub, &state.spec.worker_id)
+                        == (of.spec.hub, &of.spec.worker_id);
+                    if is_of_worker && state.is_closed.swap(false, Ordering::SeqCst) {
+                        state.waker.wake();
+                    }
+                },
+            );
+        }
+    }
+
+    fn drain_streams(&self, hub: HubId, is_meant: impl Fn(&StreamState) -> bool) -> bool {
+        let by_hub = self.0.by_hub.read();
+        let Some(takers) = by_hub.get(&hub) else {
+            return false;
+        };
+        let streams = takers.streams.iter().filter(|it| is_meant(it));
+        let streams: Vec<Arc<StreamState>> = streams.cloned().collect();
+        for state in &streams {
+            self.record_departure(&state.spec);
+            state.drain();
+            state.waker.wake();
+            takers.wake_streams_of_other_kind(state.spec.capabilities);
+        }
+        drop(by_hub);
+        if let Some(remote_work) = self.0.remote_work.get() {
+            for state in &streams {
+                remote_work.drain(state.id);
+            }
+        }
+        !streams.is_empty()
+    }
+
+    /// Sets whether the worker on a connection answers pings. While it does not, its streams get no new items.
+    pub fn set_responsive(&self, connection: u64, responsive: bool) {
+        self.each(|state| state.connection.get() == Some(&connection), |state| {
+            state.unresponsive.store(!responsive, Ordering::Relaxed);
+            if responsive {
+                state.waker.wake();
+            } else {
+                tracing::info!(
+                    worker = state.spec.worker_id,
+                    out = state.out(),
+                    "a worker does not answer pings, because it is busy or stuck; it gets no new work until it does"
+                );
+            }
+        });
+    }
+
+    /// Sets whether the credential of the call that has opened a stream has expired. While it has, the stream gets no new
+    /// items. Other streams on its connection are not affected, because a proxy may have opened them for other workers.
+    pub fn set_expired(&self, call: u64, expired: bool) {
+        self.each(
+            |state| state.call.get() == Some(&call),
+            |state| {
+                state.expired.store(expired, Ordering::Relaxed);
+                if !expired {
+                    state.waker.wake();
+                }
+            },
+        );
+    }
+
+    /// Returns the number of leased items on the stream that a call has opened.
+    #[must_use]
+    pub fn leased_to(&self, call: u64) -> u64 {
+        let mut leased = 0;
+        self.each(
+            |state| state.call.get() == Some(&call),
+            |state| leased += u64::from(state.out()),
+        );
+        leased
+    }
+
+    fn each(&self, is_wanted: impl Fn(&StreamState) -> bool, mut visit: impl FnMut(&StreamState)) {
+        let by_hub = self.0.by_hub.read();
+        let streams = by_hub.values().flat_map(|takers| &takers.streams);
+        for state in streams.filter(|state| is_wanted(state)) {
+            visit(state);
+        }
+    }
+
+    /// Drains streams of other nodes like [`WorkerStreams::drain_worker`]. Each is identified by its node and its
+    /// number there. Extended sessions on them end with the next completion.
+    pub fn drain_foreign(&self, streams: &BTreeSet<(NodeId, u64)>) {
+        if streams.is_empty() {
+            return;
+        }
+        for partition in self.partitions().iter() {
+            partition.drain_foreign(streams);
+        }
+    }
+
+    /// Returns the names of the workers that have a stream of the hub on this node, and the number of streams without a
+    /// name.
+    #[must_use]
+    pub fn workers(&self, hub: HubId) -> (BTreeSet<String>, u32) {
+        let by_hub = self.0.by_hub.read();
+        let (mut named, mut nameless) = (BTreeSet::new(), 0);
+        for state in by_hub.get(&hub).iter().flat_map(|takers| &takers.streams) {
+            match &state.spec.worker_id {
+                Some(name) => drop(named.insert(name.clone())),
+                None => nameless += 1,
+            }
+        }
+        (named, nameless)
+    }
+}

@@ -1,0 +1,200 @@
+//! One worker stream: claims work while it has free slots, and buffers the claimed items.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::Stream;
+use tokio::time::Sleep;
+
+use super::claim::first_priority;
+use super::{HostedPartition, RemotePoller, WorkerStreams};
+use crate::{Claimed, EncodedItem, Introduction, StreamSpec, StreamState, Urgency, WorkKind};
+
+/// How long a stream pauses after it has left items to other streams. That is long enough for each of them to poll, and
+/// too short to be noticed.
+const SHARE_PAUSE: Duration = Duration::from_millis(1);
+
+/// By how much longer the work of another node must have waited to go first. Work of this node needs no messages between nodes.
+const HEAD_START: Duration = Duration::from_millis(100);
+
+/// A worker stream. When it is dropped, the stream is lost, and its items are offered again.
+pub struct WorkerStream {
+    /// Polls other nodes for work, if there are any.
+    pub(super) outlook: Option<Box<dyn RemotePoller>>,
+    pub(crate) state: Arc<StreamState>,
+    pub(super) worker_streams: WorkerStreams,
+    pub(super) claimed: VecDeque<Claimed>,
+    /// Runs after items were left to other streams.
+    pub(super) pause: Option<Pin<Box<Sleep>>>,
+}
+
+impl std::fmt::Debug for WorkerStream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.state.fmt(f)
+    }
+}
+
+impl WorkerStream {
+    /// Returns the settings with which the stream was opened.
+    #[must_use]
+    pub fn spec(&self) -> &StreamSpec {
+        &self.state.spec
+    }
+
+    /// Sets the information about the client. Only the first call has an effect.
+    pub fn introduce(&self, introduction: Introduction) {
+        drop(self.state.introduction.set(introduction));
+    }
+
+    /// Sets the connection on which the stream was opened, for [`WorkerStreams::drain_worker`].
+    pub fn came_on(&self, connection: u64) {
+        self.state.set_connection(connection);
+        self.worker_streams.end_closed_streams(&self.state);
+    }
+
+    /// Records that the worker has closed the stream. It gets no new items, and keeps those that it has until it is dropped.
+    pub fn close(&self) {
+        self.state.is_closed.store(true, Ordering::SeqCst);
+        self.worker_streams
+            .drain_streams(self.state.spec.hub, |it| it.id == self.state.id);
+    }
+
+    /// Returns whether the worker has closed the stream and may still complete items that have effects. The task that has
+    /// polled last is woken when that may have changed.
+    #[must_use]
+    pub fn awaits_completions(&self) -> bool {
+        let [_, activities, batches] = self.state.leased();
+        let may_call =
+            !self.state.expired.load(Ordering::Relaxed) && !self.worker_streams.is_draining();
+        self.state.is_closed.load(Ordering::SeqCst) && may_call && activities + batches > 0
+    }
+
+    /// Sets the number of the call that has opened the stream, for [`WorkerStreams::set_expired`].
+    pub fn opened_by(&self, call: u64) {
+        self.state.call.get_or_init(|| call);
+    }
+
+    /// Returns whether its worker is about to disconnect. Items that it still gets should be abandoned.
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
+        self.state.is_draining()
+    }
+
+    /// Returns the next item. Waits for work and a free slot. Returns `None` when the node drains and no item is leased
+    /// any more.
+    pub fn poll_claim(&mut self, cx: &mut Context<'_>) -> Poll<Option<Claimed>> {
+        if let Some(claimed) = self.claimed.pop_front() {
+            return Poll::Ready(Some(claimed));
+        }
+        // Registered before the poll, so that no work that becomes ready meanwhile is missed.
+        self.state.waker.register(cx.waker());
+        self.state.look();
+        if let Some(item) = self.state.inbox.take() {
+            return Poll::Ready(Some(Claimed::Encoded(item)));
+        }
+        if self.worker_streams.is_draining() {
+            return if self.state.out() == 0 {
+                Poll::Ready(None)
+            } else {
+                Poll::Pending
+            };
+        }
+        if let Some(item) = self.take_pushed() {
+            return Poll::Ready(Some(Claimed::Encoded(item)));
+        }
+        if let Some(pause) = &mut self.pause {
+            if pause.as_mut().poll(cx).is_pending() {
+                return Poll::Pending;
+            }
+            self.pause = None;
+        }
+        let partitions = self.worker_streams.partitions();
+        self.claim_older_elsewhere(&partitions);
+        let mut left_for_others = false;
+        for kind in WorkKind::ALL {
+            left_for_others |= self.claim(kind, &partitions);
+        }
+        if let Some(poller) = &mut self.outlook
+            && WorkKind::ALL.iter().any(|kind| self.state.free(*kind) > 0)
+        {
+            poller.look([Urgency::MIN; 3]);
+        }
+        if left_for_others {
+            let mut pause = Box::pin(tokio::time::sleep(SHARE_PAUSE));
+            // Polled at once. If nothing was claimed, only the end of the pause wakes this stream.
+            let _ = pause.as_mut().poll(cx);
+            self.pause = Some(pause);
+        }
+        self.claimed
+            .pop_front()
+            .map_or(Poll::Pending, |claimed| Poll::Ready(Some(claimed)))
+    }
+
+    /// Takes the items that other nodes have pushed, and returns the first.
+    fn take_pushed(&mut self) -> Option<EncodedItem> {
+        let (poller, has_pushed) = (self.outlook.as_mut()?, &self.state.has_pushed);
+        if has_pushed.swap(false, Ordering::SeqCst) && poller.take_pushed() {
+            has_pushed.store(true, Ordering::SeqCst);
+        }
+        self.state.inbox.take()
+    }
+
+    /// Claims this stream's share of the ready items in every partition. Returns whether it left items to other
+    /// streams.
+    fn claim(&mut self, kind: WorkKind, partitions: &[Arc<dyn HostedPartition>]) -> bool {
+        if self.state.free(kind) == 0 {
+            return false;
+        }
+        let slots = (kind, self.state.free(kind));
+        let served = self
+            .worker_streams
+            .claim(&self.state, slots, partitions, &mut self.claimed);
+        if self.state.free(kind) == 0 {
+            // Other nodes were not told about the remaining items, because this stream was expected to take them.
+            self.worker_streams
+                .offer_elsewhere(self.state.spec.hub, kind);
+        }
+        served.left_to_others
+    }
+
+    /// Claims the work of other nodes that has an earlier priority, or has waited clearly longer, than the work that is ready here.
+    fn claim_older_elsewhere(&mut self, partitions: &[Arc<dyn HostedPartition>]) {
+        let Some(poller) = &mut self.outlook else {
+            return;
+        };
+        let state = &self.state;
+        let urgencies_min = WorkKind::ALL.map(|kind| {
+            let here = (state.free(kind) > 0)
+                .then(|| first_priority(state, kind, partitions))
+                .flatten();
+            here.map_or(Urgency::MAX, |priority| {
+                Urgency::new(
+                    priority,
+                    state.waits.lock().of_node(kind).saturating_add(HEAD_START),
+                )
+            })
+        });
+        if urgencies_min != [Urgency::MAX; 3] {
+            poller.look(urgencies_min);
+        }
+    }
+}
+
+impl Stream for WorkerStream {
+    type Item = Claimed;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Claimed>> {
+        self.poll_claim(cx)
+    }
+}
+
+impl Drop for WorkerStream {
+    fn drop(&mut self) {
+        self.worker_streams.close(&self.state);
+    }
+}
