@@ -19,8 +19,6 @@ use crate::timers::Timers;
 
 /// Maximum number of entries in [`Inspection::awaited`].
 pub const AWAITED_MAX: usize = 200;
-/// Maximum number of entries in [`Inspection::late_activities`].
-const LATE_MAX: usize = 5_000;
 
 /// The leader's information about one instance or entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -201,7 +199,7 @@ impl FirstEntries {
             activities: map::first(tables, key, AWAITED_MAX)?,
             timers: map::first(tables, key, AWAITED_MAX)?,
             children: map::first(tables, key, AWAITED_MAX)?,
-            late_activities: longhaul_engine::late_activities(tables, key, LATE_MAX)?,
+            late_activities: longhaul_engine::late_activities(tables, key)?,
         })
     }
 }

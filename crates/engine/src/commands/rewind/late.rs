@@ -90,16 +90,12 @@ pub(super) fn close(
         .collect()
 }
 
-/// Returns the action ids of at most `limit` activities that have succeeded too late for a failed instance, and whose
+/// Returns the action ids of the activities that have succeeded too late for a failed instance, and whose
 /// results a rewind keeps.
 ///
 /// # Errors
 /// [`TableFault`] if a row cannot be read.
-pub fn activities(
-    tables: &mut dyn Tables,
-    key: &InstanceKey,
-    limit: usize,
-) -> Result<Vec<i32>, TableFault> {
+pub fn activities(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Vec<i32>, TableFault> {
     let mut ids = Vec::new();
     if tables
         .instance(key)?
@@ -111,6 +107,5 @@ pub fn activities(
             }
         })?;
     }
-    ids.truncate(limit);
     Ok(ids)
 }

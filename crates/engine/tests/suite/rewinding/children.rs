@@ -360,7 +360,7 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
     };
     apply(&mut cluster, Command::CompleteBatch(complete));
     assert!(cluster.take(PARENT).is_none() && cluster.live(PARENT).inbox.spilled.is_some());
-    let late = late_activities(&mut cluster.partitions[0], &Cluster::key(PARENT), 10);
+    let late = late_activities(&mut cluster.partitions[0], &Cluster::key(PARENT));
     assert_eq!(late.expect("readable"), [2, 3]);
 
     rewind(&mut cluster, PARENT);
@@ -415,7 +415,7 @@ fn kept_of_late_results(count: i32, bytes: usize, early: i32) -> usize {
     }
 
     let tables = &mut cluster.partitions[0];
-    let late = late_activities(tables, &key, usize::MAX).expect("readable");
+    let late = late_activities(tables, &key).expect("readable");
     let runs = committed_history(tables, &key).expect("readable");
     let runs = runs.expect("exists").into_iter();
     let events: Result<Vec<Bytes>, _> = runs.flat_map(Frames::new).collect();
