@@ -5,7 +5,7 @@ use longhaul_types::{ExecutionId, Feature, InstanceId, PartitionId};
 use super::context::Context;
 use super::{create, entity, locks, purge, rewind, terminate};
 use crate::effects::Reply;
-use crate::history::event;
+use crate::history::{event, failure};
 use crate::instance::{Child, InboxKind, ParentLink};
 use crate::key::InstanceKey;
 use crate::lists::map;
@@ -131,8 +131,7 @@ pub(crate) fn start_child(
             }
             return Ok(());
         } else {
-            let failure =
-                event::failure_details("OrchestrationAlreadyExists", &id_is_taken(&key.id));
+            let failure = event::failure_details(failure::ID_TAKEN, &id_is_taken(&key.id));
             let end = ChildEnd::Failed(failure);
             let body = MessageBody::ChildEnded {
                 execution: parent.execution.clone(),
@@ -146,8 +145,14 @@ pub(crate) fn start_child(
     create::insert(context, key, creation)
 }
 
-/// Returns the message with which the start of a child is refused. Rewinds look for it in stored histories.
-pub(crate) fn id_is_taken(id: &InstanceId) -> String {
+/// Returns whether a failure is the refusal to start the child with this id. The type alone does not tell, because a child may fail
+/// with the refusal of a child of its own.
+pub(crate) fn is_refusal_of(id: &InstanceId, details: &[u8]) -> bool {
+    failure::is(details, failure::ID_TAKEN, &id_is_taken(id))
+}
+
+/// Returns the message with which the start of a child is refused. Stored histories have it, so it must not change.
+fn id_is_taken(id: &InstanceId) -> String {
     format!("an orchestration with the instance id '{id}' already exists and has not ended")
 }
 

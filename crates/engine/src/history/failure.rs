@@ -1,15 +1,35 @@
-//! Reads the texts of encoded `TaskFailureDetails`, without the protobuf library.
+//! Reads and edits encoded `TaskFailureDetails`, without the protobuf library.
 
 use bytes::{Bytes, BytesMut};
 
 use super::fields::Fields;
-use super::wire::{put_string_value, put_text};
+use super::wire::{put_bytes, put_string_value, put_text};
 
 /// Maximum length of a chain of causes. Further causes are ignored.
 const CAUSES_MAX: usize = 50;
 
 /// Maximum size of [`shortened`] failure details, in bytes.
 pub const SHORTENED_BYTES_MAX: usize = 4 << 10;
+
+/// The type of the failure of a child that was not started, because a live instance has its id.
+pub const ID_TAKEN: &str = "OrchestrationAlreadyExists";
+
+/// The type of the cause of a failure for which the server has refused a payload as too large.
+pub const PAYLOAD_TOO_LARGE: &str = "Longhaul.PayloadTooLarge";
+
+/// Returns whether a failure itself, and not one of its causes, has this type and this message.
+#[must_use]
+pub fn is(encoded: &[u8], error_type: &str, message: &str) -> bool {
+    content(encoded, 1) == error_type.as_bytes() && content(encoded, 2) == message.as_bytes()
+}
+
+/// Returns a copy of failure details without a cause, with this cause added.
+#[must_use]
+pub fn with_cause(encoded: &[u8], cause: &[u8]) -> Bytes {
+    let mut out = BytesMut::from(encoded);
+    put_bytes(&mut out, 4, cause);
+    out.freeze()
+}
 
 /// Returns a copy of failure details. Of those with more than [`SHORTENED_BYTES_MAX`], it has only the beginnings of the type,
 /// the message and the stack trace.
@@ -93,6 +113,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
+    use crate::history::event::failure_details;
 
     #[test]
     fn long_failures_keep_their_beginnings() {
@@ -114,6 +135,15 @@ mod tests {
             ..TaskFailureDetails::default()
         };
         assert_eq!(TaskFailureDetails::decode(cut), Ok(expected));
+    }
+
+    #[test]
+    fn a_failure_is_not_taken_for_its_cause() {
+        let cause = failure_details(ID_TAKEN, "a");
+        let failure = with_cause(&failure_details("TaskFailed", "a"), &cause);
+        assert_eq!(innermost(&failure), Some((ID_TAKEN, "a")));
+        assert!(is(&cause, ID_TAKEN, "a"));
+        assert!(!is(&cause, ID_TAKEN, "b") && !is(&failure, ID_TAKEN, "a"));
     }
 
     #[test]

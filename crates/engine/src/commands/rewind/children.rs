@@ -21,7 +21,7 @@ use super::super::context::Context;
 use super::super::{create, delivery, ending};
 use super::Extent;
 use crate::FeatureLevel;
-use crate::history::read::{ChildCreated, Stored, read};
+use crate::history::read::{ChildCreated, Stored, failure_of, read};
 use crate::instance::{Instance, ParentLink, Status};
 use crate::key::InstanceKey;
 use crate::message::RewindChild;
@@ -152,13 +152,13 @@ impl Calls {
                 }
                 Stored::ChildFailed(id) => {
                     if let Some(call) = all.by_action.get(&id).map(|at| &mut all.calls[*at]) {
-                        // Clients that write histories encode the failure anew, but keep its message.
-                        let refusal = delivery::id_is_taken(&call.child.instance);
-                        call.failure =
-                            Some(match String::from_utf8_lossy(event).contains(&refusal) {
-                                true => Failure::Refusal,
-                                false => Failure::OfChild(place),
-                            });
+                        let is_refusal = failure_of(event)
+                            .is_some_and(|it| delivery::is_refusal_of(&call.child.instance, &it));
+                        call.failure = Some(if is_refusal {
+                            Failure::Refusal
+                        } else {
+                            Failure::OfChild(place)
+                        });
                     }
                 }
                 Stored::Rewound => all.rewound = Some(place),
