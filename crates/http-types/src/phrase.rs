@@ -107,11 +107,14 @@ impl Phrase {
 
     /// Creates the phrase that a node has sent through the Admin service, from the kinds and texts of its parts.
     #[must_use]
-    pub fn received<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let parts = parts.into_iter().map(|(kind, text)| PhrasePart {
-            kind: PartKind::named(kind),
-            text: text.to_owned(),
-        });
+    pub fn received<'a>(parts: impl IntoIterator<Item = impl Into<(&'a str, &'a str)>>) -> Self {
+        let parts = parts
+            .into_iter()
+            .map(Into::into)
+            .map(|(kind, text)| PhrasePart {
+                kind: PartKind::named(kind),
+                text: text.to_owned(),
+            });
         Self(parts.collect())
     }
 

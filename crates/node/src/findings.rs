@@ -24,8 +24,7 @@ pub fn finding(
 /// Returns the description of a finding, also of one that a node of an earlier release has reported.
 #[must_use]
 pub fn what(finding: &wire::Finding) -> Phrase {
-    let parts = finding.what_parts.iter();
-    Phrase::received(parts.map(|it| (&*it.kind, &*it.text))).or_plain(&finding.what)
+    Phrase::received(&finding.what_parts).or_plain(&finding.what)
 }
 
 /// Replaces the description of a finding.

@@ -9,7 +9,7 @@
 //! storage::v1, raft::v1, …       our own records and messages
 //! ```
 //!
-//! This crate has no conversions. They are in the crates that use the messages.
+//! This crate has no conversions to the types of other crates. They are in the crates that use the messages.
 
 pub mod codec;
 pub mod raw;
@@ -54,6 +54,13 @@ pub mod preencoded {
 }
 
 include!(concat!(env!("OUT_DIR"), "/longhaul/modules.rs"));
+
+/// Returns the kind and the text of a part.
+impl<'a> From<&'a admin::v1::PhrasePart> for (&'a str, &'a str) {
+    fn from(part: &'a admin::v1::PhrasePart) -> Self {
+        (&part.kind, &part.text)
+    }
+}
 
 /// Encoded `FileDescriptorSet` of the public contract and its imports, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] =

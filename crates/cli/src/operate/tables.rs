@@ -223,8 +223,7 @@ pub(super) fn health(report: &wire::HealthReport) -> Document {
 
 /// Returns a text of a finding for a terminal.
 pub(super) fn said(parts: &[wire::PhrasePart], plain: &str) -> String {
-    let phrase = Phrase::received(parts.iter().map(|it| (&*it.kind, &*it.text)));
-    phrase.or_plain(plain).for_terminal()
+    Phrase::received(parts).or_plain(plain).for_terminal()
 }
 
 pub(super) fn severity(finding: &wire::Finding) -> &'static str {

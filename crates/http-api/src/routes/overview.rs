@@ -177,9 +177,9 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
             },
             kind: finding.kind,
             what: finding.what,
-            what_parts: phrase(&finding.what_parts),
+            what_parts: Phrase::received(&finding.what_parts),
             advice: finding.advice,
-            advice_parts: phrase(&finding.advice_parts),
+            advice_parts: Phrase::received(&finding.advice_parts),
             hub: Some(finding.hub).filter(|hub| !hub.is_empty()),
         })
         .collect();
@@ -191,10 +191,6 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
             .unwrap_or_default(),
         findings,
     }
-}
-
-fn phrase(parts: &[admin::PhrasePart]) -> Phrase {
-    Phrase::received(parts.iter().map(|it| (&*it.kind, &*it.text)))
 }
 
 /// Returns the newest figures of all task hubs.
