@@ -139,6 +139,7 @@ fn stream(node: NodeId, draining: bool, view: StreamView) -> wire::WorkerStream 
         filters: view.spec.filters.map(filters),
         draining: draining || view.draining,
         unresponsive: view.unresponsive,
+        ..wire::WorkerStream::default()
     }
 }
 

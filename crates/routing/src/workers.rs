@@ -28,7 +28,7 @@ impl Router {
                 let request = wire::WorkersRequest {
                     hub_id: hub.0,
                     drain: Some(name.clone()),
-                    draining: Vec::new(),
+                    ..Default::default()
                 };
                 self.ask_all(&request).await
             }
@@ -62,6 +62,7 @@ impl Router {
                     number,
                 })
                 .collect(),
+            ..Default::default()
         };
         self.ask_all(&request).await;
     }
@@ -73,8 +74,7 @@ impl Router {
         let mut nameless = nameless as usize;
         let request = wire::WorkersRequest {
             hub_id: hub.0,
-            drain: None,
-            draining: Vec::new(),
+            ..Default::default()
         };
         for (_, answer) in self.ask_all(&request).await {
             named.extend(answer.names);
@@ -139,6 +139,7 @@ pub(crate) fn answer(worker_streams: &WorkerStreams, request: Bytes) -> Bytes {
             hub_id,
             drain,
             draining: foreign,
+            ..
         }) => {
             let hub = HubId(hub_id);
             let foreign = foreign.iter().map(|it| (NodeId(it.node_id), it.number));
@@ -155,6 +156,7 @@ pub(crate) fn answer(worker_streams: &WorkerStreams, request: Bytes) -> Bytes {
                     true => draining(worker_streams, hub),
                     false => Vec::new(),
                 },
+                ..Default::default()
             }
         }
         Err(error) => {
