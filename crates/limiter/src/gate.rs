@@ -61,6 +61,8 @@ pub struct LaneKey<C> {
     pub need: Need,
     /// Their priority.
     pub priority: Priority,
+    /// Whether they get only the permits that no other lane wants, whatever their priority and tenant.
+    pub takes_leftovers: bool,
 }
 
 /// The place of a new item among those of its tenant.

@@ -124,7 +124,7 @@ pub struct Demand {
     pub priority: Priority,
     /// Number of further permits for which workers are expected to have slots.
     pub room: u32,
-    /// Whether it takes only permits that no other lane wants, because its workers were busy at the last one.
+    /// Whether it takes only permits that no other lane wants: its workers were busy at the last one, or keep giving its items back.
     pub takes_leftovers: bool,
     /// The tenants whose items have changed.
     pub wants: Vec<Want>,

@@ -150,7 +150,7 @@ impl<C, T: Waiter> Lane<C, T> {
             need: self.key.need,
             priority: self.key.priority,
             room: self.window.saturating_sub(self.permitted.len() as u32),
-            takes_leftovers: !self.is_asked_for,
+            takes_leftovers: self.key.takes_leftovers || !self.is_asked_for,
             wants,
         }
     }

@@ -32,6 +32,7 @@ struct Work {
     class: u8,
     flow: Option<u64>,
     place: Place,
+    takes_leftovers: bool,
 }
 
 const RUN: Work = Work {
@@ -42,6 +43,7 @@ const RUN: Work = Work {
     class: 0,
     flow: None,
     place: Place::InTurn,
+    takes_leftovers: false,
 };
 
 impl Work {
@@ -128,6 +130,7 @@ impl Cluster {
                 queue: QUEUE.into(),
                 need: work.need,
                 priority: work.priority,
+                takes_leftovers: work.takes_leftovers,
             };
             let flow = work.flow.unwrap_or(ticket);
             let gate = &mut self.leaders[work.partition].gate;
@@ -250,6 +253,33 @@ fn priority_goes_first_across_partitions_and_tenants() {
     cluster.end(30);
     let order = Vec::from_iter(cluster.handed_out.iter().map(|it| it.priority));
     assert!(order.len() == 30 && order.is_sorted(), "{order:?}");
+}
+
+#[test]
+fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
+    let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
+    let returned = Work {
+        takes_leftovers: true,
+        ..RUN
+    };
+    cluster.add(
+        100,
+        returned
+            .of("returned")
+            .needing(Need::Start)
+            .with(Priority::FIRST),
+    );
+    cluster.add(20, RUN.of("sound").at(1));
+    let counts = |it: &Cluster| {
+        (
+            it.count("sound", Need::Run),
+            it.count("returned", Need::Start),
+        )
+    };
+    cluster.pass(ms(2_050), ms(1));
+    assert_eq!(counts(&cluster), (20, 0));
+    cluster.pass(ms(1_000), ms(1));
+    assert_eq!(counts(&cluster), (20, 10));
 }
 
 #[test]

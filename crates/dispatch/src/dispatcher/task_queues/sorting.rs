@@ -233,6 +233,7 @@ impl Dispatcher {
             class: (queued.item.kind(), class.first(false)),
             queue: queue.name.clone(),
             need,
+            takes_leftovers: false,
         };
         gate.hold(key, tenant, place, queued);
         Ok(())
