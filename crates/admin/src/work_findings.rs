@@ -162,7 +162,8 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
             AttentionReason::Suspended
             | AttentionReason::Parked
             | AttentionReason::Refused
-            | AttentionReason::NoWorker => return None,
+            | AttentionReason::NoWorker
+            | AttentionReason::Deadlocked => return None,
         };
         let hub = group.hub.as_deref()?;
         let names = named.entry((hub, group.reason)).or_default();

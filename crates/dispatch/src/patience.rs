@@ -32,7 +32,11 @@ impl Patience {
         match flag.reason {
             Reason::NoWorker | Reason::IgnoredEvent => flag.since + self.waiting,
             Reason::Hanging => flag.since + self.hanging,
-            Reason::Suspended | Reason::Parked | Reason::Refused | Reason::Retrying => flag.since,
+            Reason::Suspended
+            | Reason::Parked
+            | Reason::Refused
+            | Reason::Retrying
+            | Reason::Deadlocked => flag.since,
         }
     }
 }

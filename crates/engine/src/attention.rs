@@ -28,11 +28,14 @@ pub enum Reason {
     IgnoredEvent = 5,
     /// No connected worker accepts one of its work items.
     NoWorker = 6,
+    /// It waits for a place in a task queue, and all holders of these places wait for instances that cannot begin. Nodes know this
+    /// reason only with [`Feature::PlaceHolders`](longhaul_types::Feature::PlaceHolders).
+    Deadlocked = 7,
 }
 
 impl Reason {
     /// All reasons, by their numbers.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Suspended,
         Self::Parked,
         Self::Refused,
@@ -40,10 +43,17 @@ impl Reason {
         Self::Hanging,
         Self::IgnoredEvent,
         Self::NoWorker,
+        Self::Deadlocked,
     ];
 
     /// The reasons that depend on times and counts in the leader's memory. A new leader may begin these from zero.
-    const IN_MEMORY: [Self; 4] = [Self::Parked, Self::Refused, Self::Hanging, Self::NoWorker];
+    const IN_MEMORY: [Self; 5] = [
+        Self::Parked,
+        Self::Refused,
+        Self::Hanging,
+        Self::NoWorker,
+        Self::Deadlocked,
+    ];
 }
 
 /// Why an instance needs attention. The least of its flags counts.

@@ -83,11 +83,13 @@ pub enum AttentionReason {
     IgnoredEvent,
     /// No connected worker accepts one of its work items.
     NoWorker,
+    /// It waits for a place in a task queue, and all holders of these places wait for sub-orchestrations that cannot begin.
+    Deadlocked,
 }
 
 impl AttentionReason {
     /// All reasons, in their order.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Suspended,
         Self::Parked,
         Self::Refused,
@@ -95,6 +97,7 @@ impl AttentionReason {
         Self::Hanging,
         Self::IgnoredEvent,
         Self::NoWorker,
+        Self::Deadlocked,
     ];
 
     /// Returns the name in JSON and in filters.
@@ -108,6 +111,7 @@ impl AttentionReason {
             Self::Hanging => "hanging",
             Self::IgnoredEvent => "ignored-event",
             Self::NoWorker => "no-worker",
+            Self::Deadlocked => "deadlocked",
         }
     }
 
@@ -123,6 +127,7 @@ impl AttentionReason {
             Self::Hanging => phrase!("{name} does not return", name),
             Self::IgnoredEvent => phrase!("event {name} led to no step", name),
             Self::NoWorker => phrase!("no worker accepts {name}", name),
+            Self::Deadlocked => phrase!("{name} waits for a place that never becomes free", name),
         }
     }
 
@@ -150,6 +155,7 @@ impl AttentionReason {
                 "start a worker that has registered {name}; if the name is misspelt, terminate them",
                 name,
             ),
+            Self::Deadlocked => "remove the limit for instances from their task queue, and they begin; `why` has the command".into(),
         }
     }
 }

@@ -165,6 +165,10 @@ impl Facts<'_> {
                 &[ReasonKind::ExternalEvent],
                 "if the name is misspelt, raise the event again with the name that the code waits for",
             ),
+            Flagged::Deadlocked => (
+                &[ReasonKind::Limited],
+                "remove the limit for instances from its task queue, and it begins",
+            ),
             // The reasons for these need attention anyway.
             Flagged::Suspended | Flagged::Parked | Flagged::NoWorker => return,
         };
