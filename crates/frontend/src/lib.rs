@@ -49,7 +49,10 @@ pub use hubs::{ChangeRefused, Existing, Hubs, UnknownHub};
 pub use limits::{Limits, PayloadLimits};
 pub use memory::MessageMemory;
 pub use metadata::{ClientConnection, ConnectionClosed, parse_timeout};
-pub use task_hub_service::{CompletionContext, Dependencies, Server, TaskHubService, service};
+pub use task_hub_service::{
+    CommitInterceptor, CompletionContext, Dependencies, Server, TaskHubService, service,
+    service_with,
+};
 pub use transport_errors::{Answer, MapTransportErrors};
 pub use unserved::unserved;
 pub use work_item::RemoteEncoder;

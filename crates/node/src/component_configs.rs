@@ -80,6 +80,7 @@ impl Components {
                     clock: clock.clone(),
                     limits: limits.clone(),
                     payload_limits: payload_limits.clone(),
+                    interceptor: None,
                 }),
             }),
             outbox_transport: Box::new(Router::outbox_transport),

@@ -79,6 +79,9 @@ pub(super) async fn complete(
         return Ok(Completed::NotLeased(response));
     };
     let result = from_proto::activity_result(*response, &context.limits_in(hub));
-    partition.complete_activity(lease, result).await?;
+    match &context.interceptor {
+        Some(interceptor) => interceptor.activity(partition, lease, result).await?,
+        None => partition.complete_activity(lease, result).await?,
+    }
     Ok(Completed::Yes)
 }

@@ -39,13 +39,17 @@ pub(super) async fn complete(
     partition: &Partition,
     hub: HubId,
     lease: LeaseId,
-    result: EntityBatchResult,
+    mut result: EntityBatchResult,
 ) -> Result<Completed<EntityBatchResult>, ProposeError> {
     let Some(lease) = partition.batch_lease(lease) else {
         return Ok(Completed::NotLeased(result));
     };
+    let token = std::mem::take(&mut result.completion_token);
     match from_proto::batch_answer(result, &context.limits_in(hub)) {
-        Ok(answer) => partition.complete_batch(lease, answer).await?,
+        Ok(answer) => match &context.interceptor {
+            Some(interceptor) => interceptor.batch(partition, &token, lease, answer).await?,
+            None => partition.complete_batch(lease, answer).await?,
+        },
         Err(refusal) => {
             let failure = from_proto::batch_failure(&refusal);
             partition.refuse_batch(lease, failure).await?;

@@ -104,7 +104,11 @@ pub(super) async fn complete(
         None => last,
     };
     let whole = from_proto::whole(whole, &context.limits_in(hub));
-    partition.complete_turn(lease, whole).await?;
+    if let Some(interceptor) = &context.interceptor {
+        interceptor.turn(partition, lease, whole).await?;
+    } else {
+        partition.complete_turn(lease, whole).await?;
+    }
     Ok(Completed::Yes)
 }
 

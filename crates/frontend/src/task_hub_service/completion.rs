@@ -24,6 +24,7 @@ use longhaul_types::HubId;
 use prost::Message;
 use tonic::Status;
 
+use super::interceptor::CommitInterceptor;
 use super::{abandon, complete_activity_task, complete_entity_task, complete_orchestrator_task};
 use crate::backend_service::complete_work_item::{self, Keep};
 use crate::backend_service::{complete_activity, release, session};
@@ -41,6 +42,8 @@ pub struct CompletionContext {
     pub limits: Limits,
     /// The exceptions from them.
     pub payload_limits: PayloadLimits,
+    /// Set only by the simulation.
+    pub interceptor: Option<Arc<dyn CommitInterceptor>>,
 }
 
 impl CompletionContext {

@@ -14,6 +14,7 @@ mod delete_task_hub;
 pub(crate) mod get_entity;
 pub(crate) mod get_instance;
 pub(crate) mod get_work_items;
+mod interceptor;
 mod lifecycle;
 mod list_instance_ids;
 mod pages;
@@ -59,6 +60,7 @@ use crate::transport_errors::MapTransportErrors;
 use crate::work_item_stream::WorkItemStream;
 
 pub use self::completion::CompletionContext;
+pub use self::interceptor::CommitInterceptor;
 
 /// Both services, in the form that a gRPC server accepts.
 pub type Server = Admitted<MapTransportErrors<Contract>>;
@@ -89,6 +91,15 @@ pub struct Dependencies {
 /// Returns both services, ready to be served.
 #[must_use]
 pub fn service(dependencies: Dependencies) -> Server {
+    service_with(dependencies, None)
+}
+
+/// Does the same with an interceptor for the completions of partitions that this node leads.
+#[must_use]
+pub fn service_with(
+    dependencies: Dependencies,
+    interceptor: Option<Arc<dyn CommitInterceptor>>,
+) -> Server {
     let message_bytes_max = dependencies.config.message_bytes_max;
     let default_hub = dependencies.config.default_hub.clone();
     let memory = dependencies.memory.clone();
@@ -97,6 +108,7 @@ pub fn service(dependencies: Dependencies) -> Server {
         clock: dependencies.clock.clone(),
         limits: dependencies.config.limits.clone(),
         payload_limits: dependencies.payload_limits.clone(),
+        interceptor,
     };
     let service = TaskHubService {
         dependencies,

@@ -181,6 +181,7 @@ fn serve(
         clock: Arc::new(Noon),
         limits: config.limits.clone(),
         payload_limits: crate::PayloadLimits::default(),
+        interceptor: None,
     };
     let router = Router::new(RouterSetup {
         node,

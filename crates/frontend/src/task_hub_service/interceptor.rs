@@ -1,0 +1,37 @@
+//! Lets the simulation commit completions in place of the service. A worker's response does not say whether its
+//! completion was accepted or came too late, so nothing outside could check that.
+
+use futures::future::BoxFuture;
+use longhaul_engine::batch::BatchAnswer;
+use longhaul_engine::turn::Answer;
+use longhaul_partition::{
+    ActivityLease, ActivityResult, BatchLease, Partition, ProposeError, TurnLease,
+};
+
+/// Commits the completions of SDKs that have found their lease. A server has none.
+pub trait CommitInterceptor: Send + Sync + 'static {
+    /// Is called instead of [`Partition::complete_turn`].
+    fn turn<'a>(
+        &'a self,
+        partition: &'a Partition,
+        lease: TurnLease,
+        answer: Answer,
+    ) -> BoxFuture<'a, Result<(), ProposeError>>;
+
+    /// Is called instead of [`Partition::complete_activity`].
+    fn activity<'a>(
+        &'a self,
+        partition: &'a Partition,
+        lease: ActivityLease,
+        result: ActivityResult,
+    ) -> BoxFuture<'a, Result<(), ProposeError>>;
+
+    /// Is called instead of [`Partition::complete_batch`].
+    fn batch<'a>(
+        &'a self,
+        partition: &'a Partition,
+        token: &'a str,
+        lease: BatchLease,
+        answer: BatchAnswer,
+    ) -> BoxFuture<'a, Result<(), ProposeError>>;
+}
