@@ -136,7 +136,8 @@ impl HubQueues {
     }
 
     /// Returns the task queue that lists a name: exactly, or else with the longest prefix.
-    pub(crate) fn listing(&self, kind: WorkKind, name: &str) -> Option<&Arc<Queue>> {
+    #[must_use]
+    pub fn listing(&self, kind: WorkKind, name: &str) -> Option<&Arc<Queue>> {
         let listed = &self.listed[kind as usize];
         if listed.is_empty() {
             return None;
