@@ -5,6 +5,7 @@ use longhaul_engine::{InstanceView, Status};
 use longhaul_http_types::{
     Batch, BatchAction, BatchFailure, BatchRequest, BatchState, Term, Time, Zone,
 };
+use longhaul_types::excerpt;
 use serde::{Deserialize, Serialize};
 
 use super::selection::Counted;
@@ -191,7 +192,7 @@ impl Job {
             self.failures.push(BatchFailure {
                 instance_id: instance_id.to_owned(),
                 skipped,
-                reason: render::shortened(&reason, 300),
+                reason: excerpt::beginning(&reason, 300).into_owned(),
             });
         }
     }

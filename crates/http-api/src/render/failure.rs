@@ -3,11 +3,10 @@
 use longhaul_engine::cause::Cause;
 use longhaul_http_types::Failure;
 use longhaul_proto::sidecar::TaskFailureDetails;
+use longhaul_types::excerpt;
 use prost::Message;
 use prost_types::value::Kind;
 use serde_json::{Map, Number, Value};
-
-use super::shortened;
 
 /// Maximum length of a chain of causes. Further causes are dropped.
 const CAUSES_MAX: usize = 50;
@@ -51,7 +50,7 @@ pub(crate) fn in_short(encoded: &[u8]) -> Option<String> {
         "" => details.error_message,
         kind => format!("{kind}: {}", details.error_message),
     };
-    Some(shortened(&text, 200))
+    Some(excerpt::beginning(&text, 200).into_owned())
 }
 
 /// Returns the innermost error of a failure.

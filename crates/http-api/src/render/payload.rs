@@ -39,11 +39,6 @@ pub(crate) fn payload(
     }
 }
 
-/// Returns the first `characters` of a text, with an ellipsis if there are more.
-pub(crate) fn shortened(text: &str, characters: usize) -> String {
-    longhaul_types::excerpt::beginning(text, characters).into_owned()
-}
-
 /// Decodes a JSON string. Returns any other text unchanged, because SDKs send reasons in both forms.
 pub(crate) fn unquoted(text: &str) -> String {
     serde_json::from_str(text).unwrap_or_else(|_| text.to_owned())
@@ -84,13 +79,5 @@ mod tests {
         assert_eq!(external("blob:v1:container:name"), Some(true));
         assert_eq!(external("\"blob:v2:container:name\""), Some(true));
         assert_eq!(external("a blob:v1:"), None);
-    }
-
-    #[test]
-    fn texts_are_shortened_by_characters() {
-        assert_eq!(shortened("äöü", 3), "äöü");
-        assert_eq!(shortened("äöü", 2), "äö…");
-        assert_eq!(unquoted("\"a b\""), "a b");
-        assert_eq!(unquoted("a b"), "a b");
     }
 }

@@ -3,8 +3,9 @@
 use longhaul_engine::InstanceView;
 use longhaul_engine::cause::Cause;
 use longhaul_http_types::OrchestrationRow;
+use longhaul_types::excerpt;
 
-use super::{in_short, shortened, status, time};
+use super::{in_short, status, time};
 
 /// Maximum length of the custom status in a list, in characters.
 const CUSTOM_STATUS_CHARS: usize = 200;
@@ -23,8 +24,9 @@ pub(crate) fn row(view: &InstanceView) -> OrchestrationRow {
         scheduled_start: view.scheduled_start.map(time),
         tags: tags.cloned(),
         parent: view.parent.as_ref().map(|it| it.as_str().to_owned()),
-        custom_status: custom_status
-            .map(|text| shortened(&String::from_utf8_lossy(text), CUSTOM_STATUS_CHARS)),
+        custom_status: custom_status.map(|text| {
+            excerpt::beginning(&String::from_utf8_lossy(text), CUSTOM_STATUS_CHARS).into_owned()
+        }),
         attention: None,
         failure: view.failure.as_ref().and_then(|failure| in_short(failure)),
         cause: view

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use longhaul_engine::InstanceKey;
 use longhaul_http_types::{History, HistoryEventType, encoded};
 use longhaul_partition::CommittedHistory;
+use longhaul_types::excerpt;
 use serde::Deserialize;
 use tokio::sync::SemaphorePermit;
 use utoipa::IntoParams;
@@ -197,7 +198,7 @@ pub(super) async fn export(
     let body = Body::from_stream(futures::stream::iter(events));
     let name = format!(
         "history-{}.jsonl",
-        render::shortened(&encoded(key.id.as_str()), 80)
+        excerpt::beginning(&encoded(key.id.as_str()), 80)
     );
     Ok(download(body, &name.replace('…', "")))
 }

@@ -12,7 +12,7 @@ use longhaul_http_types::{
     Phrase, Series, Severity, StatusCounts, Time,
 };
 use longhaul_proto::admin::v1 as admin;
-use longhaul_types::HubId;
+use longhaul_types::{HubId, excerpt};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -367,7 +367,7 @@ fn series(steps: &[admin::Step], end: u64, count: u32, step_seconds: u32) -> Ser
 fn failing(failing: Vec<admin::FailingWork>, names: &BTreeMap<u32, String>) -> Vec<FailingName> {
     let listed = failing.into_iter().filter_map(|work| {
         let details = render::decoded(&work.last_details);
-        let message = details.map(|it| render::shortened(&it.message, 200));
+        let message = details.map(|it| excerpt::beginning(&it.message, 200).into_owned());
         Some(FailingName {
             hub: names.get(&work.hub_id)?.clone(),
             kind: render::kind(work.kind),

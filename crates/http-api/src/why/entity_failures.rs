@@ -5,6 +5,7 @@
 use longhaul_engine::entity::{DROPPED_WINDOW, FailureCount};
 use longhaul_engine::history::failure::{innermost, mentions};
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, StateSize, WorkKind, phrase};
+use longhaul_types::excerpt;
 
 use super::steps::sentence;
 use super::{Facts, format, reason};
@@ -74,7 +75,7 @@ impl Facts<'_> {
             ("", text) | (text, "") => text.to_owned(),
             (kind, message) => format!("{kind}: {message}"),
         };
-        let error = render::shortened(&error, ERROR_MAX);
+        let error = excerpt::beginning(&error, ERROR_MAX);
         let text = phrase!(
             "{what}. The last was {operation}, {ago} ago: {said}",
             what,
