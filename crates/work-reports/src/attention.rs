@@ -19,19 +19,22 @@ pub fn groups(summary: &Summary, name_of: impl Fn(HubId) -> Option<String>) -> V
         let (Some(hub), reason) = (name_of(*hub), reason(*of)) else {
             continue;
         };
-        groups.extend(names.groups.iter().map(|(name, group)| AttentionGroup {
-            hub: Some(hub.clone()),
-            reason,
-            name: name.to_string(),
-            text: reason.text(name).plain(),
-            text_parts: reason.text(name),
-            remedy: reason.remedy(name).plain(),
-            remedy_parts: reason.remedy(name),
-            count: group.count,
-            since: Time::new(group.first.0.seconds, group.first.0.nanos),
-            instance_id: group.first.1.as_str().to_owned(),
-            q: filter_term(reason, name),
-        }));
+        for (name, group) in &names.groups {
+            let (text, remedy) = (reason.text(name), reason.remedy(name));
+            groups.push(AttentionGroup {
+                hub: Some(hub.clone()),
+                reason,
+                name: name.to_string(),
+                text: text.plain(),
+                text_parts: text,
+                remedy: remedy.plain(),
+                remedy_parts: remedy,
+                count: group.count,
+                since: Time::new(group.first.0.seconds, group.first.0.nanos),
+                instance_id: group.first.1.as_str().to_owned(),
+                q: filter_term(reason, name),
+            });
+        }
     }
     groups.sort_by_key(|group| (group.reason, Reverse(group.count)));
     groups
