@@ -10,6 +10,7 @@
 //! This crate contains no code for consensus, storage or gRPC. `longhaul-partition` tells a dispatcher which work is ready.
 
 mod batch_limits;
+pub mod claims;
 mod command_target;
 mod dispatcher;
 mod fair_queue;

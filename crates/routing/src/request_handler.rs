@@ -11,7 +11,7 @@ use longhaul_peer::{RpcCaller, RpcCallerId, RpcEndpoint, RpcError, RpcHandler};
 use longhaul_types::NodeId;
 
 use crate::calls::{Leader, Target};
-use crate::claims::{self, Claims};
+use crate::claims::{self, ClaimEndpoint};
 use crate::codec;
 use crate::completions::CompletionHandler;
 use crate::errors::Failure;
@@ -31,7 +31,7 @@ pub(crate) struct RequestHandler {
     partitions: Partitions,
     leaders: Arc<LeaderCache>,
     completions: Arc<dyn CompletionHandler>,
-    claims: Claims,
+    claims: ClaimEndpoint,
 }
 
 impl RequestHandler {
@@ -39,7 +39,7 @@ impl RequestHandler {
         partitions: Partitions,
         leaders: Arc<LeaderCache>,
         completions: Arc<dyn CompletionHandler>,
-        claims: Claims,
+        claims: ClaimEndpoint,
     ) -> Self {
         Self {
             partitions,

@@ -15,7 +15,7 @@ use longhaul_types::{HubId, NodeId, PartitionId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::claims::{Claims, Encoder};
+use crate::claims::{ClaimEndpoint, Encoder};
 use crate::completions::CompletionHandler;
 use crate::errors::ProposeError;
 use crate::leader_cache::{LeaderCache, Replicas};
@@ -68,7 +68,7 @@ pub(crate) struct Inner {
 pub(crate) struct Cluster {
     pub(crate) leaders: Arc<LeaderCache>,
     pub(crate) rpc: RpcEndpoint,
-    pub(crate) claims: Claims,
+    pub(crate) claims: ClaimEndpoint,
     alone: Arc<AtomicBool>,
     /// Keeps the links with the other nodes until the router is dropped.
     _keeping: JoinSet<()>,
@@ -265,7 +265,7 @@ impl Cluster {
             encoder,
         } = setup;
         let leaders = Arc::new(LeaderCache::new(node, partitions.clone(), replicas));
-        let claims = Claims::start(partitions, encoder);
+        let claims = ClaimEndpoint::start(partitions, encoder);
         let handler = RequestHandler::new(
             partitions.clone(),
             leaders.clone(),

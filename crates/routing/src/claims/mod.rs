@@ -1,31 +1,8 @@
-//! Lets the worker streams of one node take work items of partitions that another node leads.
-//!
-//! ```text
-//!   the stream's node                               the leader's node
-//!   WorkerStream ─ look ─► Client ──── claim ────► Server ─► RemoteStream ─► Partition
-//!                ◄─ hand ─        ◄─── items ─────
-//!                ◄─ hand ─        ◄─── Pushed ────        ◄─ WorkSubscription, on credit
-//!                ◄─ wake ─        ◄─── Ready ─────        ◄─ WorkSubscription
-//!                ◄─ release ─     ◄─── Freed ─────        ◄─ leases that have ended
-//! ```
-//!
-//! A stream first takes the items that are ready on its own node, unless those of another node have an earlier priority or have
-//! waited clearly longer. For the slots that are left, it claims items of other nodes. The leader responds to a claim at once.
-//! If it had fewer items than were requested, it pushes the next few items when they are ready, and after those sends a notice of work.
-//!
-//! The leader keeps the lease, on a [`RemoteStream`](longhaul_dispatch::RemoteStream) that represents the worker
-//! stream. If the stream ends or the link between the nodes breaks, the leader offers the item again. If the link
-//! breaks, the slots of the items also become free on the stream's node.
-//!
-//! A new leader of a partition asks every node which activities its streams have leased, and offers only the others.
-//! Before a node stops, it tells the leaders, so that its workers can complete their items through other nodes.
+//! Carries the [claims](longhaul_dispatch::claims) of worker streams between nodes. Encodes and sends, and decides nothing.
 
-mod availability;
-mod client;
-mod registry;
-mod server;
 #[cfg(test)]
 mod tests;
+mod transport;
 mod wire;
 
 use std::sync::Arc;
@@ -34,12 +11,12 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_dispatch::Claimed;
+use longhaul_dispatch::claims::Claims;
 use longhaul_partition::Partitions;
 use longhaul_peer::{ConnectionEvents, RpcCaller, RpcCallerId, RpcEndpoint};
 use longhaul_types::NodeId;
-use tokio::task::JoinSet;
 
-use self::{client::Client, server::Server};
+use self::transport::RpcTransport;
 
 /// The first byte of a `ClaimRequest`.
 pub const KIND: u8 = 1;
@@ -55,68 +32,62 @@ pub trait Encoder: Send + Sync + 'static {
     fn encode(&self, claimed: &Claimed) -> Result<Bytes, String>;
 }
 
-/// Sends the claims of this node, and handles those of other nodes. Cheap to clone.
+/// Connects the claims of this node to its links. Cheap to clone.
 #[derive(Clone)]
-pub struct Claims {
-    client: Client,
-    server: Server,
-    _reminding: Arc<JoinSet<()>>,
+pub(crate) struct ClaimEndpoint {
+    claims: Claims,
+    transport: Arc<RpcTransport>,
 }
 
-impl Claims {
-    /// Lets all streams that open from now on claim work of other nodes. Must be called once per node, within a tokio
-    /// runtime.
-    #[must_use]
-    pub fn start(partitions: &Partitions, encoder: Arc<dyn Encoder>) -> Self {
-        let worker_streams = partitions.worker_streams().clone();
-        let client = Client::new(
-            worker_streams.leases().clone(),
-            partitions.map().with_only(0),
-        );
-        worker_streams.set_remote_work(Arc::new(client.clone()));
-        let mut reminding = JoinSet::new();
-        reminding.spawn(client.remind_streams());
+impl ClaimEndpoint {
+    /// Must be called once per node, within a tokio runtime.
+    pub(crate) fn start(partitions: &Partitions, encoder: Arc<dyn Encoder>) -> Self {
+        let transport = Arc::new(RpcTransport::new(encoder));
+        let first_map = partitions.map().with_only(0);
         Self {
-            client,
-            server: Server::start(worker_streams, encoder),
-            _reminding: Arc::new(reminding),
+            claims: Claims::start(partitions.worker_streams(), first_map, transport.clone()),
+            transport,
         }
     }
 
     /// Returns the handler for the notices of other nodes, and for links that open or break.
-    #[must_use]
-    pub fn events(&self) -> Arc<dyn ConnectionEvents> {
-        Arc::new(self.client.clone())
+    pub(crate) fn events(&self) -> Arc<dyn ConnectionEvents> {
+        Arc::new(self.clone())
     }
 
-    /// Sets the endpoint on which claims are sent. It must report to [`Claims::events`], and must not have opened a
+    /// Sets the endpoint on which claims are sent. It must report to [`ClaimEndpoint::events`], and must not have opened a
     /// link yet.
-    pub fn serve(&self, rpc: &RpcEndpoint) {
-        self.client.serve(rpc);
+    pub(crate) fn serve(&self, rpc: &RpcEndpoint) {
+        self.transport.serve(rpc);
     }
 
     /// Returns this endpoint, or `None` before it is set and after it was dropped.
-    #[must_use]
-    pub fn rpc(&self) -> Option<RpcEndpoint> {
-        self.client.rpc()
+    pub(crate) fn rpc(&self) -> Option<RpcEndpoint> {
+        self.transport.rpc()
     }
 
     /// Handles a request of another node, without its first byte.
-    #[must_use]
-    pub fn handle(&self, caller: RpcCaller, request: Bytes) -> BoxFuture<'static, Bytes> {
-        self.server.handle(caller, request)
+    pub(crate) fn handle(&self, caller: RpcCaller, request: Bytes) -> BoxFuture<'static, Bytes> {
+        let Self { claims, transport } = self.clone();
+        async move {
+            let caller = transport.add_caller(caller);
+            match wire::decode_ask(request) {
+                Ok(ask) => wire::encode_response(claims.handle(caller, ask)),
+                Err(malformed) => {
+                    tracing::error!(node = %caller.node, %malformed, "could not decode a claim");
+                    Bytes::new()
+                }
+            }
+        }
+        .boxed()
     }
 
     /// Handles a new leader's request for leases, without its first byte.
-    #[must_use]
-    pub fn tell_leases(&self, leader: NodeId, request: Bytes) -> BoxFuture<'static, Bytes> {
-        let (client, server) = (self.client.clone(), self.server.clone());
+    pub(crate) fn tell_leases(&self, leader: NodeId, request: Bytes) -> BoxFuture<'static, Bytes> {
+        let claims = self.claims.clone();
         async move {
             match wire::decode_request(request) {
-                Ok((partition, range)) => {
-                    server.step_down(partition).await;
-                    client.tell_leases(leader, partition, range).await;
-                }
+                Ok((partition, range)) => claims.tell_leases(leader, partition, range).await,
                 Err(malformed) => {
                     tracing::error!(%leader, %malformed, "could not decode a request for leases");
                 }
@@ -126,16 +97,34 @@ impl Claims {
         .boxed()
     }
 
-    /// Tells leaders that this node stops, so that they keep the leases of its workers while these connect to other
-    /// nodes.
-    pub async fn announce_stop(&self) {
-        let leases = self.server.leases_at_stop();
-        self.client.announce_stop(leases).await;
+    /// See [`Claims::announce_stop`].
+    pub(crate) async fn announce_stop(&self) {
+        self.claims.announce_stop().await;
     }
 
-    /// Ends the streams that have claimed on a link that is lost. Their items are offered again, unless the node has
-    /// announced that it stops.
-    pub fn caller_lost(&self, caller: RpcCallerId) {
-        self.server.caller_lost(caller);
+    /// See [`Claims::caller_lost`].
+    pub(crate) fn caller_lost(&self, caller: RpcCallerId) {
+        self.claims
+            .caller_lost(self.transport.remove_caller(caller));
+    }
+}
+
+impl ConnectionEvents for ClaimEndpoint {
+    fn opened(&self, node: NodeId) {
+        if let Some(link) = self.transport.add_channel(node) {
+            self.claims.link_opened(link);
+        }
+    }
+
+    fn on_notice(&self, node: NodeId, notice: Bytes) {
+        match wire::decode_notice(notice) {
+            Ok(notice) => self.claims.on_notice(node, notice),
+            Err(malformed) => tracing::error!(%node, %malformed, "could not decode a notice"),
+        }
+    }
+
+    fn lost(&self, node: NodeId) {
+        self.claims.link_lost(node);
+        self.transport.remove_channel(node);
     }
 }

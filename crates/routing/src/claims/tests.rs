@@ -52,7 +52,7 @@ struct Node {
 
 /// Handles claims. Tests can hold back the responses.
 struct RequestHandler {
-    claims: Claims,
+    claims: ClaimEndpoint,
     /// Number of requests from other nodes.
     asked: AtomicUsize,
     /// While true, requests are handled, but the responses are held back.
@@ -183,7 +183,7 @@ impl Node {
         let log = log(node).group(GroupId(1));
         let partitions = start_single_node(setup, vec![(tables, log)]);
         let partitions = partitions.await.expect("starts");
-        let claims = Claims::start(&partitions, Arc::new(Plain));
+        let claims = ClaimEndpoint::start(&partitions, Arc::new(Plain));
         let handler = Arc::new(RequestHandler {
             claims: claims.clone(),
             asked: AtomicUsize::new(0),
@@ -603,13 +603,13 @@ async fn subscriptions_end_with_the_streams_and_the_link_of_a_node() {
     let world = World::start(&[ONE, TWO]).await;
     let mut stream = world.node(ONE).stream(2);
     nothing(&mut stream).await;
-    let claims = &world.node(TWO).handler.claims;
-    assert_eq!(claims.server.watches(), 1);
+    let claims = &world.node(TWO).handler.claims.claims;
+    assert_eq!(claims.subscriptions(), 1);
     drop(stream);
-    until(|| claims.server.watches() == 0).await;
+    until(|| claims.subscriptions() == 0).await;
     let mut stream = world.node(ONE).stream(2);
     nothing(&mut stream).await;
-    assert_eq!(claims.server.watches(), 1);
+    assert_eq!(claims.subscriptions(), 1);
     world.links.cut_off(ONE);
-    until(|| claims.server.watches() == 0).await;
+    until(|| claims.subscriptions() == 0).await;
 }

@@ -3,13 +3,13 @@
 mod leased;
 mod pushed;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use longhaul_dispatch::{
-    Capabilities, EncodedItem, Filters, NameFilter, PollSeq, StreamLease, StreamSpec, WorkKind,
+use longhaul_dispatch::claims::{
+    Ask, ByKind, Claim, Freed, Given, Gone, Looked, Notice, Profile, Response,
 };
+use longhaul_dispatch::{Capabilities, EncodedItem, Filters, NameFilter, PollSeq, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
 use longhaul_proto::routing::v1 as proto;
@@ -18,111 +18,7 @@ use prost::Message;
 
 use super::KIND;
 
-pub(super) use leased::{
-    Leased, LeasedByStream, decode_ended, decode_request, encode_ended, encode_request,
-};
-
-pub(super) use pushed::{Pushed, Returned};
-
-/// Something for each [`WorkKind`].
-pub(super) type ByKind<T> = [T; 3];
-
-/// The properties that streams must share to take the same work.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Profile {
-    pub(super) hub: HubId,
-    pub(super) filters: Option<Filters>,
-    pub(super) capabilities: Capabilities,
-}
-
-impl Profile {
-    pub(super) fn of(stream: &StreamSpec) -> Self {
-        Self {
-            hub: stream.hub,
-            filters: stream.filters.clone(),
-            capabilities: stream.capabilities,
-        }
-    }
-}
-
-/// A request for a leader.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Ask {
-    Claim(Claim),
-    Gone(Gone),
-    Leased(Leased),
-    /// The calling node stops. Contains the leases that no other node may know.
-    Stopping(Vec<StreamLease>),
-    Returned(Returned),
-}
-
-/// A request for work for one stream.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Claim {
-    pub(super) profile: u64,
-    pub(super) introduction: Option<Profile>,
-    pub(super) stream: u64,
-    pub(super) slots: ByKind<u32>,
-    /// Number of the profile's streams that have a free slot.
-    pub(super) streams: ByKind<u32>,
-    /// Whether the leader may push items for slots that stay empty.
-    pub(super) gives_credit: bool,
-}
-
-/// Streams and profiles that have ended.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Gone {
-    pub(super) streams: Vec<u64>,
-    pub(super) profiles: Vec<u64>,
-}
-
-/// The response to a claim.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Given {
-    pub(super) items: Vec<EncodedItem>,
-    /// For each kind that was requested.
-    pub(super) kinds: ByKind<Option<Looked>>,
-    /// Whether the leader reports the leases that have ended.
-    pub(super) tells_ended: bool,
-}
-
-/// The result of a claim for one kind of work.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Looked {
-    pub(super) look: PollSeq,
-    /// Whether there may be more items now.
-    pub(super) more: bool,
-    /// Number of items that were taken but cannot be sent.
-    pub(super) unsent: u32,
-    /// Whether this stream has given back the items that are left, so that only other streams may take them now.
-    pub(super) refused: bool,
-    /// For how long the items have waited for their turn.
-    pub(super) waited: Duration,
-    /// The first priority of the items that are left.
-    pub(super) priority: Priority,
-}
-
-/// A message that a leader sends without a request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Notice {
-    Ready {
-        profile: u64,
-        kind: WorkKind,
-        look: PollSeq,
-        priority: Priority,
-    },
-    /// Slots that are free again, by stream.
-    Freed(BTreeMap<u64, Freed>),
-    Pushed(Pushed),
-}
-
-/// The free slots of a stream, and the leases that have ended.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Freed {
-    pub(super) slots: ByKind<u32>,
-    /// Numbers of the leases that have ended.
-    pub(super) ended: Vec<u64>,
-}
+pub(super) use leased::{decode_ended, decode_request, encode_request};
 
 /// The reason why a message from another node cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -148,7 +44,7 @@ pub(super) fn encode_ask(ask: Ask) -> Bytes {
             gives_credit: claim.gives_credit,
         }),
         Ask::Gone(Gone { streams, profiles }) => Wire::Gone(proto::Gone { streams, profiles }),
-        Ask::Returned(returned) => Wire::Returned(returned.into()),
+        Ask::Returned(returned) => Wire::Returned(pushed::returned_to_wire(returned)),
         Ask::Leased(leased) => Wire::Leased(leased::to_wire(leased)),
         Ask::Stopping(leases) => Wire::Stopping(proto::Stopping {
             leases: leased::reconnecting_to_wire(&leases),
@@ -179,7 +75,7 @@ pub(super) fn decode_ask(bytes: Bytes) -> Result<Ask, Malformed> {
                 gives_credit: claim.gives_credit,
             }),
             Wire::Gone(proto::Gone { streams, profiles }) => Ask::Gone(Gone { streams, profiles }),
-            Wire::Returned(returned) => Ask::Returned(returned.try_into()?),
+            Wire::Returned(returned) => Ask::Returned(pushed::returned_from_wire(returned)?),
             Wire::Leased(leased) => Ask::Leased(leased::from_wire(leased)?),
             Wire::Stopping(proto::Stopping { leases }) => {
                 Ask::Stopping(leased::reconnecting_from_wire(leases)?)
@@ -188,8 +84,16 @@ pub(super) fn decode_ask(bytes: Bytes) -> Result<Ask, Malformed> {
     )
 }
 
+pub(super) fn encode_response(response: Response) -> Bytes {
+    match response {
+        Response::Given(given) => encode_given(given),
+        Response::Ended(numbers) => leased::encode_ended(numbers),
+        Response::Empty => Bytes::new(),
+    }
+}
+
 /// Encodes the response to a claim.
-pub(super) fn encode_given(given: Given) -> Bytes {
+fn encode_given(given: Given) -> Bytes {
     let items = given.items.into_iter().map(item_to_wire);
     let kinds = WorkKind::ALL.into_iter().zip(given.kinds);
     let kinds = kinds.filter_map(|(kind, looked)| {
@@ -256,18 +160,6 @@ pub(super) fn decode_given(
     Ok(given)
 }
 
-impl Given {
-    /// Returns the number of items that were taken for the stream, including those that cannot be sent.
-    pub(super) fn taken(&self) -> ByKind<u64> {
-        let unsent = |looked: Option<Looked>| looked.map_or(0, |looked| u64::from(looked.unsent));
-        let mut taken = self.kinds.map(unsent);
-        for item in &self.items {
-            taken[item.kind as usize] += 1;
-        }
-        taken
-    }
-}
-
 pub(super) fn encode_notice(notice: Notice) -> Bytes {
     use proto::claim_notice::Notice as Wire;
     let notice = match notice {
@@ -282,7 +174,7 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
             look: look.0,
             priority: priority.number(),
         }),
-        Notice::Pushed(pushed) => Wire::Pushed(pushed.into()),
+        Notice::Pushed(pushed) => Wire::Pushed(pushed::to_wire(pushed)),
         Notice::Freed(streams) => {
             let streams =
                 streams
@@ -311,7 +203,7 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
             look: PollSeq(ready.look),
             priority: Priority::new(ready.priority).unwrap_or_default(),
         },
-        Wire::Pushed(pushed) => Notice::Pushed(pushed.try_into()?),
+        Wire::Pushed(pushed) => Notice::Pushed(pushed::from_wire(pushed)?),
         Wire::Freed(freed) => {
             let streams = freed.streams.into_iter();
             let streams = streams.map(|freed| {

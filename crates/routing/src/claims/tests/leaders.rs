@@ -160,16 +160,16 @@ async fn an_activity_stays_leased_to_a_worker_whose_node_stops() {
 async fn a_report_that_comes_too_late_or_twice_does_not_end_a_lease() {
     let leased = Leased::start().await;
     let router = leased.cluster.router(BYSTANDER);
-    let client = &router
+    let claims = &router
         .0
         .cluster
         .as_ref()
         .expect("of a cluster")
         .claims
-        .client;
+        .claims;
     // One of the nodes holds the lease already, and the others do not lead.
     for node in REPLICAS {
-        client.tell_leases(node, partition_of("a"), None).await;
+        claims.tell_leases(node, partition_of("a"), None).await;
         assert!(!router.worker_streams().leases().is_empty(), "{node}");
         until(|| router.worker_streams().out() == 1).await;
     }

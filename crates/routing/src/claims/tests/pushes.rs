@@ -99,8 +99,10 @@ async fn nothing_that_was_pushed_is_delivered_after_leases_were_reported() {
             world.node(TWO).create("a").await;
             exchange().await;
         }
-        let claims = &world.node(ONE).handler.claims;
-        claims.client.tell_leases(THREE, PartitionId(0), None).await;
+        let claims = &world.node(ONE).handler.claims.claims;
+        // A partition without a replica here, so that the report does not wait for one to step down.
+        let range = Some(longhaul_types::HashRange::around(0, 0));
+        claims.tell_leases(THREE, PartitionId(1), range).await;
         if !is_pushed_before {
             world.node(TWO).create("a").await;
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use longhaul_dispatch::claims::{Leased, LeasedByStream};
 use longhaul_dispatch::{LeaseHolder, LeaseId, RECONNECT_MAX, StreamLease, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_proto::routing::v1 as proto;
@@ -10,25 +11,8 @@ use longhaul_types::{HashRange, HubId, InstanceId, PartitionId};
 use prost::Message;
 use tokio::time::Instant;
 
-use super::{Malformed, Profile, kind_of, profile_from_wire, profile_to_wire};
+use super::{Malformed, kind_of, profile_from_wire, profile_to_wire};
 use crate::claims::LEASES_KIND;
-
-/// Leases of one partition that an earlier leader gave to workers of the calling node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::claims) struct Leased {
-    pub(in crate::claims) partition: PartitionId,
-    pub(in crate::claims) streams: Vec<LeasedByStream>,
-    /// Leases of workers whose node has stopped.
-    pub(in crate::claims) reconnecting: Vec<StreamLease>,
-}
-
-/// The leases of one stream.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::claims) struct LeasedByStream {
-    pub(in crate::claims) stream: u64,
-    pub(in crate::claims) profile: Profile,
-    pub(in crate::claims) leases: Vec<StreamLease>,
-}
 
 /// Encodes a new leader's request for the leases of its partition, with its first byte.
 pub(in crate::claims) fn encode_request(partition: PartitionId, range: HashRange) -> Bytes {
@@ -56,7 +40,7 @@ pub(in crate::claims) fn decode_request(
 }
 
 /// Encodes the numbers of the leases that a leader has not taken over.
-pub(in crate::claims) fn encode_ended(numbers: Vec<u64>) -> Bytes {
+pub(super) fn encode_ended(numbers: Vec<u64>) -> Bytes {
     proto::LeasesEnded { numbers }.encode_to_vec().into()
 }
 

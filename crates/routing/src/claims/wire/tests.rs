@@ -1,5 +1,6 @@
 //! Tests that messages are decoded as they were encoded.
 
+use longhaul_dispatch::claims::{Leased, LeasedByStream, Pushed, Returned};
 use longhaul_dispatch::{LeaseHolder, LeaseId, NameFilter, StreamLease};
 use longhaul_types::PartitionId;
 use proptest::{collection, option, prelude::*};

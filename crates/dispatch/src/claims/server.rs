@@ -8,23 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use longhaul_dispatch::{
-    ClaimResult, Claimed, EncodedItem, RemoteStream, StreamLease, StreamSpec, WorkKind,
-    WorkSubscription, WorkerStreams,
-};
-use longhaul_peer::{RpcCaller, RpcCallerId};
 use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use self::credit::Credits;
 use self::notices::{Notices, Notifier};
-use super::Encoder;
-use super::wire::{
-    self, Ask, Claim, Given, Gone, Leased, LeasedByStream, Looked, Profile, Returned,
+use super::messages::{
+    Ask, Claim, Given, Gone, Leased, LeasedByStream, Looked, Profile, Response, Returned,
+};
+use super::transport::{ClaimTransport, LinkId};
+use crate::{
+    ClaimResult, Claimed, EncodedItem, RemoteStream, StreamLease, StreamSpec, WorkKind,
+    WorkSubscription, WorkerStreams,
 };
 
 const CLAIMS: &str = "longhaul_claims_total";
@@ -49,15 +45,15 @@ pub(super) struct Server(Arc<Shared>);
 
 struct Shared {
     worker_streams: WorkerStreams,
-    encoder: Arc<dyn Encoder>,
-    callers: Mutex<BTreeMap<RpcCallerId, Arc<Node>>>,
+    transport: Arc<dyn ClaimTransport>,
+    callers: Mutex<BTreeMap<LinkId, Arc<Node>>>,
     notices: Arc<Notices>,
     _telling: JoinSet<()>,
 }
 
 /// A node that claims, on one link.
 struct Node {
-    caller: RpcCaller,
+    caller: LinkId,
     profiles: Mutex<BTreeMap<u64, Arc<SubscribedProfile>>>,
     streams: Mutex<BTreeMap<u64, Arc<RemoteStream>>>,
     /// Whether the node has announced that it stops.
@@ -66,7 +62,7 @@ struct Node {
 
 /// A profile of a node, and its subscription to notices of work.
 struct SubscribedProfile {
-    caller: RpcCaller,
+    caller: LinkId,
     profile: Profile,
     subscription: WorkSubscription,
     credits: Arc<Credits>,
@@ -74,60 +70,42 @@ struct SubscribedProfile {
 
 impl Server {
     /// Must be called within a tokio runtime.
-    pub(super) fn start(worker_streams: WorkerStreams, encoder: Arc<dyn Encoder>) -> Self {
-        let notices: Arc<Notices> = Arc::default();
+    pub(super) fn start(worker_streams: WorkerStreams, transport: Arc<dyn ClaimTransport>) -> Self {
+        let notices = Arc::new(Notices::new(transport.clone()));
         let mut telling = JoinSet::new();
-        telling.spawn(notices.clone().send(encoder.clone()));
+        telling.spawn(notices.clone().send());
         telling.spawn(worker_streams.clone().share_what_is_left());
         Self(Arc::new(Shared {
             worker_streams,
-            encoder,
+            transport,
             callers: Mutex::default(),
             notices,
             _telling: telling,
         }))
     }
 
-    pub(super) fn handle(&self, caller: RpcCaller, request: Bytes) -> BoxFuture<'static, Bytes> {
-        let server = self.clone();
-        async move {
-            match wire::decode_ask(request) {
-                Ok(Ask::Claim(claim)) => server.claim(caller, claim),
-                Ok(Ask::Gone(gone)) => {
-                    server.gone(caller.id, &gone);
-                    Bytes::new()
-                }
-                Ok(Ask::Returned(returned)) => {
-                    server.take_back(caller.id, &returned);
-                    Bytes::new()
-                }
-                Ok(Ask::Leased(leased)) => {
-                    let ended = server.take_over(caller, &leased);
-                    wire::encode_ended(ended)
-                }
-                Ok(Ask::Stopping(leases)) => {
-                    server.expect_reconnections(caller);
-                    server.0.worker_streams.leases().add(leases);
-                    Bytes::new()
-                }
-                Err(malformed) => {
-                    tracing::error!(node = %caller.id.node, %malformed, "could not decode a claim");
-                    Bytes::new()
-                }
+    pub(super) fn handle(&self, caller: LinkId, ask: Ask) -> Response {
+        match ask {
+            Ask::Claim(claim) => return self.claim(caller, claim),
+            Ask::Leased(leased) => return Response::Ended(self.take_over(caller, &leased)),
+            Ask::Gone(gone) => self.gone(caller, &gone),
+            Ask::Returned(returned) => self.take_back(caller, &returned),
+            Ask::Stopping(leases) => {
+                self.expect_reconnections(caller);
+                self.0.worker_streams.leases().add(leases);
             }
         }
-        .boxed()
+        Response::Empty
     }
 
-    pub(super) fn caller_lost(&self, id: RpcCallerId) {
+    pub(super) fn caller_lost(&self, id: LinkId) {
         let lost = self.0.callers.lock().remove(&id);
         drop(lost);
         self.0.notices.forget(id);
     }
 
     /// Returns the number of profiles of other nodes that are subscribed.
-    #[cfg(test)]
-    pub(super) fn watches(&self) -> usize {
+    pub(super) fn subscriptions(&self) -> usize {
         let callers = self.0.callers.lock();
         callers
             .values()
@@ -135,15 +113,15 @@ impl Server {
             .sum()
     }
 
-    fn claim(&self, caller: RpcCaller, claim: Claim) -> Bytes {
+    fn claim(&self, caller: LinkId, claim: Claim) -> Response {
         let node = self.node(caller);
         let Some(subscribed) = self.subscribe(&node, &claim) else {
-            tracing::error!(node = %node.caller.id.node, "claim for an unknown profile; the peer has to register it first");
-            return Bytes::new();
+            tracing::error!(node = %node.caller.node, "claim for an unknown profile; the peer has to register it first");
+            return Response::Empty;
         };
         let remote_stream = self.remote_stream(&node, claim.stream, &subscribed.profile);
         let given = give(
-            &*self.0.encoder,
+            &*self.0.transport,
             &remote_stream,
             &subscribed.subscription,
             &claim,
@@ -153,11 +131,11 @@ impl Server {
             false => metrics::counter!(CLAIMS, "outcome" => "items").increment(1),
         }
         subscribed.credits.renew(&remote_stream, &claim, &given);
-        wire::encode_given(given)
+        Response::Given(given)
     }
 
     /// Ends the credit of a stream that has returned pushed items, and offers them again.
-    fn take_back(&self, id: RpcCallerId, returned: &Returned) {
+    fn take_back(&self, id: LinkId, returned: &Returned) {
         let node = self.0.callers.lock().get(&id).cloned();
         let Some(node) = node else { return };
         metrics::counter!(RETURNED).increment(returned.tokens.len() as u64);
@@ -170,9 +148,9 @@ impl Server {
         }
     }
 
-    fn node(&self, caller: RpcCaller) -> Arc<Node> {
+    fn node(&self, caller: LinkId) -> Arc<Node> {
         let mut callers = self.0.callers.lock();
-        let node = callers.entry(caller.id).or_insert_with(|| {
+        let node = callers.entry(caller).or_insert_with(|| {
             Arc::new(Node {
                 caller,
                 profiles: Mutex::default(),
@@ -185,7 +163,7 @@ impl Server {
 
     /// Takes over the leases of a node's streams in a partition that this node leads now. Returns the numbers of those
     /// that have ended.
-    fn take_over(&self, caller: RpcCaller, leased: &Leased) -> Vec<u64> {
+    fn take_over(&self, caller: LinkId, leased: &Leased) -> Vec<u64> {
         let node = self.node(caller);
         let partition = leased.partition;
         let worker_streams = &self.0.worker_streams;
@@ -224,7 +202,7 @@ impl Server {
     }
 
     /// Keeps the leases of a node that is about to stop, because its workers connect to other nodes.
-    fn expect_reconnections(&self, caller: RpcCaller) {
+    fn expect_reconnections(&self, caller: LinkId) {
         let node = self.node(caller);
         let streams = node.streams.lock();
         node.stopping.store(true, Ordering::Relaxed);
@@ -243,7 +221,7 @@ impl Server {
         let subscribed = Arc::new_cyclic(|subscribed| {
             let credits: Arc<Credits> = Arc::default();
             let notifier = Notifier {
-                caller: node.caller.clone(),
+                caller: node.caller,
                 number,
                 profile: subscribed.clone(),
                 credits: credits.clone(),
@@ -251,7 +229,7 @@ impl Server {
             };
             let (worker_streams, filters) = (&self.0.worker_streams, profile.filters.clone());
             SubscribedProfile {
-                caller: node.caller.clone(),
+                caller: node.caller,
                 subscription: worker_streams.watch(
                     profile.hub,
                     filters,
@@ -277,9 +255,9 @@ impl Server {
                 filters: profile.filters.clone(),
                 capabilities: profile.capabilities,
             };
-            let (notices, caller) = (self.0.notices.clone(), node.caller.clone());
-            let freed = move |kind, ended| notices.add_freed(&caller, stream, kind, ended);
-            let of = (node.caller.id.node, stream);
+            let (notices, caller) = (self.0.notices.clone(), node.caller);
+            let freed = move |kind, ended| notices.add_freed(caller, stream, kind, ended);
+            let of = (node.caller.node, stream);
             Arc::new(self.0.worker_streams.open_remote_stream(of, spec, freed))
         });
         if node.stopping.load(Ordering::Relaxed) {
@@ -288,7 +266,7 @@ impl Server {
         remote_stream.clone()
     }
 
-    fn gone(&self, id: RpcCallerId, gone: &Gone) {
+    fn gone(&self, id: LinkId, gone: &Gone) {
         let node = self.0.callers.lock().get(&id).cloned();
         let Some(node) = node else { return };
         // Dropped without holding the lock, because that ends the leases of the streams.
@@ -309,7 +287,7 @@ impl Server {
 
 /// Takes work items for the free slots of a stream.
 fn give(
-    encoder: &dyn Encoder,
+    transport: &dyn ClaimTransport,
     remote_stream: &RemoteStream,
     subscription: &WorkSubscription,
     claim: &Claim,
@@ -342,7 +320,7 @@ fn give(
             longest = longest.max(waited);
             let count = u32::try_from(items.len()).unwrap_or(u32::MAX);
             for claimed in items {
-                match encode(encoder, remote_stream, claimed) {
+                match encode(transport, remote_stream, claimed) {
                     Some(item) => {
                         bytes += item.bytes.len();
                         given.items.push(item);
@@ -369,11 +347,11 @@ fn give(
 
 /// Encodes an item. If that fails, gives the item back to its partition and returns `None`.
 fn encode(
-    encoder: &dyn Encoder,
+    transport: &dyn ClaimTransport,
     remote_stream: &RemoteStream,
     claimed: Claimed,
 ) -> Option<EncodedItem> {
-    let encoded = encoder.encode(&claimed);
+    let encoded = transport.encode(&claimed);
     let encoded = encoded.and_then(|bytes| match bytes.len() {
         0..=ITEM_BYTES_MAX => Ok(bytes),
         long => Err(format!(

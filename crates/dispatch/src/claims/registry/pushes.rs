@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_dispatch::{EncodedItem, WorkKind};
 use longhaul_types::NodeId;
 use tokio::time::Instant;
 
 use super::{Registry, Stream};
-use crate::claims::wire::{Pushed, Returned};
+use crate::claims::messages::{Pushed, Returned};
+use crate::{EncodedItem, WorkKind};
 
 /// For how long pushed items are returned after a change of leaders. The new leader would not know their leases.
 const TAKEOVER_PAUSE: Duration = Duration::from_secs(1);

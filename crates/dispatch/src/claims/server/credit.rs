@@ -6,13 +6,13 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use longhaul_dispatch::{RemoteStream, WorkKind};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{NOTICES, SubscribedProfile, encode};
-use crate::claims::Encoder;
-use crate::claims::wire::{self, ByKind, Claim, Given, Notice, Pushed};
+use crate::claims::messages::{ByKind, Claim, Given, Notice, Pushed};
+use crate::claims::transport::ClaimTransport;
+use crate::{RemoteStream, WorkKind};
 
 /// Credit of a stream that shares its work with no other one of its node, in items. Other streams get one item, in rotation.
 const CREDIT_MAX: u32 = 8;
@@ -79,7 +79,7 @@ impl Credits {
 
 impl SubscribedProfile {
     /// Pushes the items that are ready. Sends a notice of work if the credit has ended.
-    pub(super) fn push(&self, encoder: &dyn Encoder, kind: WorkKind) {
+    pub(super) fn push(&self, transport: &dyn ClaimTransport, kind: WorkKind) {
         let credit = self.credits.0.lock()[kind as usize].credit.take();
         let Some(mut credit) = credit else {
             return self.subscription.notify(kind);
@@ -91,7 +91,7 @@ impl SubscribedProfile {
         let leased = u32::try_from(found.items.len()).unwrap_or(u32::MAX);
         let encoded = found.items.into_iter();
         let mut items: Vec<_> = encoded
-            .filter_map(|it| encode(encoder, &stream, it))
+            .filter_map(|it| encode(transport, &stream, it))
             .collect();
         let is_large = items.iter().map(|it| it.bytes.len()).sum::<usize>() > PUSH_BYTES_MAX;
         if is_large {
@@ -102,14 +102,16 @@ impl SubscribedProfile {
         }
         if leased > 0 {
             metrics::counter!(NOTICES, "content" => "items").increment(1);
-            self.caller
-                .notify(wire::encode_notice(Notice::Pushed(Pushed {
+            transport.notify(
+                self.caller,
+                Notice::Pushed(Pushed {
                     stream: credit.number,
                     hub: self.profile.hub,
                     kind,
                     unsent: leased - u32::try_from(items.len()).unwrap_or(leased),
                     items,
-                })));
+                }),
+            );
         }
         if found.more || found.refused || is_large {
             return self.subscription.notify(kind);

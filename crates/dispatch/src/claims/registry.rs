@@ -12,9 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use longhaul_dispatch::{
-    LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLease, Urgency, WorkKind,
-};
 use longhaul_limiter::Priority;
 use longhaul_types::NodeId;
 use tokio::time::Instant;
@@ -22,7 +19,8 @@ use tokio::time::Instant;
 use self::pushes::Pushes;
 pub(super) use self::pushes::Return;
 use super::availability::Availability;
-use super::wire::{ByKind, Freed, Given, Gone, LeasedByStream, Profile};
+use super::messages::{ByKind, Freed, Given, Gone, LeasedByStream, Profile};
+use crate::{LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLease, Urgency, WorkKind};
 
 /// Maximum number of slots of one kind for one claim. The others are left for claims to other nodes.
 const SLOTS_MAX: u32 = 256;
@@ -414,6 +412,11 @@ impl<L: Clone> Registry<L> {
                 release(&stream.handle, reservation.freed(freed.slots));
             }
         }
+    }
+
+    /// Returns the channels to all nodes.
+    pub(super) fn channels(&self) -> Vec<L> {
+        self.nodes.values().map(|it| it.channel.clone()).collect()
     }
 
     /// Returns the number of the last claim.

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_dispatch::{
-    Capabilities, EncodedItem, RemotePoller, RemoteWork, StreamSpec, WorkerStream, WorkerStreams,
-};
 use longhaul_engine::InstanceKey;
 use longhaul_types::{HubId, InstanceId, PartitionId};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::claims::wire::Looked;
+use crate::claims::messages::Looked;
+use crate::{
+    Capabilities, EncodedItem, RemotePoller, RemoteWork, StreamSpec, WorkerStream, WorkerStreams,
+};
 
 const HUB: HubId = HubId(1);
 const THERE: NodeId = NodeId(2);

@@ -12,11 +12,11 @@
 
 use std::collections::BTreeSet;
 
-use longhaul_dispatch::{PollSeq, Urgency, Wait, WorkKind};
 use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
-use super::wire::{ByKind, Looked};
+use super::messages::{ByKind, Looked};
+use crate::{PollSeq, Urgency, Wait, WorkKind};
 
 /// The state of one kind of work on the node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

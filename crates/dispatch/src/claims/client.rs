@@ -1,25 +1,22 @@
 //! Sends claims for the worker streams of this node, and reports their leases to new leaders.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use longhaul_dispatch::{
-    LeaseHolder, RemotePoller, RemoteWork, StreamHandle, StreamLease, StreamLeases, Urgency,
-};
-use longhaul_peer::{
-    ConnectionEvents, Contact, RpcChannel, RpcEndpoint, RpcError, WeakRpcEndpoint,
-};
-use longhaul_types::{Feature, FeatureLevel, HashRange, NodeId, PartitionId, PartitionMap};
+use longhaul_types::{Feature, HashRange, NodeId, PartitionId, PartitionMap};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
+use super::messages::{Ask, Claim, Given, Leased, Notice};
 use super::registry::{Outgoing, Registry, Return, Takeover, Ticket, Unsubscribe};
-use super::wire::{self, Ask, Claim, Given, Leased, Notice};
+use super::transport::{ClaimTransport, LinkId, NoResponse, Sent};
+use crate::{
+    LeaseHolder, RemotePoller, RemoteWork, StreamHandle, StreamLease, StreamLeases, Urgency,
+};
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
@@ -39,8 +36,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 pub(super) struct Client(Arc<Shared>);
 
 struct Shared {
-    registry: Mutex<Registry<RpcChannel>>,
-    rpc: OnceLock<WeakRpcEndpoint>,
+    registry: Mutex<Registry<LinkId>>,
+    transport: Arc<dyn ClaimTransport>,
     runtime: Handle,
     /// Leases of this node's streams that no leader on this node knows.
     leases: StreamLeases,
@@ -50,23 +47,18 @@ struct Shared {
 
 impl Client {
     /// Must be called within a tokio runtime.
-    pub(super) fn new(leases: StreamLeases, first_map: PartitionMap) -> Self {
+    pub(super) fn new(
+        leases: StreamLeases,
+        first_map: PartitionMap,
+        transport: Arc<dyn ClaimTransport>,
+    ) -> Self {
         Self(Arc::new(Shared {
             registry: Mutex::default(),
-            rpc: OnceLock::new(),
+            transport,
             runtime: Handle::current(),
             leases,
             first_map,
         }))
-    }
-
-    pub(super) fn serve(&self, rpc: &RpcEndpoint) {
-        let first = self.0.rpc.set(rpc.downgrade()).is_ok();
-        assert!(first, "the endpoint is set once");
-    }
-
-    pub(super) fn rpc(&self) -> Option<RpcEndpoint> {
-        self.0.rpc.get().and_then(WeakRpcEndpoint::upgrade)
     }
 
     /// Wakes further streams for work that those woken first have not claimed, and returns the pushed items that they have not
@@ -94,7 +86,7 @@ impl Client {
         }
     }
 
-    async fn claim(self, claim: Outgoing<RpcChannel>) {
+    async fn claim(self, claim: Outgoing<LinkId>) {
         let Outgoing {
             channel,
             ticket,
@@ -102,20 +94,15 @@ impl Client {
             streams,
             gives_credit,
         } = claim;
-        let request = wire::encode_ask(Ask::Claim(Claim {
+        let claim = Claim {
             profile: ticket.profile,
             introduction,
             stream: ticket.stream,
             slots: ticket.slots,
             streams,
             gives_credit,
-        }));
-        let answered = channel.call(request).await;
-        let given = answered.and_then(|answer| {
-            let given = wire::decode_given(answer, ticket.hub, ticket.slots);
-            given.map_err(|malformed| RpcError::Unknown(malformed.to_string()))
-        });
-        match given {
+        };
+        match self.0.transport.claim(channel, ticket.hub, claim).await {
             Ok(given) => self.given(ticket, given),
             Err(error) => self.failed(ticket, &error).await,
         }
@@ -126,7 +113,7 @@ impl Client {
         self.unsubscribe(message);
     }
 
-    async fn failed(&self, ticket: Ticket, error: &RpcError) {
+    async fn failed(&self, ticket: Ticket, error: &NoResponse) {
         let message = self.0.registry.lock().failed(ticket);
         let Some(message) = message else {
             return tracing::debug!(node = %ticket.node, %error, "a claim has failed with its link");
@@ -137,23 +124,23 @@ impl Client {
         self.0.registry.lock().end_pause(ticket);
     }
 
-    fn unsubscribe(&self, messages: impl IntoIterator<Item = Unsubscribe<RpcChannel>>) {
+    fn unsubscribe(&self, messages: impl IntoIterator<Item = Unsubscribe<LinkId>>) {
         for (channel, gone) in messages {
             self.tell(channel, Ask::Gone(gone));
         }
     }
 
-    fn give_back(&self, messages: impl IntoIterator<Item = Return<RpcChannel>>) {
+    fn give_back(&self, messages: impl IntoIterator<Item = Return<LinkId>>) {
         for (channel, returned) in messages {
             self.tell(channel, Ask::Returned(returned));
         }
     }
 
     /// Sends a request that ends leases, without waiting for the response.
-    fn tell(&self, channel: RpcChannel, ask: Ask) {
-        let request = wire::encode_ask(ask);
+    fn tell(&self, channel: LinkId, ask: Ask) {
+        let response = self.0.transport.tell(channel, ask);
         self.0.runtime.spawn(async move {
-            if let Err(error) = channel.call(request).await {
+            if let Err(error) = response.await {
                 // The leader also ends the leases when the link is lost.
                 tracing::debug!(%error, "could not report that leases have ended");
             }
@@ -201,16 +188,12 @@ impl Client {
         let reconnecting = leases.into_iter();
         let reconnecting =
             reconnecting.filter(|it| matches!(it.holder, LeaseHolder::Reconnecting { .. }));
-        let request = wire::encode_ask(Ask::Leased(Leased {
+        let leased = Leased {
             partition,
             streams: streams.clone(),
             reconnecting: reconnecting.collect(),
-        }));
-        let answered = channel.call(request).await;
-        let ended = answered.and_then(|answer| {
-            wire::decode_ended(answer).map_err(|malformed| RpcError::Unknown(malformed.to_string()))
-        });
-        match ended {
+        };
+        match self.0.transport.report_leases(channel, leased).await {
             Ok(ended) => {
                 let ended: BTreeSet<u64> = ended.into_iter().collect();
                 let mut registry = self.0.registry.lock();
@@ -229,7 +212,7 @@ impl Client {
         &self,
         leader: NodeId,
         leases: &[StreamLease],
-    ) -> Option<Takeover<RpcChannel>> {
+    ) -> Option<Takeover<LinkId>> {
         let linked = async {
             loop {
                 let begun = self.0.registry.lock().begin_takeover(leader, leases);
@@ -258,55 +241,45 @@ impl Client {
     }
 
     pub(super) async fn announce_stop(&self, leases: Vec<StreamLease>) {
-        let Some(rpc) = self.rpc() else {
-            return;
-        };
-        // The client does not see the catalog, so only the links count.
-        if Feature::LeaseTakeover.is_available(FeatureLevel::default(), || rpc.common_version()) {
-            let request = wire::encode_ask(Ask::Stopping(leases));
-            ask_all(&rpc, linked(&rpc), &request, STOP_TIMEOUT).await;
+        let transport = &self.0.transport;
+        if transport.all_nodes_have(Feature::LeaseTakeover) {
+            let links = self.0.registry.lock().channels();
+            let tell = |link| transport.tell(link, Ask::Stopping(leases.clone()));
+            ask_all(links, tell, STOP_TIMEOUT).await;
         }
     }
 }
 
-/// Returns the nodes with which there is a link.
-fn linked(rpc: &RpcEndpoint) -> Vec<NodeId> {
-    let linked = |(node, contact)| matches!(contact, Contact::Up(_)).then_some(node);
-    rpc.contacts().into_iter().filter_map(linked).collect()
-}
-
-/// Sends a request to these nodes. Returns those that have responded within `timeout`.
+/// Sends a request on these links. Returns those on which a response has arrived within `timeout`.
 async fn ask_all(
-    rpc: &RpcEndpoint,
-    nodes: Vec<NodeId>,
-    request: &Bytes,
+    links: Vec<LinkId>,
+    ask: impl Fn(LinkId) -> Sent<()>,
     timeout: Duration,
-) -> Vec<NodeId> {
-    let asked = nodes.into_iter().map(|node| async move {
-        let response = tokio::time::timeout(timeout, rpc.call(node, request.clone()))
-            .await
-            .ok()?;
-        if let Err(error) = &response {
-            tracing::debug!(%node, %error, "a node did not respond to a request about leases");
+) -> Vec<LinkId> {
+    let asked = links.into_iter().map(|link| {
+        let response = tokio::time::timeout(timeout, ask(link));
+        async move {
+            let response = response.await.ok()?;
+            if let Err(error) = &response {
+                tracing::debug!(node = %link.node, %error, "a node did not respond to a request about leases");
+            }
+            response.is_ok().then_some(link)
         }
-        response.is_ok().then_some(node)
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    let asked = join_all(asked);
+    asked.await.into_iter().flatten().collect()
 }
 
 impl RemoteWork for Client {
     fn report_leases(&self, partition: PartitionId, range: HashRange) -> BoxFuture<'static, ()> {
         let client = self.clone();
         async move {
-            let Some(rpc) = client.rpc() else {
-                return;
-            };
-            let request = wire::encode_request(partition, range);
-            let mut nodes = linked(&rpc);
+            let request = |link| client.0.transport.request_leases(link, partition, range);
+            let mut links = client.0.registry.lock().channels();
             // Until the earlier leader has responded, it may lease items to a node that has reported its leases already.
             for _ in 0..2 {
-                let others = ask_all(&rpc, nodes, &request, TAKEOVER_TIMEOUT);
-                (nodes, ()) = tokio::join!(others, client.wait_for_open_claims());
+                let others = ask_all(links, request, TAKEOVER_TIMEOUT);
+                (links, ()) = tokio::join!(others, client.wait_for_open_claims());
             }
         }
         .boxed()
@@ -352,35 +325,31 @@ impl Drop for StreamPoller {
     }
 }
 
-impl ConnectionEvents for Client {
-    fn opened(&self, node: NodeId) {
-        if let Some(channel) = self.rpc().and_then(|rpc| rpc.channel(node)) {
-            self.0.registry.lock().link_opened(node, channel);
-        }
+/// Follows the links on which this node claims.
+impl Client {
+    pub(super) fn link_opened(&self, link: LinkId) {
+        self.0.registry.lock().link_opened(link.node, link);
     }
 
-    fn on_notice(&self, node: NodeId, notice: Bytes) {
+    pub(super) fn on_notice(&self, node: NodeId, notice: Notice) {
         let mut registry = self.0.registry.lock();
-        match wire::decode_notice(notice) {
-            Ok(Notice::Ready {
+        match notice {
+            Notice::Ready {
                 profile,
                 kind,
                 look,
                 priority,
-            }) => registry.ready(node, profile, kind, (look, priority)),
-            Ok(Notice::Pushed(pushed)) => self.give_back(registry.pushed(node, pushed)),
-            Ok(Notice::Freed(streams)) => {
+            } => registry.ready(node, profile, kind, (look, priority)),
+            Notice::Pushed(pushed) => self.give_back(registry.pushed(node, pushed)),
+            Notice::Freed(streams) => {
                 registry.freed(node, &streams);
                 let ended = streams.into_values().flat_map(|freed| freed.ended);
                 self.0.leases.end(ended);
             }
-            Err(malformed) => {
-                tracing::error!(%node, %malformed, "could not decode a notice");
-            }
         }
     }
 
-    fn lost(&self, node: NodeId) {
+    pub(super) fn link_lost(&self, node: NodeId) {
         self.0.registry.lock().link_lost(node);
     }
 }

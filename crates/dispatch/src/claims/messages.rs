@@ -1,0 +1,202 @@
+//! The messages between the node of a worker stream and the leader of a partition.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use longhaul_limiter::Priority;
+use longhaul_types::{HubId, PartitionId};
+
+use crate::{Capabilities, EncodedItem, Filters, PollSeq, StreamLease, StreamSpec, WorkKind};
+
+/// Something for each [`WorkKind`].
+pub type ByKind<T> = [T; 3];
+
+/// The properties that streams must share to take the same work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Profile {
+    /// The task hub.
+    pub hub: HubId,
+    /// The accepted work; `None` for all work.
+    pub filters: Option<Filters>,
+    /// The workers' capabilities.
+    pub capabilities: Capabilities,
+}
+
+impl Profile {
+    pub(super) fn of(stream: &StreamSpec) -> Self {
+        Self {
+            hub: stream.hub,
+            filters: stream.filters.clone(),
+            capabilities: stream.capabilities,
+        }
+    }
+}
+
+/// A request for a leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Ask {
+    /// Asks for work.
+    Claim(Claim),
+    /// Ends streams and subscriptions.
+    Gone(Gone),
+    /// Reports leases to a new leader.
+    Leased(Leased),
+    /// The calling node stops. Contains the leases that no other node may know.
+    Stopping(Vec<StreamLease>),
+    /// Returns pushed items.
+    Returned(Returned),
+}
+
+/// The response to an [`Ask`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Response {
+    /// For a claim.
+    Given(Given),
+    /// For a report of leases: the numbers of those that have ended.
+    Ended(Vec<u64>),
+    /// For all other requests, and for a claim with an unknown profile.
+    Empty,
+}
+
+/// A request for work for one stream.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Claim {
+    /// Number of the stream's profile on its node.
+    pub profile: u64,
+    /// The profile itself, unless the leader knows it.
+    pub introduction: Option<Profile>,
+    /// Number of the stream on its node.
+    pub stream: u64,
+    /// Maximum number of items.
+    pub slots: ByKind<u32>,
+    /// Number of the profile's streams that have a free slot.
+    pub streams: ByKind<u32>,
+    /// Whether the leader may push items for slots that stay empty.
+    pub gives_credit: bool,
+}
+
+/// Streams and profiles that have ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Gone {
+    /// Numbers of the streams. Their leases end.
+    pub streams: Vec<u64>,
+    /// Numbers of the profiles. Their subscriptions end.
+    pub profiles: Vec<u64>,
+}
+
+/// The response to a claim.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Given {
+    /// The leased items.
+    pub items: Vec<EncodedItem>,
+    /// For each kind that was requested.
+    pub kinds: ByKind<Option<Looked>>,
+    /// Whether the leader reports the leases that have ended.
+    pub tells_ended: bool,
+}
+
+/// The result of a claim for one kind of work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Looked {
+    /// Orders the result among the notices.
+    pub look: PollSeq,
+    /// Whether there may be more items now.
+    pub more: bool,
+    /// Number of items that were taken but cannot be sent.
+    pub unsent: u32,
+    /// Whether this stream has given back the items that are left, so that only other streams may take them now.
+    pub refused: bool,
+    /// For how long the items have waited for their turn.
+    pub waited: Duration,
+    /// The first priority of the items that are left.
+    pub priority: Priority,
+}
+
+impl Given {
+    /// Returns the number of items that were taken for the stream, including those that cannot be sent.
+    pub fn taken(&self) -> ByKind<u64> {
+        let unsent = |looked: Option<Looked>| looked.map_or(0, |looked| u64::from(looked.unsent));
+        let mut taken = self.kinds.map(unsent);
+        for item in &self.items {
+            taken[item.kind as usize] += 1;
+        }
+        taken
+    }
+}
+
+/// A message that a leader sends without a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Notice {
+    /// There is work for a profile.
+    Ready {
+        /// Number of the profile.
+        profile: u64,
+        /// The kind of work.
+        kind: WorkKind,
+        /// Orders the notice among the responses.
+        look: PollSeq,
+        /// The first priority of the work.
+        priority: Priority,
+    },
+    /// Slots that are free again, by stream.
+    Freed(BTreeMap<u64, Freed>),
+    /// Items for a stream that has given credit.
+    Pushed(Pushed),
+}
+
+/// The free slots of a stream, and the leases that have ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Freed {
+    /// Number of slots.
+    pub slots: ByKind<u32>,
+    /// Numbers of the leases that have ended.
+    pub ended: Vec<u64>,
+}
+
+/// Items of one kind that were leased to a stream on its credit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pushed {
+    /// Number of the stream on its node.
+    pub stream: u64,
+    /// The task hub.
+    pub hub: HubId,
+    /// The kind of work.
+    pub kind: WorkKind,
+    /// The items.
+    pub items: Vec<EncodedItem>,
+    /// Number of items that were leased but cannot be sent.
+    pub unsent: u32,
+}
+
+/// Pushed items that a stream has not taken.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Returned {
+    /// Number of the stream on its node.
+    pub stream: u64,
+    /// The kind of work.
+    pub kind: WorkKind,
+    /// Completion tokens of the items.
+    pub tokens: Vec<String>,
+}
+
+/// Leases of one partition that an earlier leader gave to workers of the calling node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leased {
+    /// The partition.
+    pub partition: PartitionId,
+    /// Leases of open streams.
+    pub streams: Vec<LeasedByStream>,
+    /// Leases of workers whose node has stopped.
+    pub reconnecting: Vec<StreamLease>,
+}
+
+/// The leases of one stream.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LeasedByStream {
+    /// Number of the stream on its node.
+    pub stream: u64,
+    /// Its profile.
+    pub profile: Profile,
+    /// Its leases.
+    pub leases: Vec<StreamLease>,
+}
