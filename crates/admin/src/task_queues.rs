@@ -34,6 +34,8 @@ pub(super) fn add_partition(work: &mut wire::Work, figures: TaskQueueFigures, ma
             instances: it.instances,
             holders: it.holders.iter().map(ToString::to_string).collect(),
             per_second: it.per_second,
+            orphans: None,
+            deadlocks: Vec::new(),
         });
     let unknown = figures
         .unknown
