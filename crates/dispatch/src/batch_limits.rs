@@ -9,7 +9,7 @@
 //! operation that cannot be committed would fail all others.
 
 use foldhash::HashMap;
-use longhaul_engine::InstanceKey;
+use longhaul_engine::{InstanceKey, TableFault, Tables};
 use longhaul_types::limits::ENTITY_BATCH_OPERATIONS_MAX;
 
 /// The limits of entities that have operations ready. Most entities have none.
@@ -32,6 +32,22 @@ impl BatchLimits {
             Some(Limit::Growing(operations)) => *operations,
             None => ENTITY_BATCH_OPERATIONS_MAX,
         }
+    }
+
+    /// Returns how many operations the entity's next batch would have at most if it were taken now; at least one.
+    pub(crate) fn next_size(
+        &self,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+    ) -> Result<u16, TableFault> {
+        let due = tables.entity(key)?.map_or(0, |it| {
+            if it.lock.is_some() {
+                it.owner_lane.len()
+            } else {
+                it.backlog()
+            }
+        });
+        Ok(u16::try_from(due.clamp(1, self.of(key))).unwrap_or(u16::MAX))
     }
 
     /// Begins again with one operation, because a batch has come back or may have been lost.

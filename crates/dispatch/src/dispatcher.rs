@@ -139,6 +139,8 @@ pub struct Queued {
     /// The second in which it was queued.
     since: i64,
     priority: Priority,
+    /// For an entity at a gate, the number of operations that were ready when it got there; otherwise 1.
+    operations: u16,
 }
 
 /// An item on its way into a queue.
@@ -159,6 +161,7 @@ impl Entry {
             ticket: self.ticket,
             since: self.since.seconds,
             priority: self.class.priority,
+            operations: 1,
         };
         (self.class, queued)
     }

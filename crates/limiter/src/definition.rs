@@ -47,7 +47,7 @@ pub struct Definition {
 /// The limits of a task queue or of a tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// Work items of all kinds that are handed out.
+    /// Turns, activities and operations of entities that are handed out.
     pub rate: Option<Rate>,
     /// Activities and batches of entities at workers.
     pub concurrency: Option<u32>,
@@ -110,6 +110,11 @@ impl Definition {
             concurrency: own.concurrency.or(self.tenant_limits.concurrency),
             instances: own.instances.or(self.tenant_limits.instances),
         }
+    }
+
+    /// Returns whether a rate limits the work of one tenant.
+    pub(crate) fn has_rate_for(&self, tenant: &str) -> bool {
+        self.limits.rate.is_some() || self.limits_of(tenant).rate.is_some()
     }
 
     /// Returns the weight of one tenant.

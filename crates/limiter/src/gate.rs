@@ -19,7 +19,7 @@ use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use self::lane::{Lane, Position};
+use self::lane::{Lane, Permit};
 use self::ledger::Ledger;
 use self::session::Session;
 use crate::hub_queues::HubQueues;
@@ -48,6 +48,9 @@ pub trait Waiter {
 
     /// Returns the second since which it has waited.
     fn since(&self) -> i64;
+
+    /// Returns how many tokens of a rate it could use: one, or one for each operation that an entity has ready.
+    fn tokens(&self) -> u32;
 }
 
 /// Identifies a lane.
@@ -83,6 +86,19 @@ pub struct Hold {
     pub account: Account,
     /// Its need.
     pub need: Need,
+}
+
+/// An item that has left a gate with its permit.
+#[derive(Debug)]
+pub struct Permitted<C, T> {
+    /// The class of its lane.
+    pub class: C,
+    /// The item.
+    pub item: T,
+    /// For how long it has had its permit.
+    pub waited: Duration,
+    /// Number of the permit's tokens, and so the maximum number of operations in a batch; `None` if no rate applies.
+    pub tokens: Option<u32>,
 }
 
 /// The numbers of a lane.
@@ -222,7 +238,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
                 .index
                 .remove(&(flow.clone(), ticket))
                 .expect("just seen");
-            self.return_permits(number, |(position, ..)| position.2 == ticket);
+            self.return_permits(number, |it| it.position.2 == ticket);
             let lane = self
                 .lanes
                 .get_mut(&number)
@@ -253,32 +269,62 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             .map(|number| (*number, &self.lanes[number]));
         let lanes = lanes.filter(|(_, lane)| accepts(&lane.key.class));
         let first = lanes.filter_map(|(number, lane)| {
-            Some((lane.key.priority, lane.permitted.front()?.2, number))
+            Some((lane.key.priority, lane.permitted.front()?.expires, number))
         });
         first.min().map(|(priority, _, number)| (priority, number))
     }
 
-    /// Takes the next item with a permit. The caller must add the usage of its lease before the next report. Also returns for
-    /// how long the item has had its permit.
+    /// Takes the next item with a permit. The caller must add the usage of its lease before the next report.
     pub fn take(
         &mut self,
         accepts: impl Fn(&C) -> bool,
         slots: u32,
         now: Instant,
-    ) -> Option<(C, T, Duration)> {
+    ) -> Option<Permitted<C, T>> {
         let (_, number) = self.next(accepts)?;
-        let lane = self.lanes.get_mut(&number)?;
-        let ((tenant, _, ticket), item, expires) = lane.take_permitted()?;
-        self.ledger
-            .subtract(&lane.account(&tenant), Usage::of_permit(lane.key.need));
-        self.index.remove(&(item.flow().clone(), ticket));
+        let permit = self.lanes.get_mut(&number)?.take_permitted()?;
+        Some(self.hand_out(number, permit, slots, now))
+    }
+
+    /// Does the same for an item whose permit [passes](crate::Grant::passes).
+    pub fn take_passing(
+        &mut self,
+        accepts: impl Fn(&C) -> bool,
+        slots: u32,
+        now: Instant,
+    ) -> Option<Permitted<C, T>> {
+        let lanes = self.offering.iter().map(|it| (*it, &self.lanes[it]));
+        let (number, _) = lanes
+            .filter(|(_, lane)| lane.passing > 0 && accepts(&lane.key.class))
+            .min_by_key(|(_, lane)| lane.key.priority)?;
+        let permit = self.lanes.get_mut(&number)?.remove_permit(|it| it.passes)?;
+        Some(self.hand_out(number, permit, slots, now))
+    }
+
+    fn hand_out(
+        &mut self,
+        number: u64,
+        permit: Permit<T>,
+        slots: u32,
+        now: Instant,
+    ) -> Permitted<C, T> {
+        let lane = &self.lanes[&number];
+        let account = lane.account(permit.tenant());
+        self.ledger.subtract(&account, permit.usage(lane.key.need));
+        self.index
+            .remove(&(permit.item.flow().clone(), permit.position.2));
         let class = lane.key.class.clone();
         self.set_window(number, true, slots);
-        Some((
+        let has_rate = self
+            .queues
+            .get(&account.queue)
+            .is_some_and(|it| it.definition.has_rate_for(&account.tenant));
+        Permitted {
             class,
-            item,
-            (now + PERMIT_LIFETIME).saturating_duration_since(expires),
-        ))
+            item: permit.item,
+            waited: (now + PERMIT_LIFETIME).saturating_duration_since(permit.expires),
+            tokens: has_rate.then_some(permit.tokens),
+        }
     }
 
     /// Returns the permits that have expired. `has_workers` says whether any connected worker accepts a class. Such a lane keeps
@@ -288,7 +334,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             return;
         }
         for number in Vec::from_iter(self.offering.iter().copied()) {
-            if self.return_permits(number, |(.., expires)| *expires <= now) {
+            if self.return_permits(number, |it| it.expires <= now) {
                 let slots = has_workers(&self.lanes[&number].key.class).into();
                 self.set_window(number, false, slots);
             }
@@ -300,28 +346,20 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     pub fn next_expiry(&self) -> Option<Instant> {
         self.offering
             .iter()
-            .filter_map(|it| Some(self.lanes[it].permitted.front()?.2))
+            .filter_map(|it| Some(self.lanes[it].permitted.front()?.expires))
             .min()
     }
 
     /// Lets items of a lane wait for a permit again. Returns whether there were any.
-    fn return_permits(
-        &mut self,
-        number: u64,
-        matches: impl Fn(&(Position, T, Instant)) -> bool,
-    ) -> bool {
+    fn return_permits(&mut self, number: u64, matches: impl Fn(&Permit<T>) -> bool) -> bool {
         let mut has_returned = false;
         while let Some(lane) = self.lanes.get_mut(&number)
-            && let Some((position, item, _)) = lane
-                .permitted
-                .iter()
-                .position(&matches)
-                .and_then(|it| lane.permitted.remove(it))
+            && let Some(permit) = lane.remove_permit(&matches)
         {
-            let tenant = position.0.clone();
+            let tenant = permit.tenant().clone();
             self.ledger
-                .returned(&lane.account(&tenant), Usage::of_permit(lane.key.need));
-            lane.insert(position, item);
+                .returned(&lane.account(&tenant), permit.usage(lane.key.need));
+            lane.insert(permit.position, permit.item);
             self.note_change(number, Some(&tenant));
             has_returned = true;
         }
@@ -396,10 +434,18 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             .map(|it| (&self.lanes[it].key, self.lanes[it].offered()))
     }
 
+    /// Returns the lanes with permits that pass, each with the number of these.
+    pub fn passing(&self) -> impl Iterator<Item = (&LaneKey<C>, usize)> {
+        let lanes = self.offering.iter().map(|it| &self.lanes[it]);
+        lanes
+            .filter(|it| it.passing > 0)
+            .map(|it| (&it.key, it.passing))
+    }
+
     /// Returns the numbers of all lanes.
     pub fn lanes(&self) -> impl Iterator<Item = LaneView<'_, C, T>> {
         self.lanes.values().map(|lane| {
-            let permitted = lane.permitted.front().map(|(_, item, _)| item);
+            let permitted = lane.permitted.front().map(|it| &it.item);
             LaneView {
                 key: &lane.key,
                 items: lane.waiting().len() + lane.permitted.len(),
@@ -424,7 +470,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         let positions = lanes.flat_map(|it| {
             it.waiting()
                 .keys()
-                .chain(it.permitted.iter().map(|(position, ..)| position))
+                .chain(it.permitted.iter().map(|it| &it.position))
         });
         positions.map(|(tenant, ..)| tenant)
     }

@@ -4,6 +4,7 @@
 //! told to send a report. So a call that waits for permits has no effect, and can be cancelled at any time.
 
 mod meter;
+mod passing;
 mod queue;
 mod tenants;
 
@@ -13,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use longhaul_types::HashRange;
 
-use self::queue::QueueState;
+use self::queue::{Granted, QueueState};
 use crate::hub_queues::HubQueues;
-use crate::protocol::{Account, Answer, Grant, Need, Report, SessionId, Usage};
+use crate::protocol::{Account, Answer, Grant, Report, SessionId, Usage};
 use crate::values::QueueName;
 
 /// A partition that sends no report for this long counts as holding nothing.
@@ -70,7 +71,7 @@ impl Limit {
     }
 }
 
-/// The effect of a task queue's limits on its waiting work, by [`Need`].
+/// The effect of a task queue's limits on its waiting work, by [`Need`](crate::Need).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// The limit that holds it back.
@@ -104,8 +105,8 @@ struct Session {
     next: Option<u64>,
     heard: Instant,
     usage: BTreeMap<Account, Usage>,
-    /// The permits that it has not fetched, with their lanes.
-    unfetched: Vec<(u64, Account, Need)>,
+    /// The permits that it has not fetched, each with its task queue and its usage.
+    unfetched: Vec<(Grant, QueueName, Usage)>,
     unfetched_since: Instant,
     /// Whether its last answer has said that limits are contended.
     knows_contention: bool,
@@ -235,8 +236,8 @@ impl Limiter {
                 .get(&range)
                 .into_iter()
                 .flat_map(|it| &it.unfetched);
-            let of_lane = unfetched.filter(|(lane, ..)| *lane == demand.lane);
-            let granted = Vec::from_iter(of_lane.map(|(_, account, _)| account.tenant.clone()));
+            let of_lane = unfetched.filter(|(grant, ..)| grant.lane == demand.lane);
+            let granted = Vec::from_iter(of_lane.map(|(grant, ..)| grant.tenant.clone()));
             changed.insert(demand.queue.clone());
             if let Some(state) = self.state(&demand.queue.clone(), now) {
                 state.demand(range, demand, &granted);
@@ -272,7 +273,12 @@ impl Limiter {
             let Some(state) = self.states.get_mut(&queue) else {
                 continue;
             };
-            while let Some(((range, lane), tenant, need)) = state.grant(now) {
+            while let Some(Granted {
+                range,
+                grant,
+                usage,
+            }) = state.grant(now)
+            {
                 let session = self
                     .sessions
                     .get_mut(&range)
@@ -280,14 +286,7 @@ impl Limiter {
                 if session.unfetched.is_empty() {
                     session.unfetched_since = now;
                 }
-                session.unfetched.push((
-                    lane,
-                    Account {
-                        queue: queue.clone(),
-                        tenant,
-                    },
-                    need,
-                ));
+                session.unfetched.push((grant, queue.clone(), usage));
             }
             match state.is_contended() {
                 true => self.contended.insert(queue),
@@ -299,11 +298,11 @@ impl Limiter {
     fn hand_out(&mut self, range: HashRange) -> Option<Answer> {
         let session = self.sessions.get_mut(&range)?;
         session.knows_contention = !self.contended.is_empty();
-        let grants = session.unfetched.drain(..).map(|(lane, account, need)| {
-            let tenant = account.tenant.clone();
-            let usage = session.usage.entry(account).or_default();
-            *usage = usage.plus(Usage::of_permit(need));
-            Grant { lane, tenant }
+        let grants = session.unfetched.drain(..).map(|(grant, queue, permit)| {
+            let tenant = grant.tenant.clone();
+            let usage = session.usage.entry(Account { queue, tenant }).or_default();
+            *usage = usage.plus(permit);
+            grant
         });
         Some(Answer::Permits {
             grants: grants.collect(),
@@ -317,14 +316,9 @@ impl Limiter {
             return;
         };
         session.next = None;
-        for (_, account, need) in session.unfetched.drain(..) {
-            if let Some(state) = self.states.get_mut(&account.queue) {
-                state.replace(
-                    &account.tenant,
-                    [Usage::of_permit(need), Usage::default()],
-                    1,
-                    now,
-                );
+        for (grant, queue, permit) in session.unfetched.drain(..) {
+            if let Some(state) = self.states.get_mut(&queue) {
+                state.replace(&grant.tenant, [permit, Usage::default()], grant.tokens, now);
             }
         }
         self.states.values_mut().for_each(|it| it.forget(range));

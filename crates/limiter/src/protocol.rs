@@ -36,7 +36,7 @@ pub struct Usage {
     pub running: u32,
     /// Instances.
     pub instances: u32,
-    /// Permits whose items no worker has claimed yet.
+    /// Tokens of the permits whose items no worker has claimed yet.
     pub unused: u32,
 }
 
@@ -59,6 +59,14 @@ impl Usage {
             running: (need == Need::Run).into(),
             instances: (need == Need::Start).into(),
             unused: 1,
+        }
+    }
+
+    /// Returns the usage of a permit that has this number of tokens instead of one.
+    pub(crate) fn with_tokens(self, tokens: u32) -> Self {
+        Self {
+            unused: tokens,
+            ..self
         }
     }
 
@@ -105,7 +113,7 @@ pub struct Report {
     pub session: SessionId,
     /// Counts the reports of the session. Number 0 opens it, and has all usage.
     pub sequence: u64,
-    /// The present usage of the accounts in which it has changed, and the number of permits that they return unused.
+    /// The present usage of the accounts in which it has changed, and the number of tokens that they return unused.
     pub usage: Vec<(Account, Usage, u32)>,
     /// The lanes that have changed.
     pub demands: Vec<Demand>,
@@ -126,6 +134,8 @@ pub struct Demand {
     pub room: u32,
     /// Whether it takes only permits that no other lane wants: its workers were busy at the last one, or keep giving its items back.
     pub takes_leftovers: bool,
+    /// Whether workers are connected for its items, so that it takes permits that [pass](Grant::passes) even without room.
+    pub has_workers: bool,
     /// The tenants whose items have changed.
     pub wants: Vec<Want>,
 }
@@ -139,6 +149,8 @@ pub struct Want {
     pub count: u32,
     /// For [`Need::Start`]: since when each has waited, in microseconds since 1970, the oldest first.
     pub since: Vec<i64>,
+    /// The [tokens](crate::Waiter::tokens) that each could use, in order; empty if that is one for all.
+    pub tokens: Vec<u32>,
 }
 
 /// A permit for the next item of a tenant in a lane.
@@ -148,6 +160,10 @@ pub struct Grant {
     pub lane: u64,
     /// The tenant.
     pub tenant: Tenant,
+    /// Number of the tokens of a rate that it has taken, at least one.
+    pub tokens: u32,
+    /// Whether streams take its item before those that wait with the permits of larger tenants.
+    pub passes: bool,
 }
 
 /// The limiter's answer to a report.

@@ -1,9 +1,10 @@
 //! Decides which task queue and tenant a work item belongs to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use longhaul_types::WorkKind;
+use longhaul_types::limits::INSTANCE_ID_CHARS_MAX;
 
 use crate::definition::NAME_BYTES_MAX;
 use crate::hub_queues::{HubQueues, Queue};
@@ -31,6 +32,8 @@ pub struct Work<'a> {
     pub name: &'a str,
     /// Id of its instance or entity.
     pub id: &'a str,
+    /// Id of the instance that has started its instance.
+    pub parent_id: Option<&'a str>,
     /// The orchestration that has scheduled it, if it is an activity.
     pub orchestration: Option<&'a str>,
     /// The tags of the activity.
@@ -74,11 +77,24 @@ impl<'a> Work<'a> {
         Some(text.trim().parse().ok().and_then(Priority::new).ok_or(text))
     }
 
+    /// Returns the part of the id that the application has chosen: for the entity `@name@key`, the key.
+    fn chosen_id(&self) -> &'a str {
+        let of_entity = self
+            .id
+            .strip_prefix('@')
+            .filter(|_| self.kind == WorkKind::Entity);
+        of_entity
+            .and_then(|it| it.split_once('@'))
+            .map_or(self.id, |(_, key)| key)
+    }
+
     fn tenant(&self, key: &TenantKey) -> Tenant {
         let name = match key {
             TenantKey::Tag(name) => self.tag(name),
             TenantKey::IdPrefix(separator) => {
-                self.id.split_once(separator).map(|(prefix, _)| prefix)
+                // Some SDKs make up ids for children that have nothing of the parent's.
+                let mut ids = std::iter::once(self.chosen_id()).chain(self.parent_id);
+                ids.find_map(|id| Some(id.split_once(separator)?.0))
             }
             TenantKey::Instance => return self.id.into(),
         };
@@ -86,6 +102,20 @@ impl<'a> Work<'a> {
         let end = (0..=name.len().min(NAME_BYTES_MAX)).rfind(|end| name.is_char_boundary(*end));
         name[..end.unwrap_or(0)].into()
     }
+}
+
+/// Returns the id for a copy of an instance: `random`, after the beginning of the original id that names its tenants by these
+/// separators. Without that beginning if the id would be too long.
+#[must_use]
+pub fn id_with_tenants(original: &str, separators: &BTreeSet<String>, random: &str) -> String {
+    let ends = separators
+        .iter()
+        .filter_map(|it| Some(original.find(it)? + it.len()));
+    let prefixes = ends.map(|end| &original[..end]);
+    let fits =
+        |prefix: &&str| prefix.chars().chain(random.chars()).count() <= INSTANCE_ID_CHARS_MAX;
+    let prefix = prefixes.filter(fits).max_by_key(|it| it.len());
+    format!("{}{random}", prefix.unwrap_or_default())
 }
 
 impl HubQueues {
@@ -120,6 +150,18 @@ impl HubQueues {
                 && !is_it(self.tagged(instance.instance_tags))
         };
         queue.counts_instances && parent.is_none_or(is_apart_from)
+    }
+
+    /// Returns the separators by which task queues find tenants in ids.
+    #[must_use]
+    pub fn id_separators(&self) -> BTreeSet<String> {
+        let separators = self
+            .all()
+            .filter_map(|it| match it.definition.tenant.as_ref()? {
+                TenantKey::IdPrefix(separator) => Some(separator.clone()),
+                TenantKey::Tag(_) | TenantKey::Instance => None,
+            });
+        separators.collect()
     }
 
     fn tagged(&self, tags: Option<&Tags>) -> Option<&Arc<Queue>> {
@@ -178,6 +220,7 @@ mod tests {
             kind: WorkKind::Orchestration,
             name,
             id: "acme:17",
+            parent_id: None,
             orchestration: None,
             own_tags: None,
             instance_tags: Some(tags),
@@ -266,6 +309,99 @@ mod tests {
                 queues.counts(&queue, &work, parent),
                 expected,
                 "{name} {tag} {parent:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_prefix_comes_from_the_key_of_an_entity_and_from_the_parent_of_a_child_without_one() {
+        let none = tags(&[]);
+        for (kind, id, parent_id, key, expected) in [
+            (
+                WorkKind::Entity,
+                "@agent@acme:7",
+                None,
+                "id-prefix::",
+                "acme",
+            ),
+            (
+                WorkKind::Entity,
+                "@agent@acme@7",
+                None,
+                "id-prefix:@",
+                "acme",
+            ),
+            (WorkKind::Entity, "@chat-agent@7", None, "id-prefix:-", ""),
+            (
+                WorkKind::Entity,
+                "@agent@acme:7",
+                None,
+                "instance",
+                "@agent@acme:7",
+            ),
+            (
+                WorkKind::Orchestration,
+                "5f0c",
+                Some("acme:7"),
+                "id-prefix::",
+                "acme",
+            ),
+            (
+                WorkKind::Activity,
+                "5f0c",
+                Some("acme:7"),
+                "id-prefix::",
+                "acme",
+            ),
+            (
+                WorkKind::Activity,
+                "globex:1",
+                Some("acme:7"),
+                "id-prefix::",
+                "globex",
+            ),
+            (WorkKind::Activity, "5f0c", Some("all"), "id-prefix::", ""),
+        ] {
+            let work = Work {
+                kind,
+                id,
+                parent_id,
+                ..instance("Order", &none)
+            };
+            assert_eq!(
+                &*work.tenant(&key.parse().expect(key)),
+                expected,
+                "{id} {key}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_id_of_a_copy_keeps_the_tenants_of_all_task_queues() {
+        let by = |key: &str| Definition {
+            tenant: key.parse().ok(),
+            ..Definition::default()
+        };
+        let queues = [
+            ("one", by("id-prefix::")),
+            ("two", by("id-prefix:--")),
+            ("three", by("instance")),
+        ];
+        let separators = HubQueues::default()
+            .changed(setting(queues))
+            .id_separators();
+        let longest = "ä".repeat(95) + ":";
+        for (original, expected) in [
+            ("acme:17:1", "acme:"),
+            ("eu--acme:17", "eu--acme:"),
+            ("acme:eu--17", "acme:eu--"),
+            ("order-17", ""),
+            (&longest, &longest),
+            (&format!("ä{longest}"), ""),
+        ] {
+            assert_eq!(
+                id_with_tenants(original, &separators, "5f0c"),
+                format!("{expected}5f0c")
             );
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
-use longhaul_limiter::Priority;
+use longhaul_limiter::{Permitted, Priority};
 use longhaul_types::{Feature, Timestamp};
 
 use super::load_item::{overlong, take};
@@ -71,12 +71,13 @@ impl Waiting {
 }
 
 impl Dispatcher {
-    /// Takes the next item that has a permit, unless one from the ordinary queue goes first.
+    /// Takes the next item that has a permit, unless one from the ordinary queue goes first. Also returns the
+    /// [tokens](Permitted::tokens) of the permit.
     fn take_permitted(
         &mut self,
         request: &ClaimRequest<'_>,
         takes: impl Fn(&Class) -> bool,
-    ) -> Option<Taken<Queued>> {
+    ) -> Option<(Taken<Queued>, Option<u32>)> {
         let (hub, kind) = (request.stream.spec.hub, request.kind);
         let gate = self.task_queues.gate_mut(hub)?;
         let takes = |class: &Class| !class.is_refused_by(request.stream.id) && takes(class);
@@ -94,14 +95,19 @@ impl Dispatcher {
         if !self.task_queues.gate_goes_first(hub, kind, priority, other) {
             return None;
         }
-        let ((_, class), item, waited) =
-            self.task_queues.gate_mut(hub)?.take(accepts, slots, now)?;
-        Some(Taken {
+        let Permitted {
+            class: (_, class),
+            item,
+            waited,
+            tokens,
+        } = self.task_queues.gate_mut(hub)?.take(accepts, slots, now)?;
+        let taken = Taken {
             class,
             item,
             waited,
             is_ahead_of_turn: false,
-        })
+        };
+        Some((taken, tokens))
     }
 
     /// Takes the next item from the ordinary queue. One that the stream has abandoned is left to other streams once.
@@ -179,16 +185,16 @@ impl Dispatcher {
             }
             let taken = self
                 .take_permitted(request, takes)
-                .or_else(|| self.take_queued(request, takes, &mut served));
-            let Some(Taken {
+                .or_else(|| Some((self.take_queued(request, takes, &mut served)?, None)));
+            let Some((taken, tokens)) = taken else {
+                return Ok(served);
+            };
+            let Taken {
                 class,
                 item: Queued { item, ticket, .. },
                 waited,
                 is_ahead_of_turn,
-            }) = taken
-            else {
-                return Ok(served);
-            };
+            } = taken;
             match self.tracker.place(&item) {
                 Some(
                     ItemState::Queued { ticket: it, lost }
@@ -223,7 +229,11 @@ impl Dispatcher {
                 early,
                 now,
                 capabilities,
-                &self.batch_limits,
+                |key| {
+                    self.batch_limits
+                        .of(key)
+                        .min(tokens.map_or(usize::MAX, |it| it as usize))
+                },
                 token,
             )?
             else {

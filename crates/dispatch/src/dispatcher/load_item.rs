@@ -8,7 +8,6 @@ use longhaul_engine::instance::{Activity, InboxMessage};
 use longhaul_engine::lists::map;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 
-use crate::batch_limits::BatchLimits;
 use crate::lease::{ActivityOut, Body};
 use crate::{Capabilities, Claimed, Item, LeaseId, fingerprint};
 
@@ -51,7 +50,7 @@ pub(super) fn take(
     early: Option<&InboxMessage>,
     now: Now,
     worker: Capabilities,
-    batch_limits: &BatchLimits,
+    operations_max: impl FnOnce(&InstanceKey) -> usize,
     token: impl FnOnce(Option<u64>) -> String,
 ) -> Result<Option<(Body, Claimed)>, TableFault> {
     match item {
@@ -67,7 +66,7 @@ pub(super) fn take(
             Ok(Some((body, claimed)))
         }
         Item::Batch(key) => {
-            let Some(batch) = take_batch_up_to(tables, key, batch_limits.of(key))? else {
+            let Some(batch) = take_batch_up_to(tables, key, operations_max(key))? else {
                 return Ok(None);
             };
             let body = Body::Batch(Arc::new(batch.context.clone()));

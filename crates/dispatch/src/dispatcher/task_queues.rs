@@ -91,6 +91,10 @@ impl Waiter for Queued {
     fn since(&self) -> i64 {
         self.since
     }
+
+    fn tokens(&self) -> u32 {
+        self.operations.into()
+    }
 }
 
 /// Returns the elapsed time, which tests and the simulation control.

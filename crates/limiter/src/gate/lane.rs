@@ -1,11 +1,11 @@
 //! The items of one task queue that wait for the same workers, with the same need and priority.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
 use super::{LaneKey, WINDOW_MAX, Waiter};
-use crate::protocol::{Account, Demand, Need, Want};
+use crate::protocol::{Account, Demand, Need, Usage, Want};
 use crate::values::Tenant;
 
 /// Number of permits among which one may pass the first.
@@ -18,17 +18,42 @@ const WANTED_MAX: usize = WINDOW_MAX as usize;
 /// The place of an item in its lane: its tenant, its rank there, and its ticket.
 pub(super) type Position = (Tenant, i64, u64);
 
+/// An item with a permit.
+#[derive(Debug)]
+pub(super) struct Permit<T> {
+    pub(super) position: Position,
+    pub(super) item: T,
+    pub(super) expires: Instant,
+    pub(super) tokens: u32,
+    /// See [`Grant::passes`](crate::Grant::passes).
+    pub(super) passes: bool,
+}
+
+impl<T> Permit<T> {
+    pub(super) fn tenant(&self) -> &Tenant {
+        &self.position.0
+    }
+
+    pub(super) fn usage(&self, need: Need) -> Usage {
+        Usage::of_permit(need).with_tokens(self.tokens)
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Lane<C, T> {
     pub(super) key: LaneKey<C>,
     waiting: BTreeMap<Position, T>,
     /// Numbers of the waiting items by [`Waiter::since`].
     ages: BTreeMap<i64, usize>,
-    /// The items with a permit, and when that expires.
-    pub(super) permitted: VecDeque<(Position, T, Instant)>,
+    /// Whether an item could have used more than one token.
+    has_batches: bool,
+    /// The items with a permit, in the order in which these expire.
+    pub(super) permitted: VecDeque<Permit<T>>,
+    /// Number of those that pass.
+    pub(super) passing: usize,
     /// Whether the last item that was taken has passed others.
     has_passed: bool,
-    /// Maximum number of those with a permit.
+    /// Maximum number of items with a permit, unless some pass.
     pub(super) window: u32,
     /// Whether a stream has asked for its items since it was created, or since a permit last expired.
     pub(super) is_asked_for: bool,
@@ -47,7 +72,9 @@ impl<C, T: Waiter> Lane<C, T> {
             key,
             waiting: BTreeMap::new(),
             ages: BTreeMap::new(),
+            has_batches: false,
             permitted: VecDeque::new(),
+            passing: 0,
             has_passed: false,
             window: 0,
             is_asked_for: false,
@@ -69,21 +96,38 @@ impl<C, T: Waiter> Lane<C, T> {
         &self.waiting
     }
 
-    /// Takes the next item with a permit. That of a tenant without a backlog passes those of a tenant with one, which has filled
-    /// the window. Only every second item may, so that such tenants cannot starve the others.
-    pub(super) fn take_permitted(&mut self) -> Option<(Position, T, Instant)> {
-        let has_backlog = |((tenant, ..), ..): &(Position, T, Instant)| {
-            let next = self.waiting.range((tenant.clone(), i64::MIN, 0)..).next();
-            next.is_some_and(|((of, ..), _)| of == tenant)
-        };
+    pub(super) fn add_permit(&mut self, permit: Permit<T>) {
+        self.passing += usize::from(permit.passes);
+        self.permitted.push_back(permit);
+    }
+
+    /// Removes the first permit that matches.
+    pub(super) fn remove_permit(
+        &mut self,
+        matches: impl Fn(&Permit<T>) -> bool,
+    ) -> Option<Permit<T>> {
+        self.remove_permit_at(self.permitted.iter().position(matches)?)
+    }
+
+    fn remove_permit_at(&mut self, index: usize) -> Option<Permit<T>> {
+        let permit = self.permitted.remove(index)?;
+        self.passing -= usize::from(permit.passes);
+        Some(permit)
+    }
+
+    /// Takes the next item with a permit. That of a tenant without a backlog here goes before those of a tenant with one, which has
+    /// filled the window. Only every second item may, so that such tenants cannot starve the others.
+    pub(super) fn take_permitted(&mut self) -> Option<Permit<T>> {
+        let has_backlog = |permit: &Permit<T>| self.positions(permit.tenant()).next().is_some();
         let first = self.permitted.front()?;
         let mut candidates = self.permitted.iter().take(PASSED_MAX);
-        let passing = match !self.has_passed && has_backlog(first) {
-            true => candidates.position(|it| it.0.0 != first.0.0 && !has_backlog(it)),
-            false => None,
+        let passing = if !self.has_passed && has_backlog(first) {
+            candidates.position(|it| it.tenant() != first.tenant() && !has_backlog(it))
+        } else {
+            None
         };
         self.has_passed = passing.is_some();
-        self.permitted.remove(passing.unwrap_or(0))
+        self.remove_permit_at(passing.unwrap_or(0))
     }
 
     pub(super) fn oldest(&self) -> Option<i64> {
@@ -98,6 +142,7 @@ impl<C, T: Waiter> Lane<C, T> {
 
     pub(super) fn insert(&mut self, position: Position, item: T) {
         *self.ages.entry(item.since()).or_default() += 1;
+        self.has_batches |= item.tokens() > 1;
         self.waiting.insert(position, item);
         self.is_idle = false;
     }
@@ -113,13 +158,17 @@ impl<C, T: Waiter> Lane<C, T> {
 
     /// Returns the positions of a tenant's waiting items, in order.
     pub(super) fn positions(&self, tenant: &Tenant) -> impl Iterator<Item = &Position> {
+        self.items_of(tenant).map(|(position, _)| position)
+    }
+
+    fn items_of(&self, tenant: &Tenant) -> btree_map::Range<'_, Position, T> {
         let all = (tenant.clone(), i64::MIN, 0)..=(tenant.clone(), i64::MAX, u64::MAX);
-        self.waiting.range(all).map(|(position, _)| position)
+        self.waiting.range(all)
     }
 
     /// Returns the rank of a tenant's next item. If all have permits, it is that of the last one, since they may wait again.
     pub(super) fn first_rank(&self, tenant: &Tenant) -> i64 {
-        let permitted = self.permitted.iter().rev().map(|(position, ..)| position);
+        let permitted = self.permitted.iter().rev().map(|it| &it.position);
         let mut all = self.positions(tenant).chain(permitted);
         all.find(|(of, ..)| of == tenant)
             .map_or(0, |(_, rank, _)| *rank)
@@ -137,10 +186,15 @@ impl<C, T: Waiter> Lane<C, T> {
                 Need::Turn | Need::Run => Vec::new(),
             };
             let count = first().count() as u32;
+            let batches =
+                self.items_of(&tenant)
+                    .take(if self.has_batches { WANTED_MAX } else { 0 });
+            let tokens = batches.map(|(_, item)| item.tokens()).collect();
             wants.push(Want {
                 tenant,
                 count,
                 since,
+                tokens,
             });
             *budget -= 1;
         }
@@ -151,6 +205,7 @@ impl<C, T: Waiter> Lane<C, T> {
             priority: self.key.priority,
             room: self.window.saturating_sub(self.permitted.len() as u32),
             takes_leftovers: self.key.takes_leftovers || !self.is_asked_for,
+            has_workers: self.window > 0 && !self.key.takes_leftovers,
             wants,
         }
     }

@@ -18,7 +18,7 @@ struct Entry {
     usage: Usage,
     /// The limiter's numbers.
     reported: Usage,
-    /// Number of permits that were not used, since the last report.
+    /// Number of tokens that were not used, since the last report.
     returned: u32,
 }
 
@@ -41,7 +41,7 @@ impl Ledger {
     /// Subtracts a permit that was not used.
     pub(super) fn returned(&mut self, account: &Account, permit: Usage) {
         self.update(account, |it| {
-            (it.usage, it.returned) = (it.usage.minus(permit), it.returned + 1)
+            (it.usage, it.returned) = (it.usage.minus(permit), it.returned + permit.unused)
         });
     }
 

@@ -3,6 +3,7 @@
 use std::hash::Hash;
 use std::time::Instant;
 
+use super::lane::Permit;
 use super::{Gate, PERMIT_LIFETIME, Waiter};
 use crate::protocol::{Grant, Report, SessionId, Usage};
 
@@ -111,13 +112,18 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         for Grant {
             lane: number,
             tenant,
+            tokens,
+            passes,
         } in grants
         {
             let Some(lane) = self.lanes.get_mut(&number) else {
                 // Without the lane, it is unknown where the limiter counts the permit.
                 return self.close();
             };
-            let (account, permit) = (lane.account(&tenant), Usage::of_permit(lane.key.need));
+            let (account, permit) = (
+                lane.account(&tenant),
+                Usage::of_permit(lane.key.need).with_tokens(tokens),
+            );
             self.ledger.granted(&account, permit);
             let first = lane.positions(&tenant).next().cloned();
             let Some((item, position)) = first.and_then(|it| Some((lane.remove(&it)?, it))) else {
@@ -125,8 +131,14 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
                 self.note_change(number, Some(&tenant));
                 continue;
             };
-            lane.permitted
-                .push_back((position, item, now + PERMIT_LIFETIME));
+            let expires = now + PERMIT_LIFETIME;
+            lane.add_permit(Permit {
+                position,
+                item,
+                expires,
+                tokens,
+                passes,
+            });
             // The report can wait until the permit is used or has expired.
             if lane.positions(&tenant).next().is_some() {
                 lane.changed.insert(tenant);

@@ -99,9 +99,14 @@ impl Meter {
         by_rate.max(1).min(self.places(limits, need))
     }
 
-    pub(super) fn grant(&mut self, need: Need) {
-        self.tokens = (self.tokens - 1.0).max(0.0);
-        self.usage = self.usage.plus(Usage::of_permit(need));
+    /// Returns the number of whole tokens; `None` without a rate.
+    pub(super) fn tokens(&self, limits: Limits) -> Option<u32> {
+        limits.rate.map(|_| (self.tokens / ONE_TOKEN) as u32)
+    }
+
+    pub(super) fn grant(&mut self, permit: Usage) {
+        self.tokens = (self.tokens - f64::from(permit.unused)).max(0.0);
+        self.usage = self.usage.plus(permit);
     }
 
     /// Replaces a part of the usage, and takes back the tokens of permits that were not used.

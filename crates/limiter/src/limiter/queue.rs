@@ -7,11 +7,12 @@ use std::time::Instant;
 use longhaul_types::HashRange;
 
 use super::meter::{Allowance, Meter};
+use super::passing::{HOLDERS_MAX, Passing};
 use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
 use crate::definition::Definition;
 use crate::hub_queues::Queue;
-use crate::protocol::{Demand, Need, Usage};
+use crate::protocol::{Demand, Grant, Need, Usage};
 use crate::values::{Priority, Tenant};
 
 /// Maximum number of waiting tenants whose room is added up for a status.
@@ -20,11 +21,20 @@ const STATUS_TENANTS_MAX: usize = 1_000;
 /// The partition of a lane, and its number there.
 pub(super) type LaneId = (HashRange, u64);
 
+/// A new permit.
+pub(super) struct Granted {
+    /// The partition that gets it.
+    pub(super) range: HashRange,
+    pub(super) grant: Grant,
+    pub(super) usage: Usage,
+}
+
 #[derive(Debug)]
 pub(super) struct QueueState {
     queue: Arc<Queue>,
     total: Meter,
     tenants: Tenants,
+    passing: Passing,
     /// The lanes in which items wait.
     lanes: BTreeMap<LaneId, Lane>,
     /// Number of permits so far.
@@ -42,6 +52,7 @@ struct Lane {
     round: Round,
     room: u32,
     takes_leftovers: bool,
+    has_workers: bool,
     /// Number of the last permit that it has got.
     last_served: u64,
     wants: BTreeMap<Tenant, Wanted>,
@@ -53,6 +64,7 @@ struct Lane {
 struct Wanted {
     count: u32,
     since: VecDeque<i64>,
+    tokens: VecDeque<u32>,
     /// `None` while the tenant is blocked.
     turn: Option<u64>,
 }
@@ -64,6 +76,7 @@ impl QueueState {
             queue,
             total: Meter::new(origin),
             tenants: Tenants::new(origin),
+            passing: Passing::default(),
             lanes: BTreeMap::new(),
             granted: 0,
             last_served: [0; ROUNDS],
@@ -109,6 +122,7 @@ impl QueueState {
     ) {
         self.total.refill(self.allowance(), now);
         self.total.replace(old, new, returned);
+        self.passing.replace(tenant, old.unused, new.unused);
         self.tenants
             .replace(&self.queue.definition, tenant, [old, new], returned, now);
         self.unblock(tenant);
@@ -134,12 +148,14 @@ impl QueueState {
             round: Round::of(&self.queue.definition, demand.priority, demand.need),
             room: 0,
             takes_leftovers: false,
+            has_workers: false,
             last_served: self.granted,
             wants: BTreeMap::new(),
             turns: BTreeSet::new(),
         });
         lane.room = demand.room.saturating_sub(granted.len() as u32);
         lane.takes_leftovers = demand.takes_leftovers;
+        lane.has_workers = demand.has_workers;
         for want in demand.wants {
             let served = granted.iter().filter(|it| **it == want.tenant).count();
             let turn = lane.remove(&want.tenant).map(|it| it.turn);
@@ -151,6 +167,7 @@ impl QueueState {
                     Wanted {
                         count,
                         since,
+                        tokens: want.tokens.into_iter().skip(served).collect(),
                         turn: None,
                     },
                 );
@@ -175,27 +192,64 @@ impl QueueState {
         self.lanes.retain(|(of, _), _| *of != range);
     }
 
-    /// Grants the next permit, if the limits allow one and a lane has room for it.
-    pub(super) fn grant(&mut self, now: Instant) -> Option<(LaneId, Tenant, Need)> {
+    /// Grants the next permit, if the limits allow one, and a lane has room for it or it passes.
+    pub(super) fn grant(&mut self, now: Instant) -> Option<Granted> {
         self.total.refill(self.allowance(), now);
         while let Some(tenant) = self.tenants.take_due(now) {
             self.unblock(&tenant);
         }
         let (chosen, turn, tenant) = self.choose(now)?;
+        let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
+        let tokens = self.tokens_for(id, &tenant, now);
+        let definition = &self.queue.definition;
+        let passes = self
+            .passing
+            .grant(definition, &tenant, tokens, self.granted);
         self.granted += 1;
         self.lanes.get_mut(&chosen)?.last_served = self.granted;
-        let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
         let lane = self.lanes.get_mut(&id)?;
-        let (need, round) = (lane.need, lane.round);
+        let (usage, round) = (Usage::of_permit(lane.need).with_tokens(tokens), lane.round);
         self.last_served[round.0] = self.granted;
         lane.serve(&tenant);
         if lane.wants.is_empty() {
             self.lanes.remove(&id);
         }
-        self.total.grant(need);
+        self.total.grant(usage);
         self.tenants
-            .grant(&self.queue.definition, &tenant, (need, round, turn), now);
-        Some((id, tenant, need))
+            .grant(definition, &tenant, (usage, round, turn), now);
+        let (range, lane) = id;
+        let grant = Grant {
+            lane,
+            tenant,
+            tokens,
+            passes,
+        };
+        Some(Granted {
+            range,
+            grant,
+            usage,
+        })
+    }
+
+    /// Returns the number of tokens for a tenant's next item in a lane: as many as the item could use and the rates have now. It
+    /// does not wait for more, so batches shrink while a rate holds work back.
+    fn tokens_for(&mut self, id: LaneId, tenant: &Tenant, now: Instant) -> u32 {
+        let wanted = self
+            .lanes
+            .get(&id)
+            .and_then(|it| it.wants.get(tenant)?.tokens.front());
+        let Some(&wanted) = wanted else {
+            return 1;
+        };
+        let definition = &self.queue.definition;
+        let of_tenant = self.tenants.tokens(definition, tenant, now);
+        let available = self
+            .total
+            .tokens(definition.limits)
+            .into_iter()
+            .chain(of_tenant)
+            .min();
+        available.map_or(1, |it| it.min(wanted).max(1))
     }
 
     /// Chooses by priority, then the round that has waited longest for a permit, the tenant whose turn it is there, and the lane
@@ -206,13 +260,18 @@ impl QueueState {
         let candidates = self
             .lanes
             .iter_mut()
-            .filter(|(_, lane)| lane.room > 0)
+            .filter(|(_, lane)| lane.room > 0 || (lane.has_workers && definition.tenant.is_some()))
             .filter_map(|(id, lane)| {
                 if let Some(limit) = self.total.reached(definition.limits, lane.need) {
-                    self.reached = self.reached.max(Some(limit));
+                    self.reached = self.reached.max((lane.room > 0).then_some(limit));
                     return None;
                 }
-                let (turn, tenant) = lane.next_tenant(*id, &mut self.tenants, definition, now)?;
+                let (turn, tenant) = if lane.room > 0 {
+                    lane.next_tenant(*id, &mut self.tenants, definition, now)?
+                } else {
+                    let passes = |it: &Tenant| self.passing.allows(definition, it, self.granted);
+                    lane.passing_tenant(passes, &mut self.tenants, definition, now)?
+                };
                 let round = self.last_served[lane.round.0];
                 Some((
                     (
@@ -282,6 +341,7 @@ impl QueueState {
             }
         }
         self.tenants.forget(&idle);
+        self.passing.sweep();
     }
 
     pub(super) fn status(&mut self, now: Instant) -> Status {
@@ -354,13 +414,32 @@ impl Lane {
         }
     }
 
+    /// Returns the first tenant that `passes` and has not reached a limit of its own, with its turn.
+    fn passing_tenant(
+        &self,
+        passes: impl Fn(&Tenant) -> bool,
+        tenants: &mut Tenants,
+        definition: &Definition,
+        now: Instant,
+    ) -> Option<(u64, Tenant)> {
+        let (turn, tenant) = self.turns.iter().take(HOLDERS_MAX).find(|(_, tenant)| {
+            passes(tenant)
+                && tenants
+                    .reached(definition, tenant, self.need, now)
+                    .is_none()
+        })?;
+        let next_turn = tenants.next_turn(definition, tenant, self.round);
+        Some((next_turn.max(*turn), tenant.clone()))
+    }
+
     fn serve(&mut self, tenant: &Tenant) {
-        self.room -= 1;
+        self.room = self.room.saturating_sub(1);
         let Some(wanted) = self.wants.get_mut(tenant) else {
             return;
         };
         wanted.count -= 1;
         wanted.since.pop_front();
+        wanted.tokens.pop_front();
         if wanted.count == 0 {
             self.remove(tenant);
         }

@@ -148,14 +148,14 @@ impl Tenants {
         &mut self,
         definition: &Definition,
         tenant: &Tenant,
-        (need, round, turn): (Need, Round, u64),
+        (permit, round, turn): (Usage, Round, u64),
         now: Instant,
     ) {
         // A tenant whose lane has had no room cannot catch up on the turns that it has missed.
         let clock = self.clocks[round.0].max(turn);
         self.clocks[round.0] = clock;
         let state = self.state(definition, tenant, now);
-        state.meter.grant(need);
+        state.meter.grant(permit);
         state.last_turns[round.0] = clock;
     }
 
@@ -183,6 +183,18 @@ impl Tenants {
         self.state(definition, tenant, now)
             .meter
             .room(definition.limits_of(tenant), need)
+    }
+
+    /// See [`Meter::tokens`].
+    pub(super) fn tokens(
+        &mut self,
+        definition: &Definition,
+        tenant: &Tenant,
+        now: Instant,
+    ) -> Option<u32> {
+        self.state(definition, tenant, now)
+            .meter
+            .tokens(definition.limits_of(tenant))
     }
 
     /// See [`Meter::reached`].

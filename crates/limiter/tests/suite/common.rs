@@ -11,6 +11,7 @@ use longhaul_limiter::{
 pub(crate) struct Item {
     pub(crate) flow: u64,
     pub(crate) ticket: u64,
+    pub(crate) tokens: u32,
 }
 
 impl Waiter for Item {
@@ -26,6 +27,10 @@ impl Waiter for Item {
 
     fn since(&self) -> i64 {
         0
+    }
+
+    fn tokens(&self) -> u32 {
+        self.tokens
     }
 }
 

@@ -1,5 +1,8 @@
 //! Gates and a limiter without faults between them: the order of the work, and the use of the limits.
 
+mod batches;
+mod passing;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,6 +35,8 @@ struct Work {
     class: u8,
     flow: Option<u64>,
     place: Place,
+    /// The tokens that it could use; once it is handed out, those that it has used.
+    tokens: u32,
     takes_leftovers: bool,
 }
 
@@ -43,6 +48,7 @@ const RUN: Work = Work {
     class: 0,
     flow: None,
     place: Place::InTurn,
+    tokens: 1,
     takes_leftovers: false,
 };
 
@@ -134,7 +140,16 @@ impl Cluster {
             };
             let flow = work.flow.unwrap_or(ticket);
             let gate = &mut self.leaders[work.partition].gate;
-            gate.hold(key, work.tenant.into(), work.place, Item { flow, ticket });
+            gate.hold(
+                key,
+                work.tenant.into(),
+                work.place,
+                Item {
+                    flow,
+                    ticket,
+                    tokens: work.tokens,
+                },
+            );
         }
     }
 
@@ -160,8 +175,9 @@ impl Cluster {
             while let Some(slots) = self.slots
                 && gate.ask(accepts, slots).is_some()
             {
-                let (_, item, _) = gate.take(accepts, slots, self.now).expect("offered");
-                let work = self.work[item.ticket as usize];
+                let taken = gate.take(accepts, slots, self.now).expect("offered");
+                let mut work = self.work[taken.item.ticket as usize];
+                work.tokens = taken.tokens.unwrap_or(work.tokens);
                 gate.add_usage(&work.account(), usage(work.need));
                 self.handed_out.push(work);
                 self.running
@@ -673,11 +689,11 @@ fn a_tenant_without_a_backlog_passes_the_permits_of_one_with() {
         cluster.settle();
     };
     let take = |cluster: &mut Cluster| {
-        let (_, item, _) = cluster.leaders[0]
+        let taken = cluster.leaders[0]
             .gate
             .take(|_| true, 8, cluster.now)
             .expect("it has a permit");
-        cluster.work[item.ticket as usize].tenant
+        cluster.work[taken.item.ticket as usize].tenant
     };
     report(&mut cluster);
     cluster.add(1, RUN.of("small"));

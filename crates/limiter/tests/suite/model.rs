@@ -231,6 +231,7 @@ impl Leader {
         let item = Item {
             flow: index as u64 / 4,
             ticket: index as u64,
+            tokens: 1,
         };
         self.gate
             .hold(work.lane.clone(), work.account.tenant.clone(), place, item);
@@ -572,7 +573,11 @@ impl World {
             && leader.busy_until <= now
             && leader.gate.ask(|_| true, slots).is_some()
         {
-            let (_, item, _) = leader.gate.take(|_| true, slots, instant).expect("offered");
+            let item = leader
+                .gate
+                .take(|_| true, slots, instant)
+                .expect("offered")
+                .item;
             let taken = item.ticket as usize;
             let work = &mut self.work[taken];
             leader.gate.add_usage(&work.account, usage(work.need));

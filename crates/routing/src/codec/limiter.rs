@@ -66,6 +66,7 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         tenant: it.tenant.to_string(),
         count: it.count,
         since: it.since.clone(),
+        tokens: it.tokens.clone(),
     };
     let demands = report.demands.iter().map(|it| report::Demand {
         lane: it.lane,
@@ -74,6 +75,7 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         priority: it.priority.number(),
         room: it.room,
         takes_leftovers: it.takes_leftovers,
+        has_workers: it.has_workers,
         wants: it.wants.iter().map(want).collect(),
     });
     wire::Report {
@@ -111,14 +113,11 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
             )
         },
     );
-    let want = |report::Want {
-                    tenant,
-                    count,
-                    since,
-                }| Want {
-        tenant: tenant.into(),
-        count,
-        since,
+    let want = |it: report::Want| Want {
+        tenant: it.tenant.into(),
+        count: it.count,
+        since: it.since,
+        tokens: it.tokens,
     };
     let demands = message.demands.into_iter().map(|it| {
         Ok(Demand {
@@ -128,6 +127,7 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
             priority: Priority::new(it.priority).ok_or(Malformed::Value("priority"))?,
             room: it.room,
             takes_leftovers: it.takes_leftovers,
+            has_workers: it.has_workers,
             wants: it.wants.into_iter().map(want).collect(),
         })
     });
@@ -151,6 +151,8 @@ pub(crate) fn answer_to_wire(answer: Answer) -> Response {
             let grants = grants.into_iter().map(|it| permits::Grant {
                 lane: it.lane,
                 tenant: it.tenant.to_string(),
+                tokens: it.tokens,
+                passes: it.passes,
             });
             Response::Permits(wire::Permits {
                 grants: grants.collect(),
@@ -170,6 +172,8 @@ pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
             let grants = grants.into_iter().map(|it| Grant {
                 lane: it.lane,
                 tenant: it.tenant.into(),
+                tokens: it.tokens.max(1),
+                passes: it.passes,
             });
             Ok(Answer::Permits {
                 grants: grants.collect(),
@@ -220,6 +224,7 @@ mod tests {
             tenant: "acme".into(),
             count: 2,
             since: vec![-1, 1 << 50],
+            tokens: vec![1, 1_000],
         }];
         let sent = Report {
             limiter: u64::MAX,
@@ -246,6 +251,7 @@ mod tests {
                 priority: Priority::LAST,
                 room: 10,
                 takes_leftovers: true,
+                has_workers: true,
                 wants,
             }],
         };
@@ -256,6 +262,8 @@ mod tests {
         let grants = vec![Grant {
             lane: 9,
             tenant: "acme".into(),
+            tokens: 11,
+            passes: true,
         }];
         for sent in [
             Answer::Permits {
@@ -266,5 +274,17 @@ mod tests {
         ] {
             assert_eq!(answer(answer_to_wire(sent.clone())), Ok(sent));
         }
+    }
+
+    #[test]
+    fn a_permit_of_an_earlier_release_has_one_token() {
+        let permits = wire::Permits {
+            grants: vec![permits::Grant::default()],
+            is_contended: false,
+        };
+        let Ok(Answer::Permits { grants, .. }) = answer(Response::Permits(permits)) else {
+            panic!("it has permits");
+        };
+        assert_eq!((grants[0].tokens, grants[0].passes), (1, false));
     }
 }

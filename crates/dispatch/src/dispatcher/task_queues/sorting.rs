@@ -58,6 +58,7 @@ pub(super) fn work<'a>(
         kind: item.kind(),
         name,
         id: item.key().id.as_str(),
+        parent_id: instance.and_then(|it| Some(it.parent.as_ref()?.instance.as_str())),
         orchestration: instance
             .filter(|_| item.kind() == WorkKind::Activity)
             .map(|it| &*it.name),
@@ -227,7 +228,10 @@ impl Dispatcher {
             (_, End::Front) => Place::First,
             (_, End::Back) => Place::InTurn,
         };
-        let (class, queued) = entry.into_queued();
+        let (class, mut queued) = entry.into_queued();
+        if let Item::Batch(key) = &queued.item {
+            queued.operations = self.batch_limits.next_size(tables, key)?;
+        }
         let key = LaneKey {
             priority: class.priority,
             class: (queued.item.kind(), class.first(false)),
