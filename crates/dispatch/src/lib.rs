@@ -4,7 +4,9 @@
 //! ```text
 //!   Dispatcher      the items of one partition: queued, delayed or leased
 //!       ▲ claims, through HostedPartition
-//!   WorkerStreams   the streams of this node, and those of other nodes that take work from here
+//!   WorkerStreams   the streams of this node
+//!       ▲
+//!   Claims          the streams that take work of other nodes, and theirs that take work from here
 //! ```
 //!
 //! This crate contains no code for consensus, storage or gRPC. `longhaul-partition` tells a dispatcher which work is ready.
@@ -22,6 +24,7 @@ mod lease;
 mod load;
 mod name_stats;
 mod patience;
+mod profile;
 mod queue_age;
 mod ready_counts;
 mod redelivery_policy;
@@ -55,21 +58,21 @@ use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;
 pub use name_stats::{DurationHistogram, NameStats};
 pub use patience::Patience;
+pub use profile::Profile;
 pub use ready_counts::ReadyCounts;
 pub use redelivery_policy::RedeliveryPolicy;
 pub use stats::{
     DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,
 };
 pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
+use stream_state::Foreign;
 pub use stream_state::{Capabilities, EncodedItem, Introduction, StreamSpec, WorkerName};
-pub use stream_state::{Foreign, Share, StreamState};
+pub use stream_state::{Share, StreamState};
 pub use token::Tokens;
 pub use token_mac::{TAG_BYTES, TokenMac};
-pub use waits::{Urgency, Wait};
+use waits::{Urgency, Wait};
 pub use worker_streams::{
-    ClaimResult, HostedPartition, PollSeq, Reminder, RemotePoller, RemoteStream, RemoteWork,
-    StreamHandle, StreamView, WeakWorkerStreams, WorkListener, WorkSubscription, WorkerStream,
-    WorkerStreams,
+    HostedPartition, Reminder, StreamView, WeakWorkerStreams, WorkerStream, WorkerStreams,
 };
 
 /// Identifies a work item.

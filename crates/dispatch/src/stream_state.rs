@@ -102,7 +102,7 @@ pub enum WorkerName {
 type Freed = Box<dyn Fn(WorkKind, Option<u64>) + Send + Sync>;
 
 /// The origin of a stream that is open on another node.
-pub struct Foreign {
+pub(crate) struct Foreign {
     /// The node, and the stream's number there.
     pub(crate) of: (NodeId, u64),
     pub(crate) tell: Freed,
@@ -307,13 +307,29 @@ impl StreamState {
 
     /// Frees slots of a stream of this node.
     pub(crate) fn free_slots(&self, kind: WorkKind, slots: u32) {
-        self.out[kind as usize].fetch_sub(slots, Ordering::AcqRel);
+        if slots > 0 {
+            self.out[kind as usize].fetch_sub(slots, Ordering::AcqRel);
+            self.waker.wake();
+        }
+    }
+
+    /// Hands the stream items of other nodes, for which slots were taken.
+    pub(crate) fn hand(&self, items: Vec<EncodedItem>) {
+        if !items.is_empty() {
+            self.inbox.put(items);
+            self.waker.wake();
+        }
+    }
+
+    /// Makes the stream take the items that other nodes have pushed.
+    pub(crate) fn announce_push(&self) {
+        self.has_pushed.store(true, Ordering::SeqCst);
         self.waker.wake();
     }
 
     /// Announces a poll for work. Must be called before the poll, so that work that becomes ready later wakes the
     /// stream.
-    pub(crate) fn look(&self) {
+    pub(crate) fn announce_poll(&self) {
         self.looking.store(true, Ordering::SeqCst);
         self.late.store(false, Ordering::Relaxed);
     }
@@ -383,7 +399,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    pub(crate) fn put(&self, items: impl IntoIterator<Item = EncodedItem>) {
+    fn put(&self, items: impl IntoIterator<Item = EncodedItem>) {
         let mut waiting = self.items.lock();
         waiting.extend(items);
         self.any.store(!waiting.is_empty(), Ordering::SeqCst);

@@ -14,38 +14,35 @@ use super::WorkKind;
 
 /// Orders the work of nodes: by its first priority, then by its wait. The greatest goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Urgency(Reverse<Priority>, Duration);
+pub(crate) struct Urgency(Reverse<Priority>, Duration);
 
 impl Urgency {
     /// All work is at least this urgent.
-    pub const MIN: Self = Self::new(Priority::LAST, Duration::ZERO);
+    pub(crate) const MIN: Self = Self::new(Priority::LAST, Duration::ZERO);
     /// No work is this urgent.
-    pub const MAX: Self = Self::new(Priority::FIRST, Duration::MAX);
+    pub(crate) const MAX: Self = Self::new(Priority::FIRST, Duration::MAX);
 
     /// Returns the urgency of work with this priority and wait.
-    #[must_use]
-    pub const fn new(priority: Priority, wait: Duration) -> Self {
+    pub(crate) const fn new(priority: Priority, wait: Duration) -> Self {
         Self(Reverse(priority), wait)
     }
 
     /// Returns the priority.
-    #[must_use]
-    pub fn priority(self) -> Priority {
+    pub(crate) fn priority(self) -> Priority {
         self.0.0
     }
 }
 
 /// The estimated wait of the next item in one place.
 #[derive(Clone, Copy, Debug)]
-pub struct Wait {
+pub(crate) struct Wait {
     waited: Duration,
     seen: Instant,
 }
 
 impl Wait {
     /// Begins an estimate with an item that was just taken after this wait.
-    #[must_use]
-    pub fn seen(waited: Duration) -> Self {
+    pub(crate) fn seen(waited: Duration) -> Self {
         Self {
             waited,
             seen: Instant::now(),
@@ -53,8 +50,7 @@ impl Wait {
     }
 
     /// Returns the estimate at this time.
-    #[must_use]
-    pub fn at(self, now: Instant) -> Duration {
+    pub(crate) fn at(self, now: Instant) -> Duration {
         let since = now.saturating_duration_since(self.seen);
         self.waited.saturating_add(since)
     }

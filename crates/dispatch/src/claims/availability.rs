@@ -15,8 +15,8 @@ use std::collections::BTreeSet;
 use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
-use super::messages::{ByKind, Looked};
-use crate::{PollSeq, Urgency, Wait, WorkKind};
+use super::messages::{ByKind, PollSeq, Polled};
+use crate::{Urgency, Wait, WorkKind};
 
 /// The state of one kind of work on the node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -98,7 +98,7 @@ impl Availability {
     }
 
     /// Records the response to a claim. `probes` is the result of [`Availability::begin`].
-    pub(super) fn end(&mut self, stream: u64, probes: bool, found: ByKind<Option<Looked>>) {
+    pub(super) fn end(&mut self, stream: u64, probes: bool, found: ByKind<Option<Polled>>) {
         self.registered = true;
         self.probing &= !probes;
         let kinds = self.kinds.iter_mut().zip(&mut self.refused_by);
@@ -107,12 +107,12 @@ impl Availability {
             let Some(found) = found else { continue };
             *wait = Wait::seen(found.waited);
             let supply = match found {
-                Looked { more: true, .. } => Supply::Available,
-                Looked { refused: true, .. } => Supply::Hinted,
+                Polled { more: true, .. } => Supply::Available,
+                Polled { refused: true, .. } => Supply::Hinted,
                 _ => Supply::Empty,
             };
             // An outdated refusal must not exclude the stream, because the node sends no further notice before the next claim.
-            if !update(kind, found.look, supply) {
+            if !update(kind, found.poll, supply) {
                 continue;
             }
             *priority = found.priority;
@@ -139,11 +139,11 @@ impl Availability {
     }
 
     /// Records a notice that there is work.
-    pub(super) fn told(&mut self, kind: WorkKind, look: PollSeq, priority: Priority) {
+    pub(super) fn on_notice(&mut self, kind: WorkKind, poll: PollSeq, priority: Priority) {
         if self.kinds[kind as usize].1 == Supply::Empty {
             self.waits[kind as usize] = Wait::default();
         }
-        if update(&mut self.kinds[kind as usize], look, Supply::Hinted) {
+        if update(&mut self.kinds[kind as usize], poll, Supply::Hinted) {
             self.priorities[kind as usize] = priority;
             self.refused_by[kind as usize].clear();
         }
@@ -152,10 +152,10 @@ impl Availability {
 
 /// Updates the state, unless a later one is known, because responses and notices may be processed in another order than
 /// the node has sent them. Returns whether it was updated.
-fn update(known: &mut (PollSeq, Supply), look: PollSeq, supply: Supply) -> bool {
-    let is_news = look >= known.0;
+fn update(known: &mut (PollSeq, Supply), poll: PollSeq, supply: Supply) -> bool {
+    let is_news = poll >= known.0;
     if is_news {
-        *known = (look, supply);
+        *known = (poll, supply);
     }
     is_news
 }
@@ -169,9 +169,9 @@ mod tests {
     const ONE: ByKind<u32> = [0, 1, 0];
     const STREAM: u64 = 1;
 
-    fn looked(look: u64, more: bool) -> Option<Looked> {
-        Some(Looked {
-            look: PollSeq(look),
+    fn polled(poll: u64, more: bool) -> Option<Polled> {
+        Some(Polled {
+            poll: PollSeq(poll),
             more,
             unsent: 0,
             refused: false,
@@ -180,8 +180,8 @@ mod tests {
         })
     }
 
-    fn found(look: u64, more: bool) -> ByKind<Option<Looked>> {
-        [None, looked(look, more), None]
+    fn found(poll: u64, more: bool) -> ByKind<Option<Polled>> {
+        [None, polled(poll, more), None]
     }
 
     #[test]
@@ -220,9 +220,9 @@ mod tests {
     fn after_an_empty_response_streams_wait_for_a_notice() {
         let mut availability = Availability::default();
         availability.begin([1; 3]);
-        availability.end(STREAM, true, [looked(7, false); 3]);
+        availability.end(STREAM, true, [polled(7, false); 3]);
         assert!(availability.is_idle() && !availability.offers(KIND));
-        availability.told(KIND, PollSeq(8), Priority::DEFAULT);
+        availability.on_notice(KIND, PollSeq(8), Priority::DEFAULT);
         assert!(
             availability.offers(KIND) && !availability.offers(OTHER) && !availability.is_idle()
         );
@@ -234,13 +234,13 @@ mod tests {
     fn the_latest_state_counts_whatever_the_order_of_arrival() {
         let mut availability = Availability::default();
         availability.begin(ONE);
-        availability.told(KIND, PollSeq(2), Priority::DEFAULT);
+        availability.on_notice(KIND, PollSeq(2), Priority::DEFAULT);
         availability.end(STREAM, true, found(1, false));
         assert!(availability.offers(KIND), "the notice came after the claim");
 
         availability.begin(ONE);
         availability.end(STREAM, true, found(4, false));
-        availability.told(KIND, PollSeq(3), Priority::DEFAULT);
+        availability.on_notice(KIND, PollSeq(3), Priority::DEFAULT);
         assert!(
             !availability.offers(KIND),
             "the claim came after the notice"
@@ -267,10 +267,10 @@ mod tests {
 
     #[test]
     fn items_that_one_stream_has_given_back_are_claimed_by_others() {
-        let refused = |look| {
-            let found = looked(look, false).expect("something");
+        let refused = |poll| {
+            let found = polled(poll, false).expect("something");
             let refused = true;
-            [None, Some(Looked { refused, ..found }), None]
+            [None, Some(Polled { refused, ..found }), None]
         };
         let mut availability = Availability::default();
         availability.begin(ONE);
@@ -280,11 +280,11 @@ mod tests {
         availability.begin(ONE);
         availability.end(2, true, refused(2));
         assert!(availability.is_refused_by(STREAM, KIND) && availability.is_refused_by(2, KIND));
-        availability.told(KIND, PollSeq(3), Priority::DEFAULT);
+        availability.on_notice(KIND, PollSeq(3), Priority::DEFAULT);
         assert!(!availability.is_refused_by(STREAM, KIND) && !availability.is_refused_by(2, KIND));
 
         availability.begin(ONE);
-        availability.told(KIND, PollSeq(5), Priority::DEFAULT);
+        availability.on_notice(KIND, PollSeq(5), Priority::DEFAULT);
         availability.end(STREAM, true, refused(4));
         assert!(
             availability.offers(KIND) && !availability.is_refused_by(STREAM, KIND),

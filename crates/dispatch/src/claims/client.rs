@@ -5,18 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use longhaul_types::{Feature, HashRange, NodeId, PartitionId, PartitionMap};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use super::messages::{Ask, Claim, Given, Leased, Notice};
+use super::messages::{Ask, ByKind, Given, Leased, Notice};
 use super::registry::{Outgoing, Registry, Return, Takeover, Ticket, Unsubscribe};
 use super::transport::{ClaimTransport, LinkId, NoResponse, Sent};
-use crate::{
-    LeaseHolder, RemotePoller, RemoteWork, StreamHandle, StreamLease, StreamLeases, Urgency,
-};
+use crate::{LeaseHolder, StreamLease, StreamLeases, StreamState, Urgency};
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
@@ -29,14 +26,14 @@ const LINK_TIMEOUT: Duration = Duration::from_millis(600);
 /// How long a stopping node waits for the other nodes to confirm its announcement.
 const STOP_TIMEOUT: Duration = Duration::from_millis(300);
 /// How often the conditions of these waits are checked.
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
+const CHECK_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Sends claims. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Client(Arc<Shared>);
+pub(crate) struct Client(Arc<Shared>);
 
 struct Shared {
-    registry: Mutex<Registry<LinkId>>,
+    registry: Mutex<Registry>,
     transport: Arc<dyn ClaimTransport>,
     runtime: Handle,
     /// Leases of this node's streams that no leader on this node knows.
@@ -53,7 +50,7 @@ impl Client {
         transport: Arc<dyn ClaimTransport>,
     ) -> Self {
         Self(Arc::new(Shared {
-            registry: Mutex::default(),
+            registry: Mutex::new(Registry::new(leases.clone())),
             transport,
             runtime: Handle::current(),
             leases,
@@ -79,30 +76,15 @@ impl Client {
         more
     }
 
-    fn look(&self, stream: u64, urgencies_min: [Urgency; 3]) {
-        let claims = self.0.registry.lock().look(stream, urgencies_min);
+    fn poll(&self, stream: u64, urgencies_min: ByKind<Urgency>) {
+        let claims = self.0.registry.lock().poll(stream, urgencies_min);
         for claim in claims {
             self.0.runtime.spawn(self.clone().claim(claim));
         }
     }
 
-    async fn claim(self, claim: Outgoing<LinkId>) {
-        let Outgoing {
-            channel,
-            ticket,
-            introduction,
-            streams,
-            gives_credit,
-        } = claim;
-        let claim = Claim {
-            profile: ticket.profile,
-            introduction,
-            stream: ticket.stream,
-            slots: ticket.slots,
-            streams,
-            gives_credit,
-        };
-        match self.0.transport.claim(channel, ticket.hub, claim).await {
+    async fn claim(self, Outgoing { ticket, claim }: Outgoing) {
+        match self.0.transport.claim(ticket.link, ticket.hub, claim).await {
             Ok(given) => self.given(ticket, given),
             Err(error) => self.failed(ticket, &error).await,
         }
@@ -116,29 +98,29 @@ impl Client {
     async fn failed(&self, ticket: Ticket, error: &NoResponse) {
         let message = self.0.registry.lock().failed(ticket);
         let Some(message) = message else {
-            return tracing::debug!(node = %ticket.node, %error, "a claim has failed with its link");
+            return tracing::debug!(node = %ticket.link.node, %error, "a claim has failed with its link");
         };
-        tracing::error!(node = %ticket.node, %error, "a claim has failed; the next one follows in 1 s");
+        tracing::error!(node = %ticket.link.node, %error, "a claim has failed; the next one follows in 1 s");
         self.unsubscribe([message]);
         tokio::time::sleep(FAILURE_PAUSE).await;
         self.0.registry.lock().end_pause(ticket);
     }
 
-    fn unsubscribe(&self, messages: impl IntoIterator<Item = Unsubscribe<LinkId>>) {
-        for (channel, gone) in messages {
-            self.tell(channel, Ask::Gone(gone));
+    fn unsubscribe(&self, messages: impl IntoIterator<Item = Unsubscribe>) {
+        for (link, gone) in messages {
+            self.tell(link, Ask::Gone(gone));
         }
     }
 
-    fn give_back(&self, messages: impl IntoIterator<Item = Return<LinkId>>) {
-        for (channel, returned) in messages {
-            self.tell(channel, Ask::Returned(returned));
+    fn give_back(&self, messages: impl IntoIterator<Item = Return>) {
+        for (link, returned) in messages {
+            self.tell(link, Ask::Returned(returned));
         }
     }
 
     /// Sends a request that ends leases, without waiting for the response.
-    fn tell(&self, channel: LinkId, ask: Ask) {
-        let response = self.0.transport.tell(channel, ask);
+    fn tell(&self, link: LinkId, ask: Ask) {
+        let response = self.0.transport.tell(link, ask);
         self.0.runtime.spawn(async move {
             if let Err(error) = response.await {
                 // The leader also ends the leases when the link is lost.
@@ -150,6 +132,18 @@ impl Client {
 
 /// Keeps leases when leaders change.
 impl Client {
+    /// Asks other nodes to report the leases of their streams in a partition that this node leads from now on. Returns when they
+    /// have responded, or after a timeout.
+    pub(crate) async fn request_leases(&self, partition: PartitionId, range: HashRange) {
+        let request = |link| self.0.transport.request_leases(link, partition, range);
+        let mut links = self.0.registry.lock().links();
+        // Until the earlier leader has responded, it may lease items to a node that has reported its leases already.
+        for _ in 0..2 {
+            let others = ask_all(links, request, TAKEOVER_TIMEOUT);
+            (links, ()) = tokio::join!(others, self.wait_for_open_claims());
+        }
+    }
+
     /// Reports the leases of this node's streams in a partition to its new leader. Returns when the leader has taken
     /// them over.
     pub(super) async fn tell_leases(
@@ -173,12 +167,7 @@ impl Client {
         if leases.is_empty() {
             return;
         }
-        let Some(Takeover {
-            channel,
-            link,
-            streams,
-        }) = self.begin_takeover(leader, &leases).await
-        else {
+        let Some(Takeover { link, streams }) = self.begin_takeover(leader, &leases).await else {
             return tracing::warn!(
                 %leader,
                 %partition,
@@ -193,11 +182,11 @@ impl Client {
             streams: streams.clone(),
             reconnecting: reconnecting.collect(),
         };
-        match self.0.transport.report_leases(channel, leased).await {
+        match self.0.transport.report_leases(link, leased).await {
             Ok(ended) => {
                 let ended: BTreeSet<u64> = ended.into_iter().collect();
                 let mut registry = self.0.registry.lock();
-                registry.end_takeover((leader, link), &streams, &ended);
+                registry.end_takeover(link, &streams, &ended);
                 drop(registry);
                 self.0.leases.end(ended);
             }
@@ -208,17 +197,13 @@ impl Client {
     }
 
     /// Waits for a link with the new leader, which may have started a moment ago.
-    async fn begin_takeover(
-        &self,
-        leader: NodeId,
-        leases: &[StreamLease],
-    ) -> Option<Takeover<LinkId>> {
+    async fn begin_takeover(&self, leader: NodeId, leases: &[StreamLease]) -> Option<Takeover> {
         let linked = async {
             loop {
                 let begun = self.0.registry.lock().begin_takeover(leader, leases);
                 match begun {
                     Some(begun) => return begun,
-                    None => tokio::time::sleep(LOOK_INTERVAL).await,
+                    None => tokio::time::sleep(CHECK_INTERVAL).await,
                 }
             }
         };
@@ -233,7 +218,7 @@ impl Client {
         let last = self.0.registry.lock().last_claim();
         let back = async {
             while self.0.registry.lock().is_on_its_way(last) {
-                tokio::time::sleep(LOOK_INTERVAL).await;
+                tokio::time::sleep(CHECK_INTERVAL).await;
             }
         };
         // Claims to a node that is down end when its link is lost.
@@ -243,7 +228,7 @@ impl Client {
     pub(super) async fn announce_stop(&self, leases: Vec<StreamLease>) {
         let transport = &self.0.transport;
         if transport.all_nodes_have(Feature::LeaseTakeover) {
-            let links = self.0.registry.lock().channels();
+            let links = self.0.registry.lock().links();
             let tell = |link| transport.tell(link, Ask::Stopping(leases.clone()));
             ask_all(links, tell, STOP_TIMEOUT).await;
         }
@@ -266,59 +251,50 @@ async fn ask_all(
             response.is_ok().then_some(link)
         }
     });
-    let asked = join_all(asked);
-    asked.await.into_iter().flatten().collect()
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
-impl RemoteWork for Client {
-    fn report_leases(&self, partition: PartitionId, range: HashRange) -> BoxFuture<'static, ()> {
-        let client = self.clone();
-        async move {
-            let request = |link| client.0.transport.request_leases(link, partition, range);
-            let mut links = client.0.registry.lock().channels();
-            // Until the earlier leader has responded, it may lease items to a node that has reported its leases already.
-            for _ in 0..2 {
-                let others = ask_all(links, request, TAKEOVER_TIMEOUT);
-                (links, ()) = tokio::join!(others, client.wait_for_open_claims());
-            }
-        }
-        .boxed()
-    }
-
-    fn open(&self, stream: StreamHandle) -> Box<dyn RemotePoller> {
-        let id = stream.id();
-        Box::new(StreamPoller {
+/// Serves the streams of this node.
+impl Client {
+    /// Adds a stream, until the returned poller is dropped.
+    pub(crate) fn open(&self, stream: &Arc<StreamState>) -> RemotePoller {
+        RemotePoller {
             client: self.clone(),
-            idle: self.0.registry.lock().open(stream),
-            stream: id,
-        })
+            stream: stream.id,
+            idle: self.0.registry.lock().open(stream.clone()),
+        }
     }
 
-    fn drain(&self, stream: u64) {
+    /// Stops the claims of a stream that drains, so that no instance elsewhere waits for it. It keeps its items.
+    pub(crate) fn drain(&self, stream: u64) {
         let messages = self.0.registry.lock().drain(stream);
         self.unsubscribe(messages);
     }
 }
 
-struct StreamPoller {
+/// Gets work of other nodes for one stream. When it is dropped, the stream's items go back.
+pub(crate) struct RemotePoller {
     client: Client,
     stream: u64,
+    /// Whether no node has work for the stream.
     idle: Arc<AtomicBool>,
 }
 
-impl RemotePoller for StreamPoller {
-    fn look(&mut self, urgencies_min: [Urgency; 3]) {
+impl RemotePoller {
+    /// Claims work that is at least this urgent. The stream must have announced its poll, so that it is woken for later work.
+    pub(crate) fn poll(&self, urgencies_min: ByKind<Urgency>) {
         if !self.idle.load(Ordering::SeqCst) {
-            self.client.look(self.stream, urgencies_min);
+            self.client.poll(self.stream, urgencies_min);
         }
     }
 
-    fn take_pushed(&mut self) -> bool {
+    /// Hands the stream the items that other nodes have pushed, as far as it has slots. Returns whether items are left.
+    pub(crate) fn take_pushed(&self) -> bool {
         self.client.0.registry.lock().take_pushed(self.stream)
     }
 }
 
-impl Drop for StreamPoller {
+impl Drop for RemotePoller {
     fn drop(&mut self) {
         let messages = self.client.0.registry.lock().close(self.stream);
         self.client.unsubscribe(messages);
@@ -328,7 +304,7 @@ impl Drop for StreamPoller {
 /// Follows the links on which this node claims.
 impl Client {
     pub(super) fn link_opened(&self, link: LinkId) {
-        self.0.registry.lock().link_opened(link.node, link);
+        self.0.registry.lock().link_opened(link);
     }
 
     pub(super) fn on_notice(&self, node: NodeId, notice: Notice) {
@@ -337,9 +313,9 @@ impl Client {
             Notice::Ready {
                 profile,
                 kind,
-                look,
+                poll,
                 priority,
-            } => registry.ready(node, profile, kind, (look, priority)),
+            } => registry.ready(node, profile, kind, (poll, priority)),
             Notice::Pushed(pushed) => self.give_back(registry.pushed(node, pushed)),
             Notice::Freed(streams) => {
                 registry.freed(node, &streams);

@@ -6,31 +6,15 @@ use std::time::Duration;
 use longhaul_limiter::Priority;
 use longhaul_types::{HubId, PartitionId};
 
-use crate::{Capabilities, EncodedItem, Filters, PollSeq, StreamLease, StreamSpec, WorkKind};
+use crate::{EncodedItem, Profile, StreamLease, WorkKind};
 
 /// Something for each [`WorkKind`].
 pub type ByKind<T> = [T; 3];
 
-/// The properties that streams must share to take the same work.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Profile {
-    /// The task hub.
-    pub hub: HubId,
-    /// The accepted work; `None` for all work.
-    pub filters: Option<Filters>,
-    /// The workers' capabilities.
-    pub capabilities: Capabilities,
-}
-
-impl Profile {
-    pub(super) fn of(stream: &StreamSpec) -> Self {
-        Self {
-            hub: stream.hub,
-            filters: stream.filters.clone(),
-            capabilities: stream.capabilities,
-        }
-    }
-}
+/// Numbers the polls and notices of one subscription. If a poll and a notice disagree about whether there is work, the one with
+/// the larger number is right.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PollSeq(pub u64);
 
 /// A request for a leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,16 +74,16 @@ pub struct Given {
     /// The leased items.
     pub items: Vec<EncodedItem>,
     /// For each kind that was requested.
-    pub kinds: ByKind<Option<Looked>>,
+    pub kinds: ByKind<Option<Polled>>,
     /// Whether the leader reports the leases that have ended.
     pub tells_ended: bool,
 }
 
 /// The result of a claim for one kind of work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Looked {
+pub struct Polled {
     /// Orders the result among the notices.
-    pub look: PollSeq,
+    pub poll: PollSeq,
     /// Whether there may be more items now.
     pub more: bool,
     /// Number of items that were taken but cannot be sent.
@@ -115,7 +99,7 @@ pub struct Looked {
 impl Given {
     /// Returns the number of items that were taken for the stream, including those that cannot be sent.
     pub fn taken(&self) -> ByKind<u64> {
-        let unsent = |looked: Option<Looked>| looked.map_or(0, |looked| u64::from(looked.unsent));
+        let unsent = |polled: Option<Polled>| polled.map_or(0, |polled| u64::from(polled.unsent));
         let mut taken = self.kinds.map(unsent);
         for item in &self.items {
             taken[item.kind as usize] += 1;
@@ -134,7 +118,7 @@ pub enum Notice {
         /// The kind of work.
         kind: WorkKind,
         /// Orders the notice among the responses.
-        look: PollSeq,
+        poll: PollSeq,
         /// The first priority of the work.
         priority: Priority,
     },

@@ -2,18 +2,18 @@
 //!
 //! ```text
 //!   the stream's node                               the leader's node
-//!   WorkerStream ─ look ─► Client ──── claim ────► Server ─► RemoteStream ─► Partition
+//!   WorkerStream ─ poll ─► Client ──── claim ────► Server ─► RemoteStream ─► Partition
 //!                ◄─ hand ─        ◄─── items ─────
-//!                ◄─ hand ─        ◄─── Pushed ────        ◄─ WorkSubscription, on credit
-//!                ◄─ wake ─        ◄─── Ready ─────        ◄─ WorkSubscription
-//!                ◄─ release ─     ◄─── Freed ─────        ◄─ leases that have ended
+//!                ◄─ hand ─        ◄─── Pushed ────        ◄─ Subscription, on credit
+//!                ◄─ wake ─        ◄─── Ready ─────        ◄─ Subscription
+//!                ◄─ free ─        ◄─── Freed ─────        ◄─ leases that have ended
 //! ```
 //!
 //! A stream first takes the items that are ready on its own node, unless those of another node have an earlier priority or have
 //! waited clearly longer. For the slots that are left, it claims items of other nodes. The leader responds to a claim at once.
 //! If it had fewer items than were requested, it pushes the next few items when they are ready, and after those sends a notice of work.
 //!
-//! The leader keeps the lease, on a [`RemoteStream`](crate::RemoteStream) that represents the worker
+//! The leader keeps the lease, on a `RemoteStream` that represents the worker
 //! stream. If the stream ends or the link between the nodes breaks, the leader offers the item again. If the link
 //! breaks, the slots of the items also become free on the stream's node.
 //!
@@ -32,12 +32,14 @@ use std::sync::Arc;
 use longhaul_types::{HashRange, NodeId, PartitionId, PartitionMap};
 use tokio::task::JoinSet;
 
+pub(crate) use self::client::{Client, RemotePoller};
 pub use self::messages::{
-    Ask, ByKind, Claim, Freed, Given, Gone, Leased, LeasedByStream, Looked, Notice, Profile,
+    Ask, ByKind, Claim, Freed, Given, Gone, Leased, LeasedByStream, Notice, PollSeq, Polled,
     Pushed, Response, Returned,
 };
+use self::server::Server;
+pub(crate) use self::server::Subscription;
 pub use self::transport::{ClaimTransport, LinkId, NoResponse, Sent};
-use self::{client::Client, server::Server};
 use crate::WorkerStreams;
 
 /// Sends the claims of this node, and handles those of other nodes. Cheap to clone.
@@ -62,7 +64,7 @@ impl Claims {
             first_map,
             transport.clone(),
         );
-        worker_streams.set_remote_work(Arc::new(client.clone()));
+        worker_streams.set_client(client.clone());
         let mut reminding = JoinSet::new();
         reminding.spawn(client.remind_streams());
         Self {

@@ -19,8 +19,11 @@ use tokio::time::Instant;
 use self::pushes::Pushes;
 pub(super) use self::pushes::Return;
 use super::availability::Availability;
-use super::messages::{ByKind, Freed, Given, Gone, LeasedByStream, Profile};
-use crate::{LeaseHolder, PollSeq, Reminder, StreamHandle, StreamLease, Urgency, WorkKind};
+use super::messages::{ByKind, Claim, Freed, Given, Gone, LeasedByStream, PollSeq};
+use super::transport::LinkId;
+use crate::{
+    LeaseHolder, Profile, Reminder, StreamLease, StreamLeases, StreamState, Urgency, WorkKind,
+};
 
 /// Maximum number of slots of one kind for one claim. The others are left for claims to other nodes.
 const SLOTS_MAX: u32 = 256;
@@ -28,25 +31,25 @@ const SLOTS_MAX: u32 = 256;
 /// Maximum number of streams that are checked for free slots, to tell a leader among how many its work is shared.
 const SHARING_MAX: usize = 64;
 
-/// The streams of this node, and the nodes that may have work for them. `L` is a channel to a node.
-pub(super) struct Registry<L> {
-    nodes: BTreeMap<NodeId, Node<L>>,
+/// The streams of this node, and the nodes that may have work for them.
+pub(super) struct Registry {
+    nodes: BTreeMap<NodeId, Node>,
     streams: BTreeMap<u64, Stream>,
     profiles: BTreeMap<u64, ProfileEntry>,
     last_profile: u64,
-    last_link: u64,
+
     last_claim: u64,
     /// Numbers of the claims without a response.
     claims: BTreeSet<u64>,
     reminder: Reminder,
     pushes: Pushes,
+    /// The leases of the items that streams have got.
+    leases: StreamLeases,
 }
 
 /// A node with which there is a link.
-struct Node<L> {
-    channel: L,
-    /// Number of the link, which distinguishes it from earlier ones.
-    link: u64,
+struct Node {
+    link: LinkId,
     /// By profile. Missing before the first claim.
     availabilities: BTreeMap<u64, Availability>,
     /// By stream.
@@ -54,7 +57,7 @@ struct Node<L> {
 }
 
 struct Stream {
-    handle: StreamHandle,
+    state: Arc<StreamState>,
     profile: u64,
 }
 
@@ -86,59 +89,51 @@ struct SlotReservations {
 
 /// A claim to send.
 #[derive(Debug)]
-pub(super) struct Outgoing<L> {
-    pub(super) channel: L,
+pub(super) struct Outgoing {
     pub(super) ticket: Ticket,
-    pub(super) introduction: Option<Profile>,
-    /// Number of the profile's streams that have a free slot.
-    pub(super) streams: ByKind<u32>,
-    pub(super) gives_credit: bool,
+    pub(super) claim: Claim,
 }
 
 /// Identifies an open claim.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ticket {
     number: u64,
-    pub(super) node: NodeId,
-    link: u64,
-    pub(super) stream: u64,
-    pub(super) profile: u64,
+    pub(super) link: LinkId,
+    stream: u64,
+    profile: u64,
     pub(super) hub: longhaul_types::HubId,
-    pub(super) slots: ByKind<u32>,
     probes: bool,
 }
 
 /// Leases that are reported to a new leader.
 #[derive(Debug)]
-pub(super) struct Takeover<L> {
-    pub(super) channel: L,
-    pub(super) link: u64,
+pub(super) struct Takeover {
+    pub(super) link: LinkId,
     pub(super) streams: Vec<LeasedByStream>,
 }
 
 /// A message for a node about streams and profiles that have ended.
-pub(super) type Unsubscribe<L> = (L, Gone);
+pub(super) type Unsubscribe = (LinkId, Gone);
 
-impl<L> Default for Registry<L> {
-    fn default() -> Self {
+impl Registry {
+    pub(super) fn new(leases: StreamLeases) -> Self {
         Self {
             nodes: BTreeMap::new(),
             streams: BTreeMap::new(),
             profiles: BTreeMap::new(),
             last_profile: 0,
-            last_link: 0,
+
             last_claim: 0,
             claims: BTreeSet::new(),
             reminder: Reminder::default(),
             pushes: Pushes::default(),
+            leases,
         }
     }
-}
 
-impl<L: Clone> Registry<L> {
     /// Adds a stream. Returns a flag that is set while no node has work for it.
-    pub(super) fn open(&mut self, handle: StreamHandle) -> Arc<AtomicBool> {
-        let profile = Profile::of(handle.spec());
+    pub(super) fn open(&mut self, state: Arc<StreamState>) -> Arc<AtomicBool> {
+        let profile = Profile::of(&state.spec);
         let known = self
             .profiles
             .iter()
@@ -153,23 +148,23 @@ impl<L: Clone> Registry<L> {
             last_pushed: [None; 3],
             passing: [None; 3],
         });
-        entry.streams.insert(handle.id());
+        entry.streams.insert(state.id);
         let idle = entry.idle.clone();
         let stream = Stream {
             profile: number,
-            handle,
+            state,
         };
-        self.streams.insert(stream.handle.id(), stream);
+        self.streams.insert(stream.state.id, stream);
         self.settle(number);
         idle
     }
 
     /// Removes a stream. Returns the messages to send.
-    pub(super) fn close(&mut self, id: u64) -> Vec<Unsubscribe<L>> {
+    pub(super) fn close(&mut self, id: u64) -> Vec<Unsubscribe> {
         let Some(stream) = self.streams.remove(&id) else {
             return Vec::new();
         };
-        stream.handle.end_leases();
+        self.leases.end_stream(id);
         self.pushes.forget(|stream, _| stream == id);
         let last = self.leave(stream.profile, id);
         let mut messages = Vec::new();
@@ -188,14 +183,14 @@ impl<L: Clone> Registry<L> {
                 gone.profiles.push(stream.profile);
             }
             if gone != Gone::default() {
-                messages.push((node.channel.clone(), gone));
+                messages.push((node.link, gone));
             }
         }
         messages
     }
 
     /// Stops the claims of a stream, which keeps its items. Returns the messages to send.
-    pub(super) fn drain(&mut self, id: u64) -> Vec<Unsubscribe<L>> {
+    pub(super) fn drain(&mut self, id: u64) -> Vec<Unsubscribe> {
         let Some(profile) = self.streams.get(&id).map(|stream| stream.profile) else {
             return Vec::new();
         };
@@ -223,7 +218,7 @@ impl<L: Clone> Registry<L> {
 
     /// Reserves free slots of a stream for work that is at least as urgent as `urgencies_min`, and returns the claims to send.
     /// The slots are divided among the nodes that may have such work of the first priority, beginning with the longest wait.
-    pub(super) fn look(&mut self, id: u64, urgencies_min: ByKind<Urgency>) -> Vec<Outgoing<L>> {
+    pub(super) fn poll(&mut self, id: u64, urgencies_min: ByKind<Urgency>) -> Vec<Outgoing> {
         let Some(stream) = self.streams.get(&id) else {
             return Vec::new();
         };
@@ -236,28 +231,28 @@ impl<L: Clone> Registry<L> {
                 false => urgencies_min[kind as usize],
             });
         let now = Instant::now();
-        let nodes = self.nodes.iter_mut();
-        let offers = nodes.map(|(id, node)| (*id, node.offers(stream, urgencies_min, now), node));
+        let nodes = self.nodes.values_mut();
+        let offers = nodes.map(|node| (node.offers(stream, urgencies_min, now), node));
         let mut offers: Vec<_> = offers
-            .filter(|(_, urgencies, _)| *urgencies != [None; 3])
+            .filter(|(urgencies, _)| *urgencies != [None; 3])
             .collect();
         if offers.is_empty() {
             return Vec::new();
         }
-        offers.sort_by_key(|(_, urgencies, _)| urgencies.iter().max().copied());
+        offers.sort_by_key(|(urgencies, _)| urgencies.iter().max().copied());
         let streams = WorkKind::ALL.map(|kind| {
             let sample = entry.streams.iter().take(SHARING_MAX);
-            let free = sample.filter(|id| self.streams[id].handle.free(kind) > 0);
+            let free = sample.filter(|id| self.streams[id].state.free(kind) > 0);
             free.map(|_| 1).sum()
         });
         let mut claims = Vec::new();
-        while let Some((node_id, urgencies, node)) = offers.pop() {
+        while let Some((urgencies, node)) = offers.pop() {
             let slots = WorkKind::ALL.map(|kind| {
-                let later = offers.iter().filter_map(|(_, it, _)| it[kind as usize]);
+                let later = offers.iter().filter_map(|(it, _)| it[kind as usize]);
                 let priority = urgencies[kind as usize].map(Urgency::priority);
                 let later = later.filter(|it| Some(it.priority()) <= priority);
                 let share = stream
-                    .handle
+                    .state
                     .free(kind)
                     .div_ceil(1 + later.map(|_| 1).sum::<u32>());
                 urgencies[kind as usize].map_or(0, |_| share.min(SLOTS_MAX))
@@ -270,19 +265,21 @@ impl<L: Clone> Registry<L> {
             self.claims.insert(self.last_claim);
             let unregistered = node.availabilities[&stream.profile].is_unregistered();
             claims.push(Outgoing {
-                channel: node.channel.clone(),
-                introduction: unregistered.then(|| entry.profile.clone()),
-                streams,
-                gives_credit: self.pushes.are_accepted(now),
                 ticket: Ticket {
                     number: self.last_claim,
-                    node: node_id,
                     link: node.link,
                     stream: id,
                     profile: stream.profile,
                     hub: entry.profile.hub,
-                    slots,
                     probes,
+                },
+                claim: Claim {
+                    profile: stream.profile,
+                    introduction: unregistered.then(|| entry.profile.clone()),
+                    stream: id,
+                    slots,
+                    streams,
+                    gives_credit: self.pushes.are_accepted(now),
                 },
             });
         }
@@ -290,7 +287,7 @@ impl<L: Clone> Registry<L> {
     }
 
     /// Handles the response to a claim. Returns a message to send if the stream or its profile has ended meanwhile.
-    pub(super) fn given(&mut self, ticket: Ticket, given: Given) -> Option<Unsubscribe<L>> {
+    pub(super) fn given(&mut self, ticket: Ticket, given: Given) -> Option<Unsubscribe> {
         self.claims.remove(&ticket.number);
         let node = node_of(&mut self.nodes, ticket)?;
         if let Some(availability) = node.availabilities.get_mut(&ticket.profile) {
@@ -299,7 +296,10 @@ impl<L: Clone> Registry<L> {
         let message = match self.streams.get(&ticket.stream) {
             Some(stream) => {
                 if let Some(reservation) = node.reservations.get_mut(&ticket.stream) {
-                    reservation.take(given, &stream.handle);
+                    if given.tells_ended {
+                        self.leases.add_items(ticket.stream, &given.items);
+                    }
+                    reservation.take(given, &stream.state);
                 }
                 match self.profiles.contains_key(&ticket.profile) {
                     true => None,
@@ -318,7 +318,7 @@ impl<L: Clone> Registry<L> {
 
     /// Handles a failed claim. If the link is still open, returns a message that ends all leases of the stream there,
     /// and stops claims of the profile until [`Registry::end_pause`] is called.
-    pub(super) fn failed(&mut self, ticket: Ticket) -> Option<Unsubscribe<L>> {
+    pub(super) fn failed(&mut self, ticket: Ticket) -> Option<Unsubscribe> {
         self.claims.remove(&ticket.number);
         let node = node_of(&mut self.nodes, ticket)?;
         if let Some(availability) = node.availabilities.get_mut(&ticket.profile) {
@@ -330,9 +330,9 @@ impl<L: Clone> Registry<L> {
             .map(SlotReservations::slots);
         let message = node.unsubscribe(ticket, &self.profiles);
         self.pushes
-            .forget(|stream, node| (stream, node) == (ticket.stream, ticket.node));
+            .forget(|stream, node| (stream, node) == (ticket.stream, ticket.link.node));
         if let (Some(slots), Some(stream)) = (slots, self.streams.get(&ticket.stream)) {
-            release(&stream.handle, slots);
+            release(&stream.state, slots);
         }
         Some(message)
     }
@@ -348,15 +348,13 @@ impl<L: Clone> Registry<L> {
     }
 
     /// Adds a node with a new link. It may have work for all streams.
-    pub(super) fn link_opened(&mut self, node: NodeId, channel: L) {
-        self.last_link += 1;
+    pub(super) fn link_opened(&mut self, link: LinkId) {
         let opened = Node {
-            channel,
-            link: self.last_link,
+            link,
             availabilities: BTreeMap::new(),
             reservations: BTreeMap::new(),
         };
-        self.nodes.insert(node, opened);
+        self.nodes.insert(link.node, opened);
         self.settle_all();
     }
 
@@ -369,7 +367,7 @@ impl<L: Clone> Registry<L> {
         self.settle_all();
         for (id, reservation) in lost.reservations {
             if let Some(stream) = self.streams.get(&id) {
-                release(&stream.handle, reservation.slots());
+                release(&stream.state, reservation.slots());
             }
         }
     }
@@ -380,14 +378,14 @@ impl<L: Clone> Registry<L> {
         node: NodeId,
         profile: u64,
         kind: WorkKind,
-        (look, priority): (PollSeq, Priority),
+        (poll, priority): (PollSeq, Priority),
     ) {
         let node = self.nodes.get_mut(&node);
         let availability = node.and_then(|node| node.availabilities.get_mut(&profile));
         let (Some(availability), Some(entry)) = (availability, self.profiles.get(&profile)) else {
             return;
         };
-        availability.told(kind, look, priority);
+        availability.on_notice(kind, poll, priority);
         let before = entry.last_woken[kind as usize];
         self.settle(profile);
         if let Some(entry) = self.profiles.get_mut(&profile)
@@ -409,14 +407,14 @@ impl<L: Clone> Registry<L> {
         for (id, freed) in streams {
             let reservation = node.reservations.get_mut(id);
             if let (Some(reservation), Some(stream)) = (reservation, self.streams.get(id)) {
-                release(&stream.handle, reservation.freed(freed.slots));
+                release(&stream.state, reservation.freed(freed.slots));
             }
         }
     }
 
-    /// Returns the channels to all nodes.
-    pub(super) fn channels(&self) -> Vec<L> {
-        self.nodes.values().map(|it| it.channel.clone()).collect()
+    /// Returns the links with all nodes.
+    pub(super) fn links(&self) -> Vec<LinkId> {
+        self.nodes.values().map(|it| it.link).collect()
     }
 
     /// Returns the number of the last claim.
@@ -435,27 +433,26 @@ impl<L: Clone> Registry<L> {
         &mut self,
         leader: NodeId,
         leases: &[StreamLease],
-    ) -> Option<Takeover<L>> {
+    ) -> Option<Takeover> {
         let node = self.nodes.get_mut(&leader)?;
         let mut streams: BTreeMap<u64, LeasedByStream> = BTreeMap::new();
         for lease in leases {
             let LeaseHolder::Stream(id) = lease.holder else {
                 continue;
             };
-            let Some(Stream { handle, .. }) = self.streams.get(&id) else {
+            let Some(Stream { state, .. }) = self.streams.get(&id) else {
                 continue;
             };
-            handle.reserve(WorkKind::Activity, 1);
+            state.take_slots(WorkKind::Activity, 1);
             node.reservations.entry(id).or_default().held[WorkKind::Activity as usize] += 1;
             let of_stream = streams.entry(id).or_insert_with(|| LeasedByStream {
                 stream: id,
-                profile: Profile::of(handle.spec()),
+                profile: Profile::of(&state.spec),
                 leases: Vec::new(),
             });
             of_stream.leases.push(lease.clone());
         }
         Some(Takeover {
-            channel: node.channel.clone(),
             link: node.link,
             streams: streams.into_values().collect(),
         })
@@ -464,11 +461,11 @@ impl<L: Clone> Registry<L> {
     /// Frees the slots of the leases that the new leader has not taken over. `ended` has their numbers.
     pub(super) fn end_takeover(
         &mut self,
-        (leader, link): (NodeId, u64),
+        link: LinkId,
         streams: &[LeasedByStream],
         ended: &BTreeSet<u64>,
     ) {
-        let node = self.nodes.get_mut(&leader);
+        let node = self.nodes.get_mut(&link.node);
         let Some(node) = node.filter(|it| it.link == link) else {
             return;
         };
@@ -480,7 +477,7 @@ impl<L: Clone> Registry<L> {
             }
             let reservation = node.reservations.get_mut(stream);
             if let (Some(reservation), Some(stream)) = (reservation, self.streams.get(stream)) {
-                release(&stream.handle, reservation.freed(slots));
+                release(&stream.state, reservation.freed(slots));
             }
         }
     }
@@ -497,7 +494,7 @@ impl<L: Clone> Registry<L> {
         let Some(entry) = self.profiles.get(&number) else {
             return;
         };
-        let is_idle = |node: &Node<L>| {
+        let is_idle = |node: &Node| {
             let availability = node.availabilities.get(&number);
             availability.is_some_and(Availability::is_idle)
         };
@@ -551,7 +548,8 @@ impl<L: Clone> Registry<L> {
                 }
                 let offers = |it: &Availability| it.offers(kind) && !it.is_refused_by(*id, kind);
                 if availabilities().any(|it| it.is_none_or(offers))
-                    && self.streams[id].handle.wake(kind)
+                    && self.streams[id].state.free(kind) > 0
+                    && self.streams[id].state.wake_if_looking()
                 {
                     (*last, wanted) = (*id, wanted - 1);
                 }
@@ -562,12 +560,12 @@ impl<L: Clone> Registry<L> {
 }
 
 /// Returns the node of a claim, or `None` if the link of the claim is lost.
-fn node_of<L>(nodes: &mut BTreeMap<NodeId, Node<L>>, ticket: Ticket) -> Option<&mut Node<L>> {
-    let node = nodes.get_mut(&ticket.node)?;
+fn node_of(nodes: &mut BTreeMap<NodeId, Node>, ticket: Ticket) -> Option<&mut Node> {
+    let node = nodes.get_mut(&ticket.link.node)?;
     (node.link == ticket.link).then_some(node)
 }
 
-impl<L: Clone> Node<L> {
+impl Node {
     /// Returns the estimated urgency of each kind of work that a stream may claim from the node now.
     fn offers(
         &mut self,
@@ -575,7 +573,7 @@ impl<L: Clone> Node<L> {
         urgencies_min: ByKind<Urgency>,
         now: Instant,
     ) -> ByKind<Option<Urgency>> {
-        let id = stream.handle.id();
+        let id = stream.state.id;
         let reservation = self.reservations.get(&id);
         if reservation.is_some_and(|reservation| reservation.reserved.is_some()) {
             return [None; 3];
@@ -584,7 +582,7 @@ impl<L: Clone> Node<L> {
         WorkKind::ALL.map(|kind| {
             let offers = availability.offers(kind) && !availability.is_refused_by(id, kind);
             let urgency = availability.urgency(kind, now);
-            (offers && stream.handle.free(kind) > 0 && urgency >= urgencies_min[kind as usize])
+            (offers && stream.state.free(kind) > 0 && urgency >= urgencies_min[kind as usize])
                 .then_some(urgency)
         })
     }
@@ -592,9 +590,9 @@ impl<L: Clone> Node<L> {
     /// Reserves slots of a stream for a claim. Returns whether other streams have to wait for the response.
     fn reserve(&mut self, stream: &Stream, slots: ByKind<u32>) -> bool {
         for (kind, slots) in WorkKind::ALL.into_iter().zip(slots) {
-            stream.handle.reserve(kind, slots);
+            stream.state.take_slots(kind, slots);
         }
-        let reservation = self.reservations.entry(stream.handle.id()).or_default();
+        let reservation = self.reservations.entry(stream.state.id).or_default();
         reservation.reserved = Some(slots);
         let availability = self.availabilities.entry(stream.profile).or_default();
         availability.begin(slots)
@@ -602,7 +600,7 @@ impl<L: Clone> Node<L> {
 
     /// Removes a profile whose streams are all draining. Returns the message to send. Does nothing while one of the
     /// streams has an open claim, because the node still needs the profile for that.
-    fn dismiss(&mut self, profile: u64, streams: &BTreeMap<u64, Stream>) -> Option<Unsubscribe<L>> {
+    fn dismiss(&mut self, profile: u64, streams: &BTreeMap<u64, Stream>) -> Option<Unsubscribe> {
         let is_of_it = |id: &u64| streams.get(id).is_some_and(|it| it.profile == profile);
         let mut reservations = self.reservations.iter();
         if reservations.any(|(id, reservation)| reservation.reserved.is_some() && is_of_it(id)) {
@@ -613,7 +611,7 @@ impl<L: Clone> Node<L> {
             streams: Vec::new(),
             profiles: vec![profile],
         };
-        Some((self.channel.clone(), gone))
+        Some((self.link, gone))
     }
 
     /// Removes the slots of a stream that has ended, or whose claim has failed. Returns the message to send.
@@ -621,7 +619,7 @@ impl<L: Clone> Node<L> {
         &mut self,
         ticket: Ticket,
         profiles: &BTreeMap<u64, ProfileEntry>,
-    ) -> Unsubscribe<L> {
+    ) -> Unsubscribe {
         self.reservations.remove(&ticket.stream);
         let mut gone = Gone {
             streams: vec![ticket.stream],
@@ -631,7 +629,7 @@ impl<L: Clone> Node<L> {
         if !profiles.contains_key(&ticket.profile) {
             gone.profiles.push(ticket.profile);
         }
-        (self.channel.clone(), gone)
+        (self.link, gone)
     }
 }
 
@@ -646,7 +644,7 @@ impl SlotReservations {
     }
 
     /// Hands the items of a response to the stream, and frees the reserved slots that are left.
-    fn take(&mut self, given: Given, handle: &StreamHandle) {
+    fn take(&mut self, given: Given, state: &StreamState) {
         let before = self.slots();
         self.reserved = None;
         for (held, taken) in self.held.iter_mut().zip(given.taken()) {
@@ -654,14 +652,9 @@ impl SlotReservations {
             *held = held.saturating_add_unsigned(taken).max(0);
         }
         let after = self.slots();
-        if given.tells_ended {
-            handle.lease(&given.items);
-        }
-        if !given.items.is_empty() {
-            handle.hand(given.items);
-        }
+        state.hand(given.items);
         let unused = WorkKind::ALL.map(|kind| before[kind as usize] - after[kind as usize]);
-        release(handle, unused);
+        release(state, unused);
     }
 
     /// Removes the slots of leases that have ended. Returns how many slots are free again.
@@ -677,9 +670,9 @@ impl SlotReservations {
     }
 }
 
-fn release(handle: &StreamHandle, slots: ByKind<u32>) {
+fn release(state: &StreamState, slots: ByKind<u32>) {
     for (kind, slots) in WorkKind::ALL.into_iter().zip(slots) {
-        handle.release(kind, slots);
+        state.free_slots(kind, slots);
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod credit;
 mod notices;
+mod remote_stream;
+mod subscription;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +14,14 @@ use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use self::credit::Credits;
-use self::notices::{Notices, Notifier};
+use self::notices::Notices;
+use self::remote_stream::RemoteStream;
+pub(crate) use self::subscription::Subscription;
 use super::messages::{
-    Ask, Claim, Given, Gone, Leased, LeasedByStream, Looked, Profile, Response, Returned,
+    Ask, Claim, Given, Gone, Leased, LeasedByStream, Polled, Response, Returned,
 };
 use super::transport::{ClaimTransport, LinkId};
-use crate::{
-    ClaimResult, Claimed, EncodedItem, RemoteStream, StreamLease, StreamSpec, WorkKind,
-    WorkSubscription, WorkerStreams,
-};
+use crate::{Claimed, EncodedItem, Profile, StreamLease, WorkKind, WorkerStreams};
 
 const CLAIMS: &str = "longhaul_claims_total";
 const NOTICES: &str = "longhaul_work_notices_total";
@@ -54,18 +54,20 @@ struct Shared {
 /// A node that claims, on one link.
 struct Node {
     caller: LinkId,
-    profiles: Mutex<BTreeMap<u64, Arc<SubscribedProfile>>>,
+    worker_streams: WorkerStreams,
+    /// By profile.
+    subscriptions: Mutex<BTreeMap<u64, Arc<Subscription>>>,
     streams: Mutex<BTreeMap<u64, Arc<RemoteStream>>>,
     /// Whether the node has announced that it stops.
     stopping: AtomicBool,
 }
 
-/// A profile of a node, and its subscription to notices of work.
-struct SubscribedProfile {
-    caller: LinkId,
-    profile: Profile,
-    subscription: WorkSubscription,
-    credits: Arc<Credits>,
+impl Drop for Node {
+    fn drop(&mut self) {
+        for subscription in self.subscriptions.get_mut().values() {
+            self.worker_streams.unsubscribe(subscription);
+        }
+    }
 }
 
 impl Server {
@@ -109,28 +111,24 @@ impl Server {
         let callers = self.0.callers.lock();
         callers
             .values()
-            .map(|node| node.profiles.lock().len())
+            .map(|node| node.subscriptions.lock().len())
             .sum()
     }
 
     fn claim(&self, caller: LinkId, claim: Claim) -> Response {
         let node = self.node(caller);
-        let Some(subscribed) = self.subscribe(&node, &claim) else {
+        let Some(subscription) = self.subscribe(&node, &claim) else {
             tracing::error!(node = %node.caller.node, "claim for an unknown profile; the peer has to register it first");
             return Response::Empty;
         };
-        let remote_stream = self.remote_stream(&node, claim.stream, &subscribed.profile);
-        let given = give(
-            &*self.0.transport,
-            &remote_stream,
-            &subscribed.subscription,
-            &claim,
-        );
-        match given.items.is_empty() {
-            true => metrics::counter!(CLAIMS, "outcome" => "empty").increment(1),
-            false => metrics::counter!(CLAIMS, "outcome" => "items").increment(1),
+        let remote_stream = self.remote_stream(&node, claim.stream, &subscription.profile);
+        let given = give(&*self.0.transport, &remote_stream, &subscription, &claim);
+        if given.items.is_empty() {
+            metrics::counter!(CLAIMS, "outcome" => "empty").increment(1);
+        } else {
+            metrics::counter!(CLAIMS, "outcome" => "items").increment(1);
         }
-        subscribed.credits.renew(&remote_stream, &claim, &given);
+        subscription.credits.renew(&remote_stream, &claim, &given);
         Response::Given(given)
     }
 
@@ -139,8 +137,8 @@ impl Server {
         let node = self.0.callers.lock().get(&id).cloned();
         let Some(node) = node else { return };
         metrics::counter!(RETURNED).increment(returned.tokens.len() as u64);
-        for profile in node.profiles.lock().values() {
-            profile.credits.revoke(returned.stream);
+        for subscription in node.subscriptions.lock().values() {
+            subscription.credits.revoke(returned.stream);
         }
         let stream = node.streams.lock().get(&returned.stream).cloned();
         if let Some(stream) = stream {
@@ -153,7 +151,8 @@ impl Server {
         let node = callers.entry(caller).or_insert_with(|| {
             Arc::new(Node {
                 caller,
-                profiles: Mutex::default(),
+                worker_streams: self.0.worker_streams.clone(),
+                subscriptions: Mutex::default(),
                 streams: Mutex::default(),
                 stopping: AtomicBool::new(false),
             })
@@ -167,7 +166,8 @@ impl Server {
         let node = self.node(caller);
         let partition = leased.partition;
         let worker_streams = &self.0.worker_streams;
-        worker_streams.take_over_reconnecting(partition, &leased.reconnecting);
+        // No stream has to know which of these have ended.
+        worker_streams.take_over(partition, &leased.reconnecting, None);
         let streams = leased.streams.iter();
         let ended = streams.flat_map(|of| {
             let LeasedByStream {
@@ -211,54 +211,34 @@ impl Server {
         }
     }
 
-    fn subscribe(&self, node: &Node, claim: &Claim) -> Option<Arc<SubscribedProfile>> {
-        let number = claim.profile;
-        let mut profiles = node.profiles.lock();
-        if let Some(subscribed) = profiles.get(&number) {
-            return Some(subscribed.clone());
+    fn subscribe(&self, node: &Node, claim: &Claim) -> Option<Arc<Subscription>> {
+        let mut subscriptions = node.subscriptions.lock();
+        if let Some(subscription) = subscriptions.get(&claim.profile) {
+            return Some(subscription.clone());
         }
-        let profile = claim.introduction.clone()?;
-        let subscribed = Arc::new_cyclic(|subscribed| {
-            let credits: Arc<Credits> = Arc::default();
-            let notifier = Notifier {
-                caller: node.caller,
-                number,
-                profile: subscribed.clone(),
-                credits: credits.clone(),
-                notices: self.0.notices.clone(),
-            };
-            let (worker_streams, filters) = (&self.0.worker_streams, profile.filters.clone());
-            SubscribedProfile {
-                caller: node.caller,
-                subscription: worker_streams.watch(
-                    profile.hub,
-                    filters,
-                    profile.capabilities,
-                    notifier,
-                ),
-                profile,
-                credits,
-            }
-        });
-        profiles.insert(number, subscribed.clone());
-        Some(subscribed)
+        let (profile, notices) = (claim.introduction.clone()?, self.0.notices.clone());
+        let subscription = Arc::new(Subscription::new(
+            node.caller,
+            claim.profile,
+            profile,
+            notices,
+        ));
+        self.0.worker_streams.subscribe(subscription.clone());
+        subscriptions.insert(claim.profile, subscription.clone());
+        Some(subscription)
     }
 
     fn remote_stream(&self, node: &Node, stream: u64, profile: &Profile) -> Arc<RemoteStream> {
         let mut streams = node.streams.lock();
         let remote_stream = streams.entry(stream).or_insert_with(|| {
-            let spec = StreamSpec {
-                hub: profile.hub,
-                worker_id: None,
-                // The stream's own node limits the number of its items.
-                limits: [u32::MAX; 3],
-                filters: profile.filters.clone(),
-                capabilities: profile.capabilities,
-            };
-            let (notices, caller) = (self.0.notices.clone(), node.caller);
-            let freed = move |kind, ended| notices.add_freed(caller, stream, kind, ended);
-            let of = (node.caller.node, stream);
-            Arc::new(self.0.worker_streams.open_remote_stream(of, spec, freed))
+            let (worker_streams, notices) = (&self.0.worker_streams, self.0.notices.clone());
+            Arc::new(RemoteStream::open(
+                worker_streams,
+                notices,
+                node.caller,
+                stream,
+                profile,
+            ))
         });
         if node.stopping.load(Ordering::Relaxed) {
             remote_stream.expect_reconnection();
@@ -276,12 +256,12 @@ impl Server {
             gone.map(|stream| streams.remove(stream)).collect()
         };
         drop(streams);
-        let profiles: Vec<_> = {
-            let mut profiles = node.profiles.lock();
-            let gone = gone.profiles.iter();
-            gone.map(|profile| profiles.remove(profile)).collect()
-        };
-        drop(profiles);
+        for profile in &gone.profiles {
+            let subscription = node.subscriptions.lock().remove(profile);
+            if let Some(subscription) = subscription {
+                self.0.worker_streams.unsubscribe(&subscription);
+            }
+        }
     }
 }
 
@@ -289,7 +269,7 @@ impl Server {
 fn give(
     transport: &dyn ClaimTransport,
     remote_stream: &RemoteStream,
-    subscription: &WorkSubscription,
+    subscription: &Subscription,
     claim: &Claim,
 ) -> Given {
     let mut given = Given {
@@ -301,23 +281,17 @@ fn give(
         if slots == 0 {
             continue;
         }
+        subscription.note_claim(kind, claim.streams[kind as usize]);
         // Each poll takes a share of what is left, so several polls together need a limit of their own.
-        let share = remote_stream.share(subscription, kind, claim.streams[kind as usize]);
+        let share = remote_stream.share(kind);
         let mut left = slots.min(share.max(ITEMS_AT_ONCE));
         let (mut unsent, mut longest) = (0, Duration::ZERO);
         while left > 0 {
             // If the response is full, the last poll takes nothing, and reports that there may be more.
             let room = bytes < ANSWER_BYTES;
             let at_once = if room { left.min(ITEMS_AT_ONCE) } else { 0 };
-            let ClaimResult {
-                look,
-                items,
-                more,
-                refused,
-                waited,
-                priority,
-            } = remote_stream.claim(subscription, kind, at_once);
-            longest = longest.max(waited);
+            let (items, polled) = remote_stream.claim(subscription, kind, at_once);
+            longest = longest.max(polled.waited);
             let count = u32::try_from(items.len()).unwrap_or(u32::MAX);
             for claimed in items {
                 match encode(transport, remote_stream, claimed) {
@@ -328,13 +302,10 @@ fn give(
                     None => unsent += 1,
                 }
             }
-            given.kinds[kind as usize] = Some(Looked {
-                look,
-                more,
+            given.kinds[kind as usize] = Some(Polled {
                 unsent,
-                refused,
                 waited: longest,
-                priority,
+                ..polled
             });
             if count < at_once || at_once == 0 {
                 break;

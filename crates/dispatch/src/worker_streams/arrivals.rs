@@ -32,9 +32,9 @@ struct Waiting<'a> {
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.worker_streams.remove(self.hub, |takers| {
+        self.worker_streams.remove(self.hub, |of_hub| {
             let others = |it: &Arc<AwaitedWork>| !Arc::ptr_eq(it, &self.awaited);
-            takers.awaited.retain(others);
+            of_hub.awaited.retain(others);
         });
     }
 }
@@ -63,8 +63,8 @@ impl WorkerStreams {
             arrived: Notify::new(),
         });
         let mut by_hub = self.0.by_hub.write();
-        let takers = by_hub.entry(hub).or_default();
-        takers.awaited.push(awaited.clone());
+        let of_hub = by_hub.entry(hub).or_default();
+        of_hub.awaited.push(awaited.clone());
         Waiting {
             worker_streams: self,
             hub,

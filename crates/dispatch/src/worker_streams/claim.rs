@@ -12,7 +12,7 @@ use crate::{Claimed, Served, Share, StreamState, WorkKind};
 
 impl WorkerStreams {
     /// Leases up to `slots` items to a stream. Reports the longest wait that it has seen.
-    pub(super) fn claim(
+    pub(crate) fn claim(
         &self,
         stream: &Arc<StreamState>,
         (kind, slots): (WorkKind, u32),
@@ -41,10 +41,10 @@ impl WorkerStreams {
                     if free == 0 {
                         return false;
                     }
-                    let takers = self.takers(stream, kind, partition.ready().count(kind));
+                    let streams = self.sharing_streams(stream, kind, partition.ready().count(kind));
                     let share = Share {
                         free,
-                        takers,
+                        takers: streams,
                         defers_backlog,
                         last_priority: priority,
                     };
@@ -68,15 +68,23 @@ impl WorkerStreams {
 
     /// Returns among how many streams a stream shares `ready` items: those of this node that have a free slot, and for a
     /// stream of another node also those of nodes whose last claim was not filled. Stops counting where the share is one.
-    pub(super) fn takers(&self, stream: &StreamState, kind: WorkKind, ready: usize) -> u32 {
+    pub(crate) fn sharing_streams(
+        &self,
+        stream: &StreamState,
+        kind: WorkKind,
+        ready: usize,
+    ) -> u32 {
         let by_hub = self.0.by_hub.read();
-        let Some(takers) = by_hub.get(&stream.spec.hub) else {
+        let Some(of_hub) = by_hub.get(&stream.spec.hub) else {
             return 1;
         };
-        let here = takers.streams.iter().filter(|it| it.free(kind) > 0);
+        let here = of_hub.streams.iter().filter(|it| it.free(kind) > 0);
         let mut count = u32::try_from(here.take(ready.max(2)).count()).unwrap_or(u32::MAX);
         if stream.origin.is_some() {
-            let elsewhere = takers.watches.iter().map(|it| it.hungry_streams(kind));
+            let elsewhere = of_hub
+                .subscriptions
+                .iter()
+                .map(|it| it.unfilled_streams(kind));
             count = elsewhere.fold(count, u32::saturating_add);
         }
         count.max(1)
@@ -85,7 +93,7 @@ impl WorkerStreams {
 
 /// Returns the first priority of the items that are ready for a stream; `None` if there are none. Partitions in which all items
 /// have the default priority are not locked, so their items count even if the stream does not accept them.
-pub(super) fn first_priority(
+pub(crate) fn first_priority(
     stream: &StreamState,
     kind: WorkKind,
     partitions: &[Arc<dyn HostedPartition>],

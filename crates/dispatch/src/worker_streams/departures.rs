@@ -6,8 +6,7 @@ use std::time::Duration;
 use longhaul_types::HubId;
 use tokio::time::Instant;
 
-use super::accepted_work::AcceptedWork;
-use crate::{Class, WorkKind};
+use crate::{Class, Profile, WorkKind};
 
 /// Number of different workers that are remembered.
 const REMEMBERED_MAX: usize = 256;
@@ -15,7 +14,7 @@ const REMEMBERED_MAX: usize = 256;
 #[derive(Debug)]
 pub(super) struct Departures {
     /// When the last worker of each kind has left, oldest first.
-    left: VecDeque<(AcceptedWork, Instant)>,
+    left: VecDeque<(Profile, Instant)>,
     /// Any worker may have been there until this time: the start of the node, or the newest departure that is forgotten.
     known_since: Instant,
 }
@@ -30,9 +29,9 @@ impl Default for Departures {
 }
 
 impl Departures {
-    pub(super) fn record(&mut self, accepted: AcceptedWork) {
-        self.left.retain(|(it, _)| *it != accepted);
-        self.left.push_back((accepted, Instant::now()));
+    pub(super) fn record(&mut self, profile: Profile) {
+        self.left.retain(|(it, _)| *it != profile);
+        self.left.push_back((profile, Instant::now()));
         if self.left.len() > REMEMBERED_MAX
             && let Some((_, at)) = self.left.pop_front()
         {

@@ -78,7 +78,7 @@ impl dyn HostedPartition {
     }
 
     /// Returns whether there are items that other streams may take, but this one may not.
-    pub(super) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
+    pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
         self.has_ready(kind) && self.read(|it| it.has_refused(kind, stream)) == Some(true)
     }
 }

@@ -6,12 +6,11 @@
 //!   wake.rs     wakes one stream for each work item that becomes ready
 //!   claim.rs    takes a stream's share of the ready items, the oldest first
 //!   hosted_partition.rs  the partitions of this node, as streams see them
-//!   remote.rs   work of partitions that other nodes lead, and streams of other nodes that take work from here
+//!   remote.rs   the subscriptions of other nodes
 //!   arrivals.rs callers that wait for work without taking it, such as autoscalers
 //!   departures.rs  the work that streams accepted that have ended
 //! ```
 
-mod accepted_work;
 mod arrivals;
 mod claim;
 mod departures;
@@ -29,21 +28,17 @@ use longhaul_types::{HubId, NodeId, PartitionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-use self::accepted_work::AcceptedWork;
 use self::arrivals::AwaitedWork;
+pub(crate) use self::claim::first_priority;
 use self::departures::Departures;
 pub use self::hosted_partition::HostedPartition;
-use self::remote::SubscriptionState;
-pub use self::remote::{
-    ClaimResult, PollSeq, RemotePoller, RemoteStream, RemoteWork, StreamHandle, WorkListener,
-    WorkSubscription,
-};
 pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
+use crate::claims::{Client, Subscription};
 use crate::{
-    Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, StreamLease, StreamLeases,
-    StreamSpec, StreamState, WorkKind, WorkerName,
+    Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, Profile, StreamLease,
+    StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
 };
 
 /// The worker streams of this node. Cheap to clone.
@@ -67,7 +62,8 @@ struct Registry {
     partitions: RwLock<Arc<[Arc<dyn HostedPartition>]>>,
     last_id: AtomicU64,
     draining: AtomicBool,
-    remote_work: OnceLock<Arc<dyn RemoteWork>>,
+    /// Claims work of other nodes; not set on a single node.
+    client: OnceLock<Client>,
     leases: StreamLeases,
     departures: Mutex<Departures>,
     /// Notified when work has become ready about which other nodes were not told, because a stream here is about to
@@ -80,12 +76,12 @@ struct Registry {
 struct HubStreams {
     streams: Vec<Arc<StreamState>>,
     /// Subscriptions for streams of other nodes.
-    watches: Vec<Arc<SubscriptionState>>,
+    subscriptions: Vec<Arc<Subscription>>,
     /// Work for which callers of [`WorkerStreams::arrival`] wait.
     awaited: Vec<Arc<AwaitedWork>>,
     /// The stream and the subscription that are woken next, by kind.
     next_stream: [Rotation; 3],
-    next_watch: [Rotation; 3],
+    next_subscription: [Rotation; 3],
 }
 
 impl HubStreams {
@@ -97,14 +93,14 @@ impl HubStreams {
         for state in streams.filter(|it| others(it.spec.capabilities)) {
             state.wake_if_looking();
         }
-        let watches = self.watches.iter();
-        for watch in watches.filter(|it| others(it.accepted.capabilities)) {
-            watch.wake_if_looking(WorkKind::Orchestration);
+        let subscriptions = self.subscriptions.iter();
+        for subscription in subscriptions.filter(|it| others(it.profile.capabilities)) {
+            subscription.wake_if_looking(WorkKind::Orchestration);
         }
     }
 
     fn is_empty(&self) -> bool {
-        self.streams.is_empty() && self.watches.is_empty() && self.awaited.is_empty()
+        self.streams.is_empty() && self.subscriptions.is_empty() && self.awaited.is_empty()
     }
 }
 
@@ -164,14 +160,11 @@ impl WorkerStreams {
     pub fn open(&self, spec: StreamSpec) -> WorkerStream {
         let state = self.new_state(spec, None);
         let mut by_hub = self.0.by_hub.write();
-        let takers = by_hub.entry(state.spec.hub).or_default();
-        takers.streams.push(state.clone());
+        let of_hub = by_hub.entry(state.spec.hub).or_default();
+        of_hub.streams.push(state.clone());
         drop(by_hub);
-        let remote_work = self.0.remote_work.get();
         WorkerStream {
-            outlook: remote_work.map(|remote_work| {
-                remote_work.open(StreamHandle::new(&state, self.0.leases.clone()))
-            }),
+            remote_poller: self.0.client.get().map(|client| client.open(&state)),
             state,
             worker_streams: self.clone(),
             claimed: VecDeque::new(),
@@ -179,43 +172,21 @@ impl WorkerStreams {
         }
     }
 
-    fn new_state(&self, spec: StreamSpec, foreign: Option<Foreign>) -> Arc<StreamState> {
+    pub(crate) fn new_state(&self, spec: StreamSpec, foreign: Option<Foreign>) -> Arc<StreamState> {
         let id = self.0.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         Arc::new(StreamState::new(id, spec, foreign))
     }
 
-    /// Sets the source of remote work. Returns false if it was set before.
-    fn set_remote_work_once(&self, remote_work: Arc<dyn RemoteWork>) -> bool {
-        self.0.remote_work.set(remote_work).is_ok()
-    }
-
-    fn add_watch(&self, watch: Arc<SubscriptionState>) {
-        let mut by_hub = self.0.by_hub.write();
-        by_hub
-            .entry(watch.accepted.hub)
-            .or_default()
-            .watches
-            .push(watch);
-    }
-
-    fn unwatch(&self, watch: &Arc<SubscriptionState>) {
-        self.0.departures.lock().record(watch.accepted.clone());
-        self.remove(watch.accepted.hub, |takers| {
-            takers.watches.retain(|other| !Arc::ptr_eq(other, watch));
-            takers.wake_streams_of_other_kind(watch.accepted.capabilities);
-        });
-    }
-
     /// Must be called before the stream stops taking work.
     fn record_departure(&self, spec: &StreamSpec) {
-        self.0.departures.lock().record(AcceptedWork::of(spec));
+        self.0.departures.lock().record(Profile::of(spec));
     }
 
     fn remove(&self, hub: HubId, remove: impl FnOnce(&mut HubStreams)) {
         let mut by_hub = self.0.by_hub.write();
-        if let Some(takers) = by_hub.get_mut(&hub) {
-            remove(takers);
-            if takers.is_empty() {
+        if let Some(of_hub) = by_hub.get_mut(&hub) {
+            remove(of_hub);
+            if of_hub.is_empty() {
                 by_hub.remove(&hub);
             }
         }
@@ -229,7 +200,7 @@ impl WorkerStreams {
 
     /// Waits until this node's replica of a partition, if there is one, has ended its leadership. After that,
     /// [`WorkerStreams::leases`] contains its leases.
-    pub async fn step_down(&self, id: PartitionId) {
+    pub(crate) async fn step_down(&self, id: PartitionId) {
         let partitions = self.partitions();
         let Some(partition) = partitions.iter().find(|it| it.id() == id) else {
             return;
@@ -239,8 +210,7 @@ impl WorkerStreams {
 
     /// Returns the leases that no other node may know after this one has stopped. Their workers are marked as
     /// reconnecting.
-    #[must_use]
-    pub fn leases_at_stop(&self) -> Vec<StreamLease> {
+    pub(crate) fn leases_at_stop(&self) -> Vec<StreamLease> {
         let mut leases = self.0.leases.all();
         for partition in self.partitions().iter() {
             leases.extend(
@@ -257,15 +227,15 @@ impl WorkerStreams {
 
     /// Returns whether there may be leases that a new leader on this node does not know.
     pub fn may_hold_leases(&self) -> bool {
-        self.0.remote_work.get().is_some() || !self.0.leases.is_empty()
+        self.0.client.get().is_some() || !self.0.leases.is_empty()
     }
 
     /// Asks all nodes to report the leases of their streams in a partition that this node leads now, and takes over
     /// those of streams on this node.
     pub async fn report_leases(&self, partition: &dyn HostedPartition) {
-        if let Some(remote_work) = self.0.remote_work.get() {
-            remote_work
-                .report_leases(partition.id(), partition.range())
+        if let Some(client) = self.0.client.get() {
+            client
+                .request_leases(partition.id(), partition.range())
                 .await;
         }
         let leases = self.0.leases.in_range(partition.range());
@@ -290,7 +260,7 @@ impl WorkerStreams {
 
     fn stream(&self, number: u64) -> Option<Arc<StreamState>> {
         let by_hub = self.0.by_hub.read();
-        let mut streams = by_hub.values().flat_map(|takers| &takers.streams);
+        let mut streams = by_hub.values().flat_map(|of_hub| &of_hub.streams);
         streams.find(|stream| stream.id == number).cloned()
     }
 
@@ -301,9 +271,9 @@ impl WorkerStreams {
         }
         self.0.leases.end_stream(state.id);
         self.record_departure(&state.spec);
-        self.remove(state.spec.hub, |takers| {
-            takers.streams.retain(|other| other.id != state.id);
-            takers.wake_streams_of_other_kind(state.spec.capabilities);
+        self.remove(state.spec.hub, |of_hub| {
+            of_hub.streams.retain(|other| other.id != state.id);
+            of_hub.wake_streams_of_other_kind(state.spec.capabilities);
         });
         for partition in self.partitions().iter() {
             match draining {
@@ -317,7 +287,7 @@ impl WorkerStreams {
     pub fn drain(&self) {
         self.0.draining.store(true, Ordering::Release);
         let by_hub = self.0.by_hub.read();
-        for state in by_hub.values().flat_map(|takers| &takers.streams) {
+        for state in by_hub.values().flat_map(|of_hub| &of_hub.streams) {
             state.waker.wake();
         }
     }
@@ -335,7 +305,7 @@ impl WorkerStreams {
         let of_hub = by_hub
             .iter()
             .filter(|(of, _)| hub.is_none_or(|hub| hub == **of));
-        let streams = of_hub.flat_map(|(_, takers)| &takers.streams);
+        let streams = of_hub.flat_map(|(_, of_hub)| &of_hub.streams);
         let mut views: Vec<StreamView> = streams.map(|state| StreamView::of(state)).collect();
         views.sort_unstable_by_key(|view| view.number);
         views
@@ -345,45 +315,19 @@ impl WorkerStreams {
     #[must_use]
     pub fn out(&self) -> u64 {
         let by_hub = self.0.by_hub.read();
-        let streams = by_hub.values().flat_map(|takers| &takers.streams);
+        let streams = by_hub.values().flat_map(|of_hub| &of_hub.streams);
         streams.map(|state| u64::from(state.out())).sum()
-    }
-
-    /// Waits until work has become ready about which other nodes were not told.
-    async fn kept_something(&self) {
-        self.0.kept_here.notified().await;
-    }
-
-    /// Returns the hubs for which other nodes have subscriptions. Also updates which of the streams here are late.
-    fn watched_hubs(&self) -> Vec<HubId> {
-        let by_hub = self.0.by_hub.read();
-        let watched = by_hub.iter().filter(|(_, it)| !it.watches.is_empty());
-        let watched = watched.map(|(hub, takers)| {
-            for state in &takers.streams {
-                state.note_if_late();
-            }
-            *hub
-        });
-        watched.collect()
-    }
-
-    /// Returns the subscriptions that wait for work of this kind.
-    fn watches(&self, hub: HubId, kind: WorkKind) -> Vec<Arc<SubscriptionState>> {
-        let by_hub = self.0.by_hub.read();
-        let watches = by_hub.get(&hub).into_iter().flat_map(|it| &it.watches);
-        let looking = watches.filter(|it| it.is_looking(kind));
-        looking.cloned().collect()
     }
 
     /// Returns whether a stream that takes work now, here or on another node, accepts the class and can replay its
     /// histories.
     pub fn has_native(&self, hub: HubId, kind: WorkKind, class: &Class) -> bool {
         let by_hub = self.0.by_hub.read();
-        by_hub.get(&hub).is_some_and(|takers| {
-            let mut streams = takers.streams.iter();
-            let mut watches = takers.watches.iter();
+        by_hub.get(&hub).is_some_and(|of_hub| {
+            let mut streams = of_hub.streams.iter();
+            let mut subscriptions = of_hub.subscriptions.iter();
             streams.any(|it| it.is_native(kind, class))
-                || watches.any(|it| it.accepted.is_native(kind, class))
+                || subscriptions.any(|it| it.profile.is_native(kind, class))
         })
     }
 
@@ -419,21 +363,21 @@ impl WorkerStreams {
 
     fn drain_streams(&self, hub: HubId, is_meant: impl Fn(&StreamState) -> bool) -> bool {
         let by_hub = self.0.by_hub.read();
-        let Some(takers) = by_hub.get(&hub) else {
+        let Some(of_hub) = by_hub.get(&hub) else {
             return false;
         };
-        let streams = takers.streams.iter().filter(|it| is_meant(it));
+        let streams = of_hub.streams.iter().filter(|it| is_meant(it));
         let streams: Vec<Arc<StreamState>> = streams.cloned().collect();
         for state in &streams {
             self.record_departure(&state.spec);
             state.drain();
             state.waker.wake();
-            takers.wake_streams_of_other_kind(state.spec.capabilities);
+            of_hub.wake_streams_of_other_kind(state.spec.capabilities);
         }
         drop(by_hub);
-        if let Some(remote_work) = self.0.remote_work.get() {
+        if let Some(client) = self.0.client.get() {
             for state in &streams {
-                remote_work.drain(state.id);
+                client.drain(state.id);
             }
         }
         !streams.is_empty()
@@ -482,7 +426,7 @@ impl WorkerStreams {
 
     fn each(&self, is_wanted: impl Fn(&StreamState) -> bool, mut visit: impl FnMut(&StreamState)) {
         let by_hub = self.0.by_hub.read();
-        let streams = by_hub.values().flat_map(|takers| &takers.streams);
+        let streams = by_hub.values().flat_map(|of_hub| &of_hub.streams);
         for state in streams.filter(|state| is_wanted(state)) {
             visit(state);
         }
@@ -505,7 +449,7 @@ impl WorkerStreams {
     pub fn workers(&self, hub: HubId) -> (BTreeSet<String>, u32) {
         let by_hub = self.0.by_hub.read();
         let (mut named, mut nameless) = (BTreeSet::new(), 0);
-        for state in by_hub.get(&hub).iter().flat_map(|takers| &takers.streams) {
+        for state in by_hub.get(&hub).iter().flat_map(|of_hub| &of_hub.streams) {
             match &state.spec.worker_id {
                 Some(name) => drop(named.insert(name.clone())),
                 None => nameless += 1,

@@ -12,7 +12,8 @@ use futures::Stream;
 use tokio::time::Sleep;
 
 use super::claim::first_priority;
-use super::{HostedPartition, RemotePoller, WorkerStreams};
+use super::{HostedPartition, WorkerStreams};
+use crate::claims::RemotePoller;
 use crate::{Claimed, EncodedItem, Introduction, StreamSpec, StreamState, Urgency, WorkKind};
 
 /// How long a stream pauses after it has left items to other streams. That is long enough for each of them to poll, and
@@ -25,7 +26,7 @@ const HEAD_START: Duration = Duration::from_millis(100);
 /// A worker stream. When it is dropped, the stream is lost, and its items are offered again.
 pub struct WorkerStream {
     /// Polls other nodes for work, if there are any.
-    pub(super) outlook: Option<Box<dyn RemotePoller>>,
+    pub(super) remote_poller: Option<RemotePoller>,
     pub(crate) state: Arc<StreamState>,
     pub(super) worker_streams: WorkerStreams,
     pub(super) claimed: VecDeque<Claimed>,
@@ -93,7 +94,7 @@ impl WorkerStream {
         }
         // Registered before the poll, so that no work that becomes ready meanwhile is missed.
         self.state.waker.register(cx.waker());
-        self.state.look();
+        self.state.announce_poll();
         if let Some(item) = self.state.inbox.take() {
             return Poll::Ready(Some(Claimed::Encoded(item)));
         }
@@ -119,10 +120,10 @@ impl WorkerStream {
         for kind in WorkKind::ALL {
             left_for_others |= self.claim(kind, &partitions);
         }
-        if let Some(poller) = &mut self.outlook
+        if let Some(poller) = &self.remote_poller
             && WorkKind::ALL.iter().any(|kind| self.state.free(*kind) > 0)
         {
-            poller.look([Urgency::MIN; 3]);
+            poller.poll([Urgency::MIN; 3]);
         }
         if left_for_others {
             let mut pause = Box::pin(tokio::time::sleep(SHARE_PAUSE));
@@ -136,8 +137,8 @@ impl WorkerStream {
     }
 
     /// Takes the items that other nodes have pushed, and returns the first.
-    fn take_pushed(&mut self) -> Option<EncodedItem> {
-        let (poller, has_pushed) = (self.outlook.as_mut()?, &self.state.has_pushed);
+    fn take_pushed(&self) -> Option<EncodedItem> {
+        let (poller, has_pushed) = (self.remote_poller.as_ref()?, &self.state.has_pushed);
         if has_pushed.swap(false, Ordering::SeqCst) && poller.take_pushed() {
             has_pushed.store(true, Ordering::SeqCst);
         }
@@ -163,8 +164,8 @@ impl WorkerStream {
     }
 
     /// Claims the work of other nodes that has an earlier priority, or has waited clearly longer, than the work that is ready here.
-    fn claim_older_elsewhere(&mut self, partitions: &[Arc<dyn HostedPartition>]) {
-        let Some(poller) = &mut self.outlook else {
+    fn claim_older_elsewhere(&self, partitions: &[Arc<dyn HostedPartition>]) {
+        let Some(poller) = &self.remote_poller else {
             return;
         };
         let state = &self.state;
@@ -180,7 +181,7 @@ impl WorkerStream {
             })
         });
         if urgencies_min != [Urgency::MAX; 3] {
-            poller.look(urgencies_min);
+            poller.poll(urgencies_min);
         }
     }
 }

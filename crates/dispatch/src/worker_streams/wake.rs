@@ -43,19 +43,19 @@ impl Reminder {
     }
 }
 
-/// The place in a list at which the next search for a taker begins.
+/// The place in a list at which the next search begins.
 #[derive(Default)]
 pub(super) struct Rotation(AtomicUsize);
 
 impl Rotation {
     /// Calls `wake` until it has returned true `count` times. Returns whether it has stopped before the end of the list.
-    fn wake<T>(&self, takers: &[T], mut count: usize, wake: impl Fn(&T) -> bool) -> bool {
+    fn wake<T>(&self, list: &[T], mut count: usize, wake: impl Fn(&T) -> bool) -> bool {
         let first = self.0.load(Ordering::Relaxed);
-        for index in (first..first + takers.len()).map(|it| it % takers.len()) {
+        for index in (first..first + list.len()).map(|it| it % list.len()) {
             if count == 0 {
                 return true;
             }
-            if wake(&takers[index]) {
+            if wake(&list[index]) {
                 self.0.store(index + 1, Ordering::Relaxed);
                 count -= 1;
             }
@@ -89,22 +89,22 @@ impl WorkerStreams {
     /// work away from the node that has it.
     pub fn wake_for(&self, hub: HubId, kind: WorkKind, class: &Class, items: usize) -> bool {
         let by_hub = self.0.by_hub.read();
-        let Some(takers) = by_hub.get(&hub) else {
+        let Some(of_hub) = by_hub.get(&hub) else {
             return false;
         };
-        for awaited in &takers.awaited {
+        for awaited in &of_hub.awaited {
             awaited.notify_of(kind, class);
         }
-        let more_here = takers.wake_streams(kind, class, items);
-        if takers.watches.is_empty() {
+        let more_here = of_hub.wake_streams(kind, class, items);
+        if of_hub.subscriptions.is_empty() {
             return more_here;
         }
-        let mut streams = takers.streams.iter();
+        let mut streams = of_hub.streams.iter();
         if !self.is_draining() && streams.any(|it| it.is_about_to_take(kind, class)) {
             self.0.kept_here.notify_one();
             return more_here;
         }
-        let next = &takers.next_watch[kind as usize];
-        next.wake(&takers.watches, items, |watch| watch.wake(kind, class)) || more_here
+        let next = &of_hub.next_subscription[kind as usize];
+        next.wake(&of_hub.subscriptions, items, |it| it.wake(kind, class)) || more_here
     }
 }

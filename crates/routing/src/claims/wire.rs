@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use longhaul_dispatch::claims::{
-    Ask, ByKind, Claim, Freed, Given, Gone, Looked, Notice, Profile, Response,
+    Ask, ByKind, Claim, Freed, Given, Gone, Notice, PollSeq, Polled, Response,
 };
-use longhaul_dispatch::{Capabilities, EncodedItem, Filters, NameFilter, PollSeq, WorkKind};
+use longhaul_dispatch::{Capabilities, EncodedItem, Filters, NameFilter, Profile, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
 use longhaul_proto::routing::v1 as proto;
@@ -96,18 +96,18 @@ pub(super) fn encode_response(response: Response) -> Bytes {
 fn encode_given(given: Given) -> Bytes {
     let items = given.items.into_iter().map(item_to_wire);
     let kinds = WorkKind::ALL.into_iter().zip(given.kinds);
-    let kinds = kinds.filter_map(|(kind, looked)| {
-        let Looked {
-            look,
+    let kinds = kinds.filter_map(|(kind, polled)| {
+        let Polled {
+            poll,
             more,
             unsent,
             refused,
             waited,
             priority,
-        } = looked?;
+        } = polled?;
         Some(proto::ClaimedKind {
             kind: kind as u32,
-            look: look.0,
+            look: poll.0,
             more,
             unsent,
             refused,
@@ -138,15 +138,15 @@ pub(super) fn decode_given(
     for item in claimed.items {
         given.items.push(item_from_wire(item, hub)?);
     }
-    for looked in claimed.kinds {
-        let kind = kind_of(looked.kind)?;
-        given.kinds[kind as usize] = Some(Looked {
-            look: PollSeq(looked.look),
-            more: looked.more,
-            unsent: looked.unsent,
-            refused: looked.refused,
-            waited: Duration::from_millis(looked.waited_millis.into()),
-            priority: Priority::new(looked.priority).unwrap_or_default(),
+    for polled in claimed.kinds {
+        let kind = kind_of(polled.kind)?;
+        given.kinds[kind as usize] = Some(Polled {
+            poll: PollSeq(polled.look),
+            more: polled.more,
+            unsent: polled.unsent,
+            refused: polled.refused,
+            waited: Duration::from_millis(polled.waited_millis.into()),
+            priority: Priority::new(polled.priority).unwrap_or_default(),
         });
     }
     let unsaid = |(slots, said): (&u32, &Option<_>)| *slots > 0 && said.is_none();
@@ -166,12 +166,12 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
         Notice::Ready {
             profile,
             kind,
-            look,
+            poll,
             priority,
         } => Wire::Ready(proto::Ready {
             profile,
             kind: kind as u32,
-            look: look.0,
+            look: poll.0,
             priority: priority.number(),
         }),
         Notice::Pushed(pushed) => Wire::Pushed(pushed::to_wire(pushed)),
@@ -200,7 +200,7 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
         Wire::Ready(ready) => Notice::Ready {
             profile: ready.profile,
             kind: kind_of(ready.kind)?,
-            look: PollSeq(ready.look),
+            poll: PollSeq(ready.look),
             priority: Priority::new(ready.priority).unwrap_or_default(),
         },
         Wire::Pushed(pushed) => Notice::Pushed(pushed::from_wire(pushed)?),

@@ -11,13 +11,14 @@ use tokio::time::Instant;
 
 use super::{Registry, Stream};
 use crate::claims::messages::{Pushed, Returned};
+use crate::claims::transport::LinkId;
 use crate::{EncodedItem, WorkKind};
 
 /// For how long pushed items are returned after a change of leaders. The new leader would not know their leases.
 const TAKEOVER_PAUSE: Duration = Duration::from_secs(1);
 
 /// A message for a node about items that go back.
-pub(in crate::claims) type Return<L> = (L, Returned);
+pub(in crate::claims) type Return = (LinkId, Returned);
 
 #[derive(Default)]
 pub(super) struct Pushes {
@@ -54,9 +55,9 @@ impl Pushes {
     }
 }
 
-impl<L: Clone> Registry<L> {
+impl Registry {
     /// Handles a notice with items. Returns a message to send if some of them go back.
-    pub(in crate::claims) fn pushed(&mut self, from: NodeId, pushed: Pushed) -> Option<Return<L>> {
+    pub(in crate::claims) fn pushed(&mut self, from: NodeId, pushed: Pushed) -> Option<Return> {
         let Pushed {
             stream,
             kind,
@@ -72,20 +73,20 @@ impl<L: Clone> Registry<L> {
         });
         // Without these, the node has been told to end all leases of the stream, or is about to be.
         let node = self.nodes.get_mut(&from)?;
-        let Stream { handle, profile } = self.streams.get(&stream)?;
+        let Stream { state, profile } = self.streams.get(&stream)?;
         let reservation = node.reservations.get_mut(&stream)?;
         let room = match (self.pushes.are_accepted(Instant::now()), is_claiming) {
             (false, _) => 0,
             // The slots that are reserved for a claim may stay empty.
             (true, true) => items.len(),
-            (true, false) => items.len().min(handle.free(kind) as usize),
+            (true, false) => items.len().min(state.free(kind) as usize),
         };
         let tokens: Vec<String> = items.drain(room..).map(|item| item.token).collect();
         let count = |items: usize| u32::try_from(items).unwrap_or(u32::MAX);
         reservation.without_slot[kind as usize] += unsent + count(tokens.len());
         if room > 0 {
             reservation.held[kind as usize] += i64::from(count(room));
-            handle.reserve(kind, count(room));
+            state.take_slots(kind, count(room));
             let waiting = items.into_iter().map(|item| Waiting {
                 node: from,
                 item,
@@ -96,7 +97,7 @@ impl<L: Clone> Registry<L> {
                 .entry(stream)
                 .or_default()
                 .extend(waiting);
-            handle.announce_push();
+            state.announce_push();
             if let Some(entry) = self.profiles.get_mut(profile) {
                 entry.last_pushed[kind as usize] = Some(stream);
                 entry.last_woken[kind as usize] = stream;
@@ -105,7 +106,7 @@ impl<L: Clone> Registry<L> {
         }
         (!tokens.is_empty()).then(|| {
             (
-                node.channel.clone(),
+                node.link,
                 Returned {
                     stream,
                     kind,
@@ -124,7 +125,7 @@ impl<L: Clone> Registry<L> {
         };
         let mut room = WorkKind::ALL.map(|kind| {
             let items = waiting.iter().filter(|it| it.item.kind == kind).count();
-            items.saturating_sub(stream.handle.excess(kind) as usize)
+            items.saturating_sub(stream.state.excess(kind) as usize)
         });
         let fitting = waiting.extract_if(.., |it| {
             let room = &mut room[it.item.kind as usize];
@@ -133,10 +134,8 @@ impl<L: Clone> Registry<L> {
             fits
         });
         let items: Vec<EncodedItem> = fitting.map(|it| it.item).collect();
-        if !items.is_empty() {
-            stream.handle.lease(&items);
-            stream.handle.hand(items);
-        }
+        self.leases.add_items(id, &items);
+        stream.state.hand(items);
         let are_left = !waiting.is_empty();
         if are_left {
             self.pushes.waiting.insert(id, waiting);
@@ -150,18 +149,18 @@ impl<L: Clone> Registry<L> {
     }
 
     /// Gives up the pushed items that were waiting at the last call already. Returns the messages to send.
-    pub(in crate::claims) fn return_late(&mut self) -> Vec<Return<L>> {
+    pub(in crate::claims) fn return_late(&mut self) -> Vec<Return> {
         self.give_up(|it| std::mem::replace(&mut it.is_late, true))
     }
 
     /// Gives up all pushed items, and those that arrive soon, because a partition has a new leader. Returns the messages to send.
-    pub(in crate::claims) fn pause_pushes(&mut self) -> Vec<Return<L>> {
+    pub(in crate::claims) fn pause_pushes(&mut self) -> Vec<Return> {
         self.pushes.paused_until = Some(Instant::now() + TAKEOVER_PAUSE);
         self.give_up(|_| true)
     }
 
     /// Their slots become free when the leaders report that the leases have ended.
-    fn give_up(&mut self, mut goes: impl FnMut(&mut Waiting) -> bool) -> Vec<Return<L>> {
+    fn give_up(&mut self, mut goes: impl FnMut(&mut Waiting) -> bool) -> Vec<Return> {
         let mut tokens: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for (stream, Waiting { node, item, .. }) in self.pushes.remove(|_, it| goes(it)) {
             let of = (node, stream, item.kind);
@@ -175,7 +174,7 @@ impl<L: Clone> Registry<L> {
                     kind,
                     tokens,
                 };
-                Some((self.nodes.get(&node)?.channel.clone(), returned))
+                Some((self.nodes.get(&node)?.link, returned))
             });
         messages.collect()
     }

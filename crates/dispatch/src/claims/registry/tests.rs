@@ -1,99 +1,65 @@
 //! Tests of the registry with messages that arrive late or in another order.
 
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use longhaul_engine::InstanceKey;
-use longhaul_types::{HubId, InstanceId, PartitionId};
-use parking_lot::Mutex;
+use longhaul_types::{HubId, InstanceId};
 
 use super::*;
-use crate::claims::messages::Looked;
-use crate::{
-    Capabilities, EncodedItem, RemotePoller, RemoteWork, StreamSpec, WorkerStream, WorkerStreams,
-};
+use crate::claims::messages::Polled;
+use crate::{Capabilities, EncodedItem, StreamSpec};
 
 const HUB: HubId = HubId(1);
 const THERE: NodeId = NodeId(2);
+const FIRST: LinkId = LinkId {
+    node: THERE,
+    number: 1,
+};
+const SECOND: LinkId = LinkId { number: 2, ..FIRST };
 const ANY: ByKind<Urgency> = [Urgency::MIN; 3];
 const KIND: WorkKind = WorkKind::Activity;
 
-#[derive(Default)]
-struct Caught(Mutex<Vec<StreamHandle>>);
-
-struct Idle;
-
-impl RemotePoller for Idle {
-    fn look(&mut self, _: ByKind<Urgency>) {}
-
-    fn take_pushed(&mut self) -> bool {
-        false
-    }
-}
-
-impl RemoteWork for Caught {
-    fn open(&self, stream: StreamHandle) -> Box<dyn RemotePoller> {
-        self.0.lock().push(stream);
-        Box::new(Idle)
-    }
-
-    fn drain(&self, _stream: u64) {}
-
-    fn report_leases(
-        &self,
-        _: PartitionId,
-        _: longhaul_types::HashRange,
-    ) -> BoxFuture<'static, ()> {
-        std::future::ready(()).boxed()
-    }
-}
-
 /// A stream with three slots, a node, and an open claim.
 struct Fixture {
-    registry: Registry<&'static str>,
-    handle: StreamHandle,
+    registry: Registry,
+    stream: Arc<StreamState>,
     ticket: Ticket,
-    _stream: WorkerStream,
 }
 
 impl Fixture {
     fn new() -> Self {
-        let (worker_streams, caught) = (WorkerStreams::default(), Arc::new(Caught::default()));
-        worker_streams.set_remote_work(caught.clone());
-        let stream = worker_streams.open(StreamSpec {
+        let spec = StreamSpec {
             hub: HUB,
             worker_id: None,
             limits: [0, 3, 0],
             filters: None,
             capabilities: Capabilities::default(),
-        });
-        let handle = caught.0.lock()[0].clone();
-        let mut registry = Registry::default();
-        registry.open(handle.clone());
-        registry.link_opened(THERE, "first link");
-        let claims = registry.look(handle.id(), ANY);
-        assert_eq!(claims[0].ticket.slots, [0, 3, 0]);
-        assert!(claims[0].introduction.is_some());
-        assert_eq!(handle.free(KIND), 0);
-        assert!(registry.look(handle.id(), ANY).is_empty(), "one at a time");
+        };
+        let stream = Arc::new(StreamState::new(1, spec, None));
+        let mut registry = Registry::new(StreamLeases::default());
+        registry.open(stream.clone());
+        registry.link_opened(FIRST);
+        let claims = registry.poll(stream.id, ANY);
+        assert_eq!(claims[0].claim.slots, [0, 3, 0]);
+        assert!(claims[0].claim.introduction.is_some());
+        assert_eq!(stream.free(KIND), 0);
+        assert!(registry.poll(stream.id, ANY).is_empty(), "one at a time");
         Self {
             ticket: claims[0].ticket,
             registry,
-            handle,
-            _stream: stream,
+            stream,
         }
     }
 
-    fn give(&mut self, items: usize) -> Option<Unsubscribe<&'static str>> {
+    fn give(&mut self, items: usize) -> Option<Unsubscribe> {
         let item = EncodedItem {
             kind: KIND,
             token: "token".to_owned(),
             key: InstanceKey::new(HUB, InstanceId::trusted("a")),
             bytes: Bytes::new(),
         };
-        let looked = Looked {
+        let polled = Polled {
             priority: Priority::DEFAULT,
-            look: PollSeq(1),
+            poll: PollSeq(1),
             more: false,
             unsent: 0,
             refused: false,
@@ -101,7 +67,7 @@ impl Fixture {
         };
         let given = Given {
             items: vec![item; items],
-            kinds: [None, Some(looked), None],
+            kinds: [None, Some(polled), None],
             tells_ended: true,
         };
         self.registry.given(self.ticket, given)
@@ -112,7 +78,7 @@ impl Fixture {
             slots: [0, slots, 0],
             ended: Vec::new(),
         };
-        let streams = BTreeMap::from([(self.handle.id(), freed)]);
+        let streams = BTreeMap::from([(self.stream.id, freed)]);
         self.registry.freed(THERE, &streams);
     }
 }
@@ -121,22 +87,22 @@ impl Fixture {
 fn slots_of_items_are_taken_and_the_rest_is_free() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.give(2), None);
-    assert_eq!(fixture.handle.free(KIND), 1);
+    assert_eq!(fixture.stream.free(KIND), 1);
     fixture.freed(1);
-    assert_eq!(fixture.handle.free(KIND), 2);
+    assert_eq!(fixture.stream.free(KIND), 2);
     fixture.freed(5);
-    assert_eq!(fixture.handle.free(KIND), 3, "no more than were taken");
+    assert_eq!(fixture.stream.free(KIND), 3, "no more than were taken");
 }
 
 #[test]
 fn a_lease_may_end_before_its_item_is_received() {
     let mut fixture = Fixture::new();
     fixture.freed(1);
-    assert_eq!(fixture.handle.free(KIND), 1);
+    assert_eq!(fixture.stream.free(KIND), 1);
     fixture.give(2);
-    assert_eq!(fixture.handle.free(KIND), 2);
+    assert_eq!(fixture.stream.free(KIND), 2);
     fixture.freed(1);
-    assert_eq!(fixture.handle.free(KIND), 3);
+    assert_eq!(fixture.stream.free(KIND), 3);
 }
 
 #[test]
@@ -144,7 +110,7 @@ fn too_many_ended_leases_free_only_the_used_slots() {
     let mut fixture = Fixture::new();
     fixture.freed(2);
     fixture.give(1);
-    assert_eq!(fixture.handle.free(KIND), 3);
+    assert_eq!(fixture.stream.free(KIND), 3);
 }
 
 #[test]
@@ -155,25 +121,25 @@ fn a_lost_link_frees_all_slots_and_late_responses_are_ignored() {
             fixture.give(items);
         }
         fixture.registry.link_lost(THERE);
-        assert_eq!(fixture.handle.free(KIND), 3);
-        fixture.registry.link_opened(THERE, "second link");
+        assert_eq!(fixture.stream.free(KIND), 3);
+        fixture.registry.link_opened(SECOND);
         assert_eq!(fixture.give(2), None);
         assert!(fixture.registry.failed(fixture.ticket).is_none());
         fixture.freed(1);
-        assert_eq!(fixture.handle.free(KIND), 3);
+        assert_eq!(fixture.stream.free(KIND), 3);
     }
 }
 
 #[test]
 fn the_end_of_a_stream_is_reported_after_the_response_to_its_claim() {
     let mut fixture = Fixture::new();
-    let (id, profile) = (fixture.handle.id(), fixture.ticket.profile);
+    let (id, profile) = (fixture.stream.id, fixture.ticket.profile);
     let early = fixture.registry.close(id);
     let profiles = vec![profile];
     let streams = Vec::new();
-    assert_eq!(early, [("first link", Gone { streams, profiles })]);
+    assert_eq!(early, [(FIRST, Gone { streams, profiles })]);
     let (streams, profiles) = (vec![id], vec![profile]);
-    let late = ("first link", Gone { streams, profiles });
+    let late = (FIRST, Gone { streams, profiles });
     assert_eq!(fixture.give(2), Some(late));
     assert!(fixture.registry.close(id).is_empty());
 }
@@ -181,27 +147,27 @@ fn the_end_of_a_stream_is_reported_after_the_response_to_its_claim() {
 #[test]
 fn a_draining_stream_claims_nothing_and_keeps_its_items() {
     let mut fixture = Fixture::new();
-    let (id, profile) = (fixture.handle.id(), fixture.ticket.profile);
+    let (id, profile) = (fixture.stream.id, fixture.ticket.profile);
     assert!(fixture.registry.drain(id).is_empty(), "it still claims");
     let (streams, profiles) = (Vec::new(), vec![profile]);
-    let message = ("first link", Gone { streams, profiles });
+    let message = (FIRST, Gone { streams, profiles });
     assert_eq!(fixture.give(2), Some(message));
-    assert_eq!(fixture.handle.free(KIND), 1);
-    assert!(fixture.registry.look(id, ANY).is_empty());
+    assert_eq!(fixture.stream.free(KIND), 1);
+    assert!(fixture.registry.poll(id, ANY).is_empty());
     let (streams, profiles) = (vec![id], Vec::new());
     let end = fixture.registry.close(id);
-    assert_eq!(end, [("first link", Gone { streams, profiles })]);
+    assert_eq!(end, [(FIRST, Gone { streams, profiles })]);
 }
 
 #[test]
 fn a_failed_claim_frees_all_slots_and_is_repeated_after_a_pause() {
     let mut fixture = Fixture::new();
-    let id = fixture.handle.id();
+    let id = fixture.stream.id;
     let (streams, profiles) = (vec![id], Vec::new());
     let message = fixture.registry.failed(fixture.ticket);
-    assert_eq!(message, Some(("first link", Gone { streams, profiles })));
-    assert_eq!(fixture.handle.free(KIND), 3);
-    assert!(fixture.registry.look(id, ANY).is_empty());
+    assert_eq!(message, Some((FIRST, Gone { streams, profiles })));
+    assert_eq!(fixture.stream.free(KIND), 3);
+    assert!(fixture.registry.poll(id, ANY).is_empty());
     fixture.registry.end_pause(fixture.ticket);
-    assert_eq!(fixture.registry.look(id, ANY).len(), 1);
+    assert_eq!(fixture.registry.poll(id, ANY).len(), 1);
 }

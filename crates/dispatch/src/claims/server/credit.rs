@@ -9,10 +9,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{NOTICES, SubscribedProfile, encode};
+use super::remote_stream::RemoteStream;
+use super::subscription::Subscription;
+use super::{NOTICES, encode};
+use crate::WorkKind;
 use crate::claims::messages::{ByKind, Claim, Given, Notice, Pushed};
 use crate::claims::transport::ClaimTransport;
-use crate::{RemoteStream, WorkKind};
 
 /// Credit of a stream that shares its work with no other one of its node, in items. Other streams get one item, in rotation.
 const CREDIT_MAX: u32 = 8;
@@ -49,7 +51,7 @@ impl Credits {
     pub(super) fn renew(&self, stream: &Arc<RemoteStream>, claim: &Claim, given: &Given) {
         let (mut states, taken) = (self.0.lock(), given.taken());
         for (kind, state) in states.iter_mut().enumerate() {
-            let Some(looked) = given.kinds[kind] else {
+            let Some(polled) = given.kinds[kind] else {
                 continue;
             };
             state.paused_until.take_if(|until| *until <= Instant::now());
@@ -60,7 +62,7 @@ impl Credits {
             } else {
                 CREDIT_MAX
             });
-            let waits = claim.gives_credit && !looked.more && !looked.refused;
+            let waits = claim.gives_credit && !polled.more && !polled.refused;
             state.credit = (waits && items > 0 && state.paused_until.is_none()).then(|| Credit {
                 number: claim.stream,
                 stream: Arc::downgrade(stream),
@@ -77,19 +79,19 @@ impl Credits {
     }
 }
 
-impl SubscribedProfile {
+impl Subscription {
     /// Pushes the items that are ready. Sends a notice of work if the credit has ended.
-    pub(super) fn push(&self, transport: &dyn ClaimTransport, kind: WorkKind) {
+    pub(super) fn push(self: &Arc<Self>, transport: &dyn ClaimTransport, kind: WorkKind) {
         let credit = self.credits.0.lock()[kind as usize].credit.take();
         let Some(mut credit) = credit else {
-            return self.subscription.notify(kind);
+            return self.wake_anyway(kind);
         };
         let Some(stream) = credit.stream.upgrade() else {
-            return self.subscription.notify(kind);
+            return self.wake_anyway(kind);
         };
-        let found = stream.claim(&self.subscription, kind, credit.items);
-        let leased = u32::try_from(found.items.len()).unwrap_or(u32::MAX);
-        let encoded = found.items.into_iter();
+        let (claimed, polled) = stream.claim(self, kind, credit.items);
+        let leased = u32::try_from(claimed.len()).unwrap_or(u32::MAX);
+        let encoded = claimed.into_iter();
         let mut items: Vec<_> = encoded
             .filter_map(|it| encode(transport, &stream, it))
             .collect();
@@ -113,8 +115,8 @@ impl SubscribedProfile {
                 }),
             );
         }
-        if found.more || found.refused || is_large {
-            return self.subscription.notify(kind);
+        if polled.more || polled.refused || is_large {
+            return self.wake_anyway(kind);
         }
         credit.items -= leased;
         self.credits.0.lock()[kind as usize]

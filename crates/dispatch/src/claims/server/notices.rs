@@ -3,19 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use longhaul_limiter::Priority;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::credit::Credits;
-use super::{NOTICES, SubscribedProfile};
+use super::subscription::Subscription;
+use crate::WorkKind;
 use crate::claims::messages::{Freed, Notice};
 use crate::claims::transport::{ClaimTransport, LinkId};
-use crate::{PollSeq, WorkKind, WorkListener};
 
 /// Notices that wait for [`Notices::send`]. One task sends both kinds, so that the end of a lease never overtakes its item.
 pub(super) struct Notices {
-    transport: Arc<dyn ClaimTransport>,
+    pub(super) transport: Arc<dyn ClaimTransport>,
     waiting: Mutex<Waiting>,
     more: Notify,
 }
@@ -24,8 +22,8 @@ pub(super) struct Notices {
 struct Waiting {
     /// Slots that are free again, by node and stream.
     freed: BTreeMap<LinkId, BTreeMap<u64, Freed>>,
-    /// Profiles that have credit for work that has become ready.
-    pushes: Vec<(Weak<SubscribedProfile>, WorkKind)>,
+    /// Subscriptions that have credit for work that has become ready.
+    pushes: Vec<(Weak<Subscription>, WorkKind)>,
 }
 
 impl Notices {
@@ -56,6 +54,14 @@ impl Notices {
         self.more.notify_one();
     }
 
+    pub(super) fn add_push(&self, subscription: &Arc<Subscription>, kind: WorkKind) {
+        self.waiting
+            .lock()
+            .pushes
+            .push((Arc::downgrade(subscription), kind));
+        self.more.notify_one();
+    }
+
     pub(super) fn forget(&self, caller: LinkId) {
         self.waiting.lock().freed.remove(&caller);
     }
@@ -68,41 +74,11 @@ impl Notices {
             for (caller, streams) in freed {
                 self.transport.notify(caller, Notice::Freed(streams));
             }
-            for (profile, kind) in pushes {
-                if let Some(profile) = profile.upgrade() {
-                    profile.push(&*self.transport, kind);
+            for (subscription, kind) in pushes {
+                if let Some(subscription) = subscription.upgrade() {
+                    subscription.push(&*self.transport, kind);
                 }
             }
         }
-    }
-}
-
-/// Follows the work that becomes ready for one profile of a node.
-pub(super) struct Notifier {
-    pub(super) caller: LinkId,
-    pub(super) number: u64,
-    /// Not upgraded by the listener, because dropping a profile needs the locks under which that is called.
-    pub(super) profile: Weak<SubscribedProfile>,
-    pub(super) credits: Arc<Credits>,
-    pub(super) notices: Arc<Notices>,
-}
-
-impl WorkListener for Notifier {
-    fn ready(&self, kind: WorkKind, look: PollSeq, priority: Priority) {
-        if self.credits.has(kind) {
-            let push = (self.profile.clone(), kind);
-            self.notices.waiting.lock().pushes.push(push);
-            return self.notices.more.notify_one();
-        }
-        metrics::counter!(NOTICES, "content" => "ready").increment(1);
-        self.notices.transport.notify(
-            self.caller,
-            Notice::Ready {
-                profile: self.number,
-                kind,
-                look,
-                priority,
-            },
-        );
     }
 }

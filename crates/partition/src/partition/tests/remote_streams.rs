@@ -1,95 +1,205 @@
-//! Tests of both ends of remote work, on one node.
+//! Tests of both ends of claims, on one node. The test plays the other nodes.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use bytes::Bytes;
+use futures::future::ready;
 use futures::{FutureExt, StreamExt};
-use longhaul_dispatch::{
-    AbandonDelay, Capabilities, Claimed, EncodedItem, Filters, PollSeq, RemotePoller, RemoteStream,
-    RemoteWork, StreamHandle, StreamSpec, Urgency, WorkKind, WorkListener, WorkSubscription,
-    WorkerStream, WorkerStreams,
+use longhaul_dispatch::claims::{
+    Ask, Claim, ClaimTransport, Claims, Freed, Given, Gone, Leased, LinkId, Notice, PollSeq,
+    Polled, Response, Returned, Sent,
 };
+use longhaul_dispatch::{
+    AbandonDelay, Capabilities, Claimed, EncodedItem, Filters, Profile, WorkKind, WorkerStream,
+};
+use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
-use longhaul_types::{HashRange, InstanceId, NodeId, PartitionId};
-use tokio::task::JoinHandle;
+use longhaul_types::{Feature, HashRange, HubId, InstanceId, NodeId, PartitionId};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use bytes::Bytes;
-use longhaul_engine::InstanceKey;
-use parking_lot::Mutex;
-
+use crate::Config;
 use crate::testing::{HUB, Node, creation, key, until};
-use crate::{Config, Partitions};
-
-/// Records the notices of a subscription and the freed slots of a remote stream.
-#[derive(Clone, Default)]
-struct Told {
-    ready: Arc<Mutex<Vec<(WorkKind, PollSeq)>>>,
-    freed: Arc<Mutex<Vec<(WorkKind, u32)>>>,
-}
-
-impl WorkListener for Told {
-    fn ready(&self, kind: WorkKind, look: PollSeq, _: Priority) {
-        self.ready.lock().push((kind, look));
-    }
-}
-
-impl Told {
-    fn remote_stream(&self, worker_streams: &WorkerStreams) -> RemoteStream {
-        let freed = self.freed.clone();
-        let spec = StreamSpec {
-            hub: HUB,
-            worker_id: None,
-            limits: [u32::MAX; 3],
-            filters: None,
-            capabilities: Capabilities::default(),
-        };
-        worker_streams.open_remote_stream((NodeId(2), 1), spec, move |kind, _ended| {
-            freed.lock().push((kind, 1))
-        })
-    }
-
-    fn watch(&self, worker_streams: &WorkerStreams, filters: Option<Filters>) -> WorkSubscription {
-        worker_streams.watch(HUB, filters, Capabilities::default(), self.clone())
-    }
-}
 
 const TURN: WorkKind = WorkKind::Orchestration;
+const TWO: LinkId = LinkId {
+    node: NodeId(2),
+    number: 1,
+};
+const THREE: LinkId = LinkId {
+    node: NodeId(3),
+    number: 2,
+};
 
-fn lease(partitions: &Partitions, claimed: &Claimed) -> longhaul_dispatch::LeaseId {
-    let found = partitions.open_token(HUB, claimed.kind(), claimed.token());
-    found.expect("ours")
+/// Records the messages of the node.
+#[derive(Default)]
+struct Recorder {
+    notices: Mutex<Vec<(LinkId, Notice)>>,
+    /// Claims without a response.
+    claims: Mutex<Vec<(Claim, oneshot::Sender<Given>)>>,
+    others: Mutex<Vec<Ask>>,
+    fails_to_encode: AtomicBool,
+}
+
+impl ClaimTransport for Recorder {
+    fn claim(&self, _: LinkId, _: HubId, claim: Claim) -> Sent<Given> {
+        let (respond, response) = oneshot::channel();
+        self.claims.lock().push((claim, respond));
+        response.map(|given| Ok(given.expect("answered"))).boxed()
+    }
+
+    fn report_leases(&self, _: LinkId, _: Leased) -> Sent<Vec<u64>> {
+        ready(Ok(Vec::new())).boxed()
+    }
+
+    fn tell(&self, _: LinkId, ask: Ask) -> Sent<()> {
+        self.others.lock().push(ask);
+        ready(Ok(())).boxed()
+    }
+
+    fn request_leases(&self, _: LinkId, _: PartitionId, _: HashRange) -> Sent<()> {
+        ready(Ok(())).boxed()
+    }
+
+    fn notify(&self, caller: LinkId, notice: Notice) {
+        self.notices.lock().push((caller, notice));
+    }
+
+    fn encode(&self, _: &Claimed) -> Result<Bytes, String> {
+        if self.fails_to_encode.load(Ordering::Relaxed) {
+            return Err("it cannot be built".to_owned());
+        }
+        Ok(Bytes::new())
+    }
+
+    fn all_nodes_have(&self, _: Feature) -> bool {
+        true
+    }
+}
+
+/// The other nodes. Each has one stream.
+struct Peers {
+    claims: Claims,
+    recorder: Arc<Recorder>,
+}
+
+impl Peers {
+    fn of(node: &Node) -> Self {
+        let (partitions, recorder) = (&node.partitions, Arc::new(Recorder::default()));
+        let claims = Claims::start(
+            partitions.worker_streams(),
+            partitions.map(),
+            recorder.clone(),
+        );
+        Self { claims, recorder }
+    }
+
+    fn claim(&self, caller: LinkId, slots: u32) -> (Vec<EncodedItem>, Polled) {
+        self.claim_with(caller, TURN, slots, None)
+    }
+
+    fn claim_with(
+        &self,
+        caller: LinkId,
+        kind: WorkKind,
+        slots: u32,
+        filters: Option<Filters>,
+    ) -> (Vec<EncodedItem>, Polled) {
+        let claim = Claim {
+            profile: 1,
+            introduction: Some(Profile {
+                hub: HUB,
+                filters,
+                capabilities: Capabilities::default(),
+            }),
+            stream: 1,
+            slots: WorkKind::ALL.map(|it| if it == kind { slots } else { 0 }),
+            streams: [1; 3],
+            gives_credit: false,
+        };
+        let Response::Given(given) = self.claims.handle(caller, Ask::Claim(claim)) else {
+            panic!("the profile is unknown");
+        };
+        (given.items, given.kinds[kind as usize].expect("requested"))
+    }
+
+    fn tell(&self, caller: LinkId, ask: Ask) {
+        assert_eq!(self.claims.handle(caller, ask), Response::Empty);
+    }
+
+    /// Returns the notices of work that a node has got.
+    fn ready(&self, caller: LinkId) -> Vec<(WorkKind, PollSeq)> {
+        let notices = self.recorder.notices.lock();
+        let ready = notices.iter().filter_map(|(to, notice)| match notice {
+            Notice::Ready { kind, poll, .. } if *to == caller => Some((*kind, *poll)),
+            _ => None,
+        });
+        ready.collect()
+    }
+
+    /// Returns the number of slots for turns that were reported as free.
+    async fn freed(&self) -> u32 {
+        exchange().await;
+        let notices = self.recorder.notices.lock();
+        let freed = notices.iter().map(|(_, notice)| match notice {
+            Notice::Freed(streams) => streams.values().map(|it| it.slots[TURN as usize]).sum(),
+            _ => 0,
+        });
+        freed.sum()
+    }
+
+    /// Returns the node's only open claim.
+    async fn open_claim(&self) -> (Claim, oneshot::Sender<Given>) {
+        exchange().await;
+        let mut claims = self.recorder.claims.lock();
+        assert_eq!(claims.len(), 1);
+        claims.remove(0)
+    }
+
+    fn free_turn(&self, stream: u64) {
+        let freed = Freed {
+            slots: [1, 0, 0],
+            ended: Vec::new(),
+        };
+        self.claims
+            .on_notice(TWO.node, Notice::Freed([(stream, freed)].into()));
+    }
+}
+
+/// Lets the jobs of the node send their messages.
+async fn exchange() {
+    // tidy: the clock is paused.
+    tokio::time::sleep(Duration::from_millis(1)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_remote_stream_gets_the_items_that_it_claims_and_its_slots_are_freed() {
     let node = Node::start(Config::default()).await;
-    let (told, worker_streams) = (Told::default(), node.partitions.worker_streams());
-    let (remote, watch) = (
-        told.remote_stream(worker_streams),
-        told.watch(worker_streams, None),
-    );
+    let peers = Peers::of(&node);
     for id in ["a", "b", "c"] {
         node.create(id).await;
     }
-    let found = remote.claim(&watch, TURN, 2);
-    assert_eq!((found.items.len(), found.more), (2, true));
-    let rest = remote.claim(&watch, TURN, 2);
-    assert_eq!((rest.items.len(), rest.more), (1, false));
-    assert!(rest.look > found.look);
+    let (items, first) = peers.claim(TWO, 2);
+    assert_eq!((items.len(), first.more), (2, true));
+    let (rest, second) = peers.claim(TWO, 2);
+    assert_eq!((rest.len(), second.more), (1, false));
+    assert!(second.poll > first.poll);
     assert_eq!(
-        worker_streams.out(),
+        node.partitions.worker_streams().out(),
         0,
         "none of them on a stream of this node"
     );
 
-    let lease = lease(&node.partitions, &found.items[0]);
-    let partition = node.partition();
-    partition.abandon(lease, AbandonDelay::None);
-    assert_eq!(*told.freed.lock(), [(TURN, 1)]);
-    drop(remote);
-    assert_eq!(told.freed.lock().len(), 3);
+    let lease = node.partitions.open_token(HUB, TURN, &items[0].token);
+    node.partition()
+        .abandon(lease.expect("ours"), AbandonDelay::None);
+    assert_eq!(peers.freed().await, 1);
+    let (streams, profiles) = (vec![1], Vec::new());
+    peers.tell(TWO, Ask::Gone(Gone { streams, profiles }));
+    assert_eq!(peers.freed().await, 3);
     let mut local = node.stream(3);
     for expected in ["b", "c", "a"] {
         let claimed = timeout(Duration::from_secs(1), local.next()).await;
@@ -101,219 +211,152 @@ async fn a_remote_stream_gets_the_items_that_it_claims_and_its_slots_are_freed()
 #[tokio::test(start_paused = true)]
 async fn returned_items_reach_their_leader_beside_a_replica_from_before_a_split() {
     let node = Node::with_partitions(Config::default(), 2).await;
-    let (told, worker_streams) = (Told::default(), node.partitions.worker_streams());
-    let (remote, watch) = (
-        told.remote_stream(worker_streams),
-        told.watch(worker_streams, None),
-    );
+    let peers = Peers::of(&node);
     for id in ["a", "b", "c", "d", "e", "f"] {
         let owner = node.partitions.map().at(key(id).hashed());
         let partition = node.partitions.hosted(owner).expect("hosted");
         partition.propose(creation(id)).await.expect("committed");
     }
-    let found = remote.claim(&watch, TURN, 6);
+    let (items, _) = peers.claim(TWO, 6);
     for partition in node.partitions.all_hosted() {
         *partition.shared.range.write() = HashRange::around(0, 0);
     }
-    remote.put_back(&Vec::from_iter(
-        found.items.iter().map(|it| it.token().to_owned()),
-    ));
-    assert_eq!(told.freed.lock().len(), 6);
+    let returned = Returned {
+        stream: 1,
+        kind: TURN,
+        tokens: items.into_iter().map(|it| it.token).collect(),
+    };
+    peers.tell(TWO, Ask::Returned(returned));
+    assert_eq!(peers.freed().await, 6);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_item_that_cannot_be_delivered_is_offered_again_after_a_delay() {
     let node = Node::start(Config::default()).await;
-    let (told, worker_streams) = (Told::default(), node.partitions.worker_streams());
-    let (remote, watch) = (
-        told.remote_stream(worker_streams),
-        told.watch(worker_streams, None),
-    );
+    let peers = Peers::of(&node);
     node.create("a").await;
-    let found = remote.claim(&watch, TURN, 1);
-    remote.give_back(&found.items[0]);
-    assert_eq!(*told.freed.lock(), [(TURN, 1)]);
+    peers
+        .recorder
+        .fails_to_encode
+        .store(true, Ordering::Relaxed);
+    let (items, polled) = peers.claim(TWO, 1);
+    assert_eq!((items.len(), polled.unsent), (0, 1));
+    assert_eq!(peers.freed().await, 1);
+    peers
+        .recorder
+        .fails_to_encode
+        .store(false, Ordering::Relaxed);
     // Other streams of that node may take it at once.
-    until(|| !told.ready.lock().is_empty()).await;
-    let refused = remote.claim(&watch, TURN, 1);
-    assert!(refused.items.is_empty() && refused.refused);
-    told.ready.lock().clear();
-    until(|| !told.ready.lock().is_empty()).await;
-    let again = remote.claim(&watch, TURN, 1);
-    assert_eq!(again.items[0].key(), &key("a"));
-    assert_ne!(again.items[0].token(), found.items[0].token());
+    until(|| !peers.ready(TWO).is_empty()).await;
+    let (items, polled) = peers.claim(TWO, 1);
+    assert!(items.is_empty() && polled.refused);
+    peers.recorder.notices.lock().clear();
+    until(|| !peers.ready(TWO).is_empty()).await;
+    assert_eq!(peers.claim(TWO, 1).0[0].key, key("a"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_is_notified_once_after_each_poll_of_work_that_it_accepts() {
     let node = Node::start(Config::default()).await;
-    let (told, worker_streams) = (Told::default(), node.partitions.worker_streams());
-    let none = Some(Filters::default());
-    let (remote, watch) = (
-        told.remote_stream(worker_streams),
-        told.watch(worker_streams, None),
-    );
-    let picky = Told::default();
-    let nothing = picky.watch(worker_streams, none);
+    let peers = Peers::of(&node);
+    let (_, other_kind) = peers.claim_with(TWO, WorkKind::Activity, 5, None);
     node.create("before the first poll").await;
-    assert!(told.ready.lock().is_empty());
-    let look = remote.claim(&watch, TURN, 5).look;
-    let other_kind = remote.claim(&watch, WorkKind::Activity, 5).look;
-    let _ = picky.remote_stream(worker_streams).claim(&nothing, TURN, 5);
+    assert!(peers.ready(TWO).is_empty());
+    let (_, polled) = peers.claim(TWO, 5);
+    peers.claim_with(THREE, TURN, 5, Some(Filters::default()));
     for id in ["a", "b"] {
         node.create(id).await;
     }
-    let ready = told.ready.lock().clone();
+    let ready = peers.ready(TWO);
     let [(TURN, first)] = ready[..] else {
         panic!("{ready:?}");
     };
-    assert!(first > look && first > other_kind);
-    assert!(picky.ready.lock().is_empty());
+    assert!(first > polled.poll && first > other_kind.poll);
+    assert!(peers.ready(THREE).is_empty());
 
-    assert!(remote.claim(&watch, TURN, 5).look > first);
+    assert!(peers.claim(TWO, 5).1.poll > first);
     node.create("c").await;
-    assert_eq!(told.ready.lock().len(), 2);
-    let _ = remote.claim(&watch, TURN, 5);
-    drop(watch);
+    assert_eq!(peers.ready(TWO).len(), 2);
+    peers.claim(TWO, 5);
+    let (streams, profiles) = (Vec::new(), vec![1]);
+    peers.tell(TWO, Ask::Gone(Gone { streams, profiles }));
     node.create("d").await;
-    assert_eq!(told.ready.lock().len(), 2);
+    assert_eq!(peers.ready(TWO).len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn nodes_that_want_more_share_what_is_ready() {
     let node = Node::start(Config::default()).await;
-    let (told, worker_streams) = (Told::default(), node.partitions.worker_streams());
-    let remotes = [
-        told.remote_stream(worker_streams),
-        told.remote_stream(worker_streams),
-    ];
-    let watches = [
-        told.watch(worker_streams, None),
-        told.watch(worker_streams, None),
-    ];
-    let claim = |which: usize, slots| remotes[which].claim(&watches[which], TURN, slots);
-    for which in 0..2 {
-        assert!(claim(which, 9).items.is_empty());
+    let peers = Peers::of(&node);
+    let claim = |caller, slots| {
+        let (items, polled) = peers.claim(caller, slots);
+        (items.len(), polled.more)
+    };
+    for caller in [TWO, THREE] {
+        assert_eq!(claim(caller, 9), (0, false));
     }
     for n in 0..8 {
         node.create(&n.to_string()).await;
     }
-    let half = claim(0, 9);
-    assert_eq!((half.items.len(), half.more), (4, true));
-    let filled = claim(1, 1);
-    assert_eq!((filled.items.len(), filled.more), (1, true));
-    let rest = claim(0, 9);
-    assert_eq!(rest.items.len(), 3, "the other has what it wanted");
+    assert_eq!(claim(TWO, 9), (4, true));
+    assert_eq!(claim(THREE, 1), (1, true));
+    assert_eq!(claim(TWO, 9).0, 3, "the other has what it wanted");
 }
 
-/// Lets another node poll in vain, and notifies it of work that streams here leave, until the returned task is aborted.
-fn watching_in_vain(node: &Node) -> (Told, RemoteStream, WorkSubscription, JoinHandle<()>) {
-    let (told, worker_streams) = (Told::default(), node.partitions.worker_streams());
-    let (remote, watch) = (
-        told.remote_stream(worker_streams),
-        told.watch(worker_streams, None),
-    );
-    let sharing = tokio::spawn(worker_streams.clone().share_what_is_left());
-    assert!(remote.claim(&watch, TURN, 5).items.is_empty());
-    (told, remote, watch, sharing)
+/// Starts a node at which another one has polled in vain.
+async fn polled_in_vain() -> (Node, Peers) {
+    let node = Node::start(Config::default()).await;
+    let peers = Peers::of(&node);
+    assert!(peers.claim(TWO, 5).0.is_empty());
+    (node, peers)
 }
 
 #[tokio::test(start_paused = true)]
 async fn other_nodes_are_not_notified_of_work_that_a_stream_here_takes() {
-    let node = Node::start(Config::default()).await;
-    let (told, remote, watch, sharing) = watching_in_vain(&node);
+    let (node, peers) = polled_in_vain().await;
     let mut stream = node.stream(2);
     pending(&mut stream);
     node.create("a").await;
     assert!(stream.next().await.is_some());
     // tidy: the clock is paused.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(told.ready.lock().is_empty());
+    assert!(peers.ready(TWO).is_empty());
 
     for id in ["b", "c"] {
         node.create(id).await;
     }
-    assert!(told.ready.lock().is_empty(), "there is a slot");
+    assert!(peers.ready(TWO).is_empty(), "there is a slot");
     assert!(stream.next().await.is_some());
-    assert_eq!(told.ready.lock().len(), 1, "and now there is none");
-    assert_eq!(remote.claim(&watch, TURN, 5).items.len(), 1);
-    sharing.abort();
+    assert_eq!(peers.ready(TWO).len(), 1, "and now there is none");
+    assert_eq!(peers.claim(TWO, 5).0.len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn work_that_a_stream_here_does_not_take_is_offered_to_other_nodes() {
-    let node = Node::start(Config::default()).await;
-    let (told, remote, watch, sharing) = watching_in_vain(&node);
+    let (node, peers) = polled_in_vain().await;
     let mut stuck = node.stream(9);
     pending(&mut stuck);
     node.create("a").await;
-    assert!(told.ready.lock().is_empty());
-    until(|| !told.ready.lock().is_empty()).await;
-    assert_eq!(remote.claim(&watch, TURN, 5).items.len(), 1);
+    assert!(peers.ready(TWO).is_empty());
+    // tidy: the clock is paused.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(peers.ready(TWO).len(), 1);
+    assert_eq!(peers.claim(TWO, 5).0.len(), 1);
 
     node.create("b").await;
     assert_eq!(
-        told.ready.lock().len(),
+        peers.ready(TWO).len(),
         2,
         "other nodes are notified at once"
     );
-    sharing.abort();
 }
 
-/// Gives the test the streams that open, and records their polls.
-#[derive(Default)]
-struct Handed {
-    handles: Mutex<Vec<StreamHandle>>,
-    /// Number of the stream for each poll.
-    polls: Arc<Mutex<Vec<u64>>>,
-    closed: Arc<Mutex<Vec<u64>>>,
-}
-
-struct Noted {
-    stream: StreamHandle,
-    reserves: u32,
-    polls: Arc<Mutex<Vec<u64>>>,
-    closed: Arc<Mutex<Vec<u64>>>,
-}
-
-impl RemoteWork for Handed {
-    fn open(&self, stream: StreamHandle) -> Box<dyn RemotePoller> {
-        self.handles.lock().push(stream.clone());
-        Box::new(Noted {
-            stream,
-            reserves: 1,
-            polls: self.polls.clone(),
-            closed: self.closed.clone(),
-        })
-    }
-
-    fn drain(&self, _stream: u64) {}
-
-    fn report_leases(
-        &self,
-        _: PartitionId,
-        _: longhaul_types::HashRange,
-    ) -> BoxFuture<'static, ()> {
-        std::future::ready(()).boxed()
-    }
-}
-
-impl RemotePoller for Noted {
-    fn take_pushed(&mut self) -> bool {
-        false
-    }
-
-    fn look(&mut self, _: [Urgency; 3]) {
-        self.polls.lock().push(self.stream.id());
-        self.stream.reserve(TURN, self.reserves);
-        self.reserves = 0;
-    }
-}
-
-impl Drop for Noted {
-    fn drop(&mut self) {
-        self.closed.lock().push(self.stream.id());
-    }
+/// Starts a node that has a link with a leader.
+async fn linked() -> (Node, Peers) {
+    let node = Node::start(Config::default()).await;
+    let peers = Peers::of(&node);
+    peers.claims.link_opened(TWO);
+    (node, peers)
 }
 
 fn item(id: &str) -> EncodedItem {
@@ -325,84 +368,109 @@ fn item(id: &str) -> EncodedItem {
     }
 }
 
+/// Returns a response with these items, after which nothing is left.
+fn given(items: Vec<EncodedItem>) -> Given {
+    let polled = Polled {
+        poll: PollSeq(1),
+        more: false,
+        unsent: 0,
+        refused: false,
+        waited: Duration::ZERO,
+        priority: Priority::DEFAULT,
+    };
+    Given {
+        items,
+        kinds: [Some(polled); 3],
+        tells_ended: true,
+    }
+}
+
 fn pending(stream: &mut WorkerStream) {
     assert!(stream.next().now_or_never().is_none());
 }
 
+fn notify(peers: &Peers, claim: &Claim, kind: WorkKind) {
+    let notice = Notice::Ready {
+        profile: claim.profile,
+        kind,
+        poll: PollSeq(2),
+        priority: Priority::DEFAULT,
+    };
+    peers.claims.on_notice(TWO.node, notice);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_stream_polls_other_nodes_when_it_has_free_slots_and_takes_their_items() {
-    let node = Node::start(Config::default()).await;
-    let remote_work = Arc::new(Handed::default());
-    node.partitions
-        .worker_streams()
-        .set_remote_work(remote_work.clone());
+    let (node, peers) = linked().await;
     let mut stream = node.stream(2);
-    let handle = remote_work.handles.lock()[0].clone();
     node.create("a").await;
     let local = stream.next().await.expect("open");
     assert!(matches!(local, Claimed::Turn { .. }));
-    assert_eq!(handle.free(TURN), 0, "one slot for it, one kept");
+    let (claim, respond) = peers.open_claim().await;
+    assert_eq!(claim.slots, [1, 2, 2]);
 
     let mut waiting = tokio::spawn(async move { (stream.next().await, stream) });
     assert!(timeout(Duration::from_secs(1), &mut waiting).await.is_err());
-    handle.hand([item("b")]);
+    respond.send(given(vec![item("b")])).expect("awaited");
     let (handed, mut stream) = waiting.await.expect("no panic");
     assert_eq!(handed.map(|it| it.key().clone()), Some(key("b")));
     pending(&mut stream);
-    assert_eq!(handle.free(TURN), 0);
+    assert_eq!(node.partitions.worker_streams().out(), 2);
 
     // Freed slots bring the stream back to what has become ready here.
     node.create("c").await;
     pending(&mut stream);
-    handle.release(TURN, 1);
+    peers.free_turn(claim.stream);
     let local = stream.next().now_or_never().flatten();
     assert_eq!(local.map(|it| it.key().clone()), Some(key("c")));
-    assert!(!remote_work.polls.lock().is_empty());
-    assert!(remote_work.closed.lock().is_empty());
+    assert!(peers.recorder.others.lock().is_empty());
     drop(stream);
-    assert_eq!(*remote_work.closed.lock(), [handle.id()]);
+    let (streams, profiles) = (vec![claim.stream], vec![claim.profile]);
+    assert_eq!(
+        *peers.recorder.others.lock(),
+        [Ask::Gone(Gone { streams, profiles })]
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_a_stream_that_waits_and_has_a_free_slot_is_woken() {
-    let node = Node::start(Config::default()).await;
-    let remote_work = Arc::new(Handed::default());
-    node.partitions
-        .worker_streams()
-        .set_remote_work(remote_work.clone());
-    let mut stream = node.stream(1);
-    let handle = remote_work.handles.lock()[0].clone();
-    let polls = || remote_work.polls.lock().len();
-    pending(&mut stream);
-    let running = tokio::spawn(async move { while stream.next().await.is_some() {} });
-    tokio::task::yield_now().await;
-    let before = polls();
-    handle.wake(TURN);
-    tokio::task::yield_now().await;
-    assert_eq!(polls(), before, "its only slot is kept");
-    handle.wake(WorkKind::Activity);
-    tokio::task::yield_now().await;
-    assert_eq!(polls(), before + 1);
+    let (node, peers) = linked().await;
+    let (mut stream, polls) = (node.stream(1), Arc::new(Mutex::new(0)));
+    let counted = polls.clone();
+    let running = tokio::spawn(std::future::poll_fn(move |cx| {
+        *counted.lock() += 1;
+        while stream.poll_claim(cx).is_ready() {}
+        std::task::Poll::<()>::Pending
+    }));
+    let (claim, respond) = peers.open_claim().await;
+    respond.send(given(vec![item("a")])).expect("awaited");
+    exchange().await;
+    let before = *polls.lock();
+    notify(&peers, &claim, TURN);
+    exchange().await;
+    assert_eq!(*polls.lock(), before, "its only slot is taken");
+    notify(&peers, &claim, WorkKind::Activity);
+    exchange().await;
+    assert_eq!(*polls.lock(), before + 1);
     running.abort();
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_drains_gets_items_on_their_way_and_polls_no_more() {
-    let node = Node::start(Config::default()).await;
-    let remote_work = Arc::new(Handed::default());
-    let worker_streams = node.partitions.worker_streams();
-    worker_streams.set_remote_work(remote_work.clone());
+    let (node, peers) = linked().await;
     let mut stream = node.stream(1);
-    let handle = remote_work.handles.lock()[0].clone();
     pending(&mut stream);
-    worker_streams.drain();
-    let polls = remote_work.polls.lock().len();
+    let (claim, respond) = peers.open_claim().await;
+    node.partitions.worker_streams().drain();
     pending(&mut stream);
-    handle.hand([item("a")]);
+    respond.send(given(vec![item("a")])).expect("awaited");
+    exchange().await;
     let handed = stream.next().now_or_never().flatten();
     assert!(matches!(handed, Some(Claimed::Encoded(it)) if it == item("a")));
+    notify(&peers, &claim, WorkKind::Activity);
     pending(&mut stream);
-    handle.release(TURN, 1);
+    peers.free_turn(claim.stream);
     assert!(matches!(stream.next().now_or_never(), Some(None)));
-    assert_eq!(remote_work.polls.lock().len(), polls);
+    exchange().await;
+    assert!(peers.recorder.claims.lock().is_empty());
 }

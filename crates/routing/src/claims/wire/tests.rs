@@ -132,11 +132,11 @@ fn items() -> impl Strategy<Value = Vec<EncodedItem>> {
 
 fn notice() -> impl Strategy<Value = Notice> {
     let ready = (any::<u64>(), kind(), any::<u64>());
-    let ready = ready.prop_map(|(profile, kind, look)| Notice::Ready {
+    let ready = ready.prop_map(|(profile, kind, poll)| Notice::Ready {
         priority: Priority::FIRST,
         profile,
         kind,
-        look: PollSeq(look),
+        poll: PollSeq(poll),
     });
     let freed = (any::<ByKind<u32>>(), collection::vec(any::<u64>(), 0..4));
     let freed = freed.prop_map(|(slots, ended)| Freed { slots, ended });
@@ -155,15 +155,15 @@ fn notice() -> impl Strategy<Value = Notice> {
     prop_oneof![ready, pushed, freed.prop_map(Notice::Freed)]
 }
 
-fn looked(look: u64, more: bool, unsent: u32) -> Looked {
-    let look = PollSeq(look);
-    Looked {
+fn polled(poll: u64, more: bool, unsent: u32) -> Polled {
+    let poll = PollSeq(poll);
+    Polled {
         priority: Priority::LAST,
-        look,
+        poll,
         more,
         unsent,
         refused: unsent > 1,
-        waited: Duration::from_millis(look.0 % 100_000),
+        waited: Duration::from_millis(poll.0 % 100_000),
     }
 }
 
@@ -179,11 +179,11 @@ proptest! {
     #[test]
     fn responses_are_decoded_as_encoded_if_they_have_no_more_items_than_requested(
         items in items(),
-        looks in any::<ByKind<(u64, bool, u8)>>(),
+        polls in any::<ByKind<(u64, bool, u8)>>(),
         room in any::<ByKind<bool>>(),
         tells_ended: bool,
     ) {
-        let kinds = looks.map(|(look, more, unsent)| Some(looked(look, more, unsent.into())));
+        let kinds = polls.map(|(poll, more, unsent)| Some(polled(poll, more, unsent.into())));
         let given = Given {
             items,
             kinds,
@@ -217,7 +217,7 @@ proptest! {
 
 #[test]
 fn a_response_needs_a_result_for_each_requested_kind() {
-    let said = [None, Some(looked(1, false, 0)), None];
+    let said = [None, Some(polled(1, false, 0)), None];
     let bytes = encode_given(Given {
         items: Vec::new(),
         kinds: said,

@@ -4,16 +4,19 @@ use longhaul_types::HubId;
 
 use crate::{Capabilities, Class, Filters, StreamSpec, WorkKind};
 
-/// The work that a stream accepts, or the streams behind a subscription.
+/// The properties that streams must share to take the same work.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct AcceptedWork {
-    pub(super) hub: HubId,
-    pub(super) filters: Option<Filters>,
-    pub(super) capabilities: Capabilities,
+pub struct Profile {
+    /// The task hub.
+    pub hub: HubId,
+    /// The accepted work; `None` for all work.
+    pub filters: Option<Filters>,
+    /// The workers' capabilities.
+    pub capabilities: Capabilities,
 }
 
-impl AcceptedWork {
-    pub(super) fn of(spec: &StreamSpec) -> Self {
+impl Profile {
+    pub(crate) fn of(spec: &StreamSpec) -> Self {
         Self {
             hub: spec.hub,
             filters: spec.filters.clone(),
@@ -21,13 +24,13 @@ impl AcceptedWork {
         }
     }
 
-    pub(super) fn admits(&self, kind: WorkKind, class: &Class) -> bool {
+    pub(crate) fn admits(&self, kind: WorkKind, class: &Class) -> bool {
         let filters = self.filters.as_ref();
         filters.is_none_or(|filters| filters.admit(kind, class))
     }
 
     /// Returns whether the workers accept the class and can replay its histories.
-    pub(super) fn is_native(&self, kind: WorkKind, class: &Class) -> bool {
+    pub(crate) fn is_native(&self, kind: WorkKind, class: &Class) -> bool {
         class.is_spoken_by(self.capabilities) && self.admits(kind, class)
     }
 }

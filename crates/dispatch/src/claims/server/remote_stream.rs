@@ -1,0 +1,146 @@
+//! Represents a worker stream of another node at the leader, and holds its leases.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use longhaul_types::{HashRange, PartitionId};
+
+use super::notices::Notices;
+use super::subscription::Subscription;
+use crate::claims::messages::Polled;
+use crate::claims::transport::LinkId;
+use crate::worker_streams::first_priority;
+use crate::{
+    AbandonDelay, Claimed, Foreign, Profile, Share, StreamLease, StreamSpec, StreamState, Tokens,
+    WorkKind, WorkerStreams,
+};
+
+/// A stream that is open on another node. When it is dropped, the stream is lost, and its items are offered again.
+#[derive(Debug)]
+pub(super) struct RemoteStream {
+    state: Arc<StreamState>,
+    worker_streams: WorkerStreams,
+    /// Whether its node is stopping, so that its worker connects to another one.
+    reconnects: AtomicBool,
+}
+
+impl RemoteStream {
+    /// Opens the stream with this number on the calling node, which gets a notice for each slot that is free again.
+    pub(super) fn open(
+        worker_streams: &WorkerStreams,
+        notices: Arc<Notices>,
+        caller: LinkId,
+        number: u64,
+        profile: &Profile,
+    ) -> Self {
+        let spec = StreamSpec {
+            hub: profile.hub,
+            worker_id: None,
+            // The stream's own node limits the number of its items.
+            limits: [u32::MAX; 3],
+            filters: profile.filters.clone(),
+            capabilities: profile.capabilities,
+        };
+        let foreign = Foreign {
+            of: (caller.node, number),
+            tell: Box::new(move |kind, ended| notices.add_freed(caller, number, kind, ended)),
+        };
+        Self {
+            state: worker_streams.new_state(spec, Some(foreign)),
+            worker_streams: worker_streams.clone(),
+            reconnects: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns this stream's share of all work that is ready here.
+    pub(super) fn share(&self, kind: WorkKind) -> u32 {
+        let partitions = self.worker_streams.partitions();
+        let ready = partitions.iter().map(|it| it.ready().count(kind)).sum();
+        let streams = self
+            .worker_streams
+            .sharing_streams(&self.state, kind, ready);
+        Share::new(u32::MAX, streams).of(ready)
+    }
+
+    /// Leases to this stream its share of the work that is ready here, at most `slots` items. The subscription must be that of the
+    /// stream's profile.
+    pub(super) fn claim(
+        &self,
+        subscription: &Subscription,
+        kind: WorkKind,
+        slots: u32,
+    ) -> (VecDeque<Claimed>, Polled) {
+        let (poll, mut items) = (subscription.announce_poll(kind), VecDeque::new());
+        let partitions = self.worker_streams.partitions();
+        let served = self
+            .worker_streams
+            .claim(&self.state, (kind, slots), &partitions, &mut items);
+        let priority = first_priority(&self.state, kind, &partitions).unwrap_or_default();
+        subscription.set_priority(kind, priority);
+        let is_filled = items.len() >= slots as usize;
+        if is_filled {
+            subscription.note_filled(kind);
+        }
+        let polled = Polled {
+            poll,
+            more: is_filled || served.left_to_others,
+            unsent: 0,
+            refused: !is_filled
+                && partitions
+                    .iter()
+                    .any(|it| it.has_refused(kind, &self.state)),
+            waited: served.waited,
+            priority,
+        };
+        (items, polled)
+    }
+
+    /// Takes over the stream's leases in a partition that this node leads now. Returns the numbers of those that have
+    /// ended.
+    pub(super) fn take_over(&self, id: PartitionId, leases: &[StreamLease]) -> Vec<u64> {
+        self.worker_streams.take_over(id, leases, Some(&self.state))
+    }
+
+    /// Records that the stream's node is about to stop. When the stream is lost, its worker connects to another node.
+    pub(super) fn expect_reconnection(&self) {
+        self.reconnects.store(true, Ordering::Relaxed);
+    }
+
+    /// Abandons an item that cannot be delivered. It is offered again after a delay.
+    pub(super) fn give_back(&self, claimed: &Claimed) {
+        self.abandon(claimed.token(), AbandonDelay::Backoff);
+    }
+
+    /// Queues items again that have not reached the worker, in the same order.
+    pub(super) fn put_back(&self, tokens: &[String]) {
+        for token in tokens.iter().rev() {
+            self.abandon(token, AbandonDelay::None);
+        }
+    }
+
+    /// The token is not checked, because it comes from this node, or from one that this node has given it to.
+    fn abandon(&self, token: &str, delay: AbandonDelay) {
+        let (hub, partitions) = (self.state.spec.hub, self.worker_streams.partitions());
+        let Some((id, lease)) = Tokens::instance(token).zip(Tokens::named_lease(token)) else {
+            return;
+        };
+        let hash = HashRange::of(hub, &id);
+        // A replica that is behind still covers the halves that were split off since.
+        for partition in partitions.iter().filter(|it| it.range().covers(hash)) {
+            partition.abandon(lease, delay);
+        }
+    }
+}
+
+impl Drop for RemoteStream {
+    fn drop(&mut self) {
+        let reconnects = self.reconnects.load(Ordering::Relaxed);
+        for partition in self.worker_streams.partitions().iter() {
+            match reconnects {
+                true => partition.stream_reconnects(self.state.id),
+                false => partition.stream_lost(self.state.id),
+            }
+        }
+    }
+}

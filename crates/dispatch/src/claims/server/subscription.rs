@@ -1,0 +1,151 @@
+//! Follows the work that becomes ready for one profile of another node.
+//!
+//! After a poll, the next item that the profile accepts causes a notice, or is pushed if the node has given credit. Later items
+//! cause none before the next poll, unless they have an earlier priority.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+
+use longhaul_limiter::Priority;
+
+use super::NOTICES;
+use super::credit::Credits;
+use super::notices::Notices;
+use crate::claims::messages::{ByKind, Notice, PollSeq};
+use crate::claims::transport::LinkId;
+use crate::{Class, Profile, WorkKind};
+
+/// See the [module](self).
+pub(crate) struct Subscription {
+    pub(super) caller: LinkId,
+    /// Number of the profile on its node.
+    number: u64,
+    pub(crate) profile: Profile,
+    pub(super) credits: Credits,
+    notices: Arc<Notices>,
+    /// Whether the node has to be notified.
+    looking: ByKind<AtomicBool>,
+    /// Whether the last claim got fewer items than it asked for.
+    unfilled: ByKind<AtomicBool>,
+    /// Number of the node's streams that had a free slot at the last claim.
+    streams: ByKind<AtomicU32>,
+    /// The number of the first priority here, as far as the node knows it.
+    priorities: ByKind<AtomicU32>,
+    polls: AtomicU64,
+}
+
+impl Subscription {
+    pub(super) fn new(
+        caller: LinkId,
+        number: u64,
+        profile: Profile,
+        notices: Arc<Notices>,
+    ) -> Self {
+        Self {
+            caller,
+            number,
+            profile,
+            credits: Credits::default(),
+            notices,
+            looking: Default::default(),
+            unfilled: Default::default(),
+            streams: [1; 3].map(AtomicU32::new),
+            priorities: [Priority::DEFAULT.number(); 3].map(AtomicU32::new),
+            polls: AtomicU64::new(0),
+        }
+    }
+
+    /// Records a claim, and how many of the node's streams have a free slot.
+    pub(super) fn note_claim(&self, kind: WorkKind, streams: u32) {
+        self.streams[kind as usize].store(streams.max(1), Ordering::Relaxed);
+        self.unfilled[kind as usize].store(true, Ordering::Relaxed);
+    }
+
+    /// Records that a poll has filled all its slots.
+    pub(super) fn note_filled(&self, kind: WorkKind) {
+        self.unfilled[kind as usize].store(false, Ordering::Relaxed);
+    }
+
+    /// Returns the number of the node's streams that share the ready items: none if its last claim was filled.
+    pub(crate) fn unfilled_streams(&self, kind: WorkKind) -> u32 {
+        let is_unfilled = self.unfilled[kind as usize].load(Ordering::Relaxed);
+        u32::from(is_unfilled) * self.streams[kind as usize].load(Ordering::Relaxed)
+    }
+
+    /// Notifies the node of new work if it waits for work of this class. Returns whether it waits, and its streams can replay
+    /// the history.
+    pub(crate) fn wake(self: &Arc<Self>, kind: WorkKind, class: &Class) -> bool {
+        if !self.profile.admits(kind, class) {
+            return false;
+        }
+        let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
+        let has_news = is_looking || class.priority < self.priority(kind);
+        if has_news {
+            self.set_priority(kind, class.priority);
+            self.notify(kind);
+        }
+        has_news && class.is_spoken_by(self.profile.capabilities)
+    }
+
+    fn priority(&self, kind: WorkKind) -> Priority {
+        Priority::new(self.priorities[kind as usize].load(Ordering::Relaxed)).unwrap_or_default()
+    }
+
+    pub(super) fn set_priority(&self, kind: WorkKind, priority: Priority) {
+        self.priorities[kind as usize].store(priority.number(), Ordering::Relaxed);
+    }
+
+    /// Lets the work be pushed if there is credit, and sends a notice otherwise. Does not block, because a partition may be locked.
+    fn notify(self: &Arc<Self>, kind: WorkKind) {
+        if self.credits.has(kind) {
+            self.notices.add_push(self, kind);
+        } else {
+            self.send_ready(kind);
+        }
+    }
+
+    fn send_ready(&self, kind: WorkKind) {
+        metrics::counter!(NOTICES, "content" => "ready").increment(1);
+        let notice = Notice::Ready {
+            profile: self.number,
+            kind,
+            poll: self.next_poll(),
+            priority: self.priority(kind),
+        };
+        self.notices.transport.notify(self.caller, notice);
+    }
+
+    /// Notifies the node, whether it waits for work or not.
+    pub(super) fn wake_anyway(self: &Arc<Self>, kind: WorkKind) {
+        self.looking[kind as usize].store(false, Ordering::SeqCst);
+        self.notify(kind);
+    }
+
+    pub(crate) fn is_looking(&self, kind: WorkKind) -> bool {
+        self.looking[kind as usize].load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn wake_if_looking(self: &Arc<Self>, kind: WorkKind) -> bool {
+        let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
+        if is_looking {
+            self.notify(kind);
+        }
+        is_looking
+    }
+
+    /// Announces a poll. Must be called before the poll, so that the node is notified of work that becomes ready
+    /// later.
+    ///
+    /// The number is drawn before the poll is announced. So a poll with a smaller number than a notice may have missed
+    /// the work of that notice, and a poll with a larger number has seen it.
+    pub(super) fn announce_poll(&self, kind: WorkKind) -> PollSeq {
+        let poll = self.next_poll();
+        self.looking[kind as usize].store(true, Ordering::SeqCst);
+        self.unfilled[kind as usize].store(true, Ordering::Relaxed);
+        poll
+    }
+
+    fn next_poll(&self) -> PollSeq {
+        PollSeq(self.polls.fetch_add(1, Ordering::SeqCst) + 1)
+    }
+}
