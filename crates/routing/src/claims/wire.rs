@@ -173,6 +173,7 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
             kind: kind as u32,
             look: poll.0,
             priority: priority.number(),
+            passes: false,
         }),
         Notice::Pushed(pushed) => Wire::Pushed(pushed::to_wire(pushed)),
         Notice::Freed(streams) => {
@@ -222,6 +223,7 @@ fn item_to_wire(item: EncodedItem) -> proto::ClaimedItem {
         completion_token: item.token,
         instance_id: item.key.id.as_str().to_owned(),
         work_item: item.bytes,
+        suspicion: 0,
     }
 }
 
