@@ -1,5 +1,6 @@
 //! Finds problems that need an operator's attention, from the state of the cluster and the reports of its nodes.
 
+mod links;
 mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +39,7 @@ pub(super) fn findings(
     findings.extend(observed.majority());
     findings.extend(observed.partitions());
     findings.extend(observed.down());
+    findings.extend(observed.cut_links());
     findings.extend(observed.behind());
     findings.extend(observed.zones());
     findings.extend(observed.few_partitions());
@@ -165,7 +167,7 @@ impl Observed<'_> {
                         partitions,
                         are,
                     ),
-                    "start the nodes that are down; a majority of the replicas of a partition is needed",
+                    self.advice_without_leader(),
                 )
             }),
             at_risk.map(|(partitions, are)| {
@@ -194,6 +196,14 @@ impl Observed<'_> {
             }),
         ];
         findings.into_iter().flatten().collect()
+    }
+
+    fn advice_without_leader(&self) -> &'static str {
+        if self.members().any(|node| self.is_down(node.id)) {
+            "start the nodes that are down; a majority of the replicas of a partition is needed"
+        } else {
+            "an election takes a few seconds; if this lasts, check the network between the nodes, and their disks"
+        }
     }
 
     fn voters_down(&self, partition: &wire::Partition) -> usize {
@@ -268,9 +278,12 @@ impl Observed<'_> {
         let moving = partitions.filter_map(|partition| Some((partition, partition.r#move?)));
         moving.filter_map(|(partition, change)| {
             let add = change.add.filter(|node| self.is_down(*node));
-            let waits_for = match (add, partition.leader) {
-                (Some(node), _) => self.name(node) + ", which is down",
-                (None, None) => "a leader".into(),
+            let (waits_for, advice) = match (add, partition.leader) {
+                (Some(node), _) => (
+                    self.name(node) + ", which is down",
+                    "start the nodes that are down",
+                ),
+                (None, None) => ("a leader".into(), self.advice_without_leader()),
                 (None, Some(_)) => return None,
             };
             let doing = match change.phase() {
@@ -286,7 +299,7 @@ impl Observed<'_> {
                     id = partition.id,
                     waits_for
                 ),
-                "start the nodes that are down",
+                advice,
             ))
         })
     }

@@ -218,7 +218,7 @@ fn service(setup: AdminSetup) -> Service {
         findings,
         (last_backup.clone(), safeguards.clone()),
     );
-    let here = Arc::new(here);
+    let here = Arc::new(here.with_links(others.as_ref().map(|others| others.links.clone())));
     let changes = others.as_ref().map(|others| others.members.clone());
     let nodes = Nodes::start(here.clone(), others);
     let work = ClusterWork {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use longhaul_node::backup::ContinuousBackup;
 use longhaul_node::seal::KnownSeal;
 use longhaul_partition::{Clock, Partitions};
+use longhaul_peer::Links;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
 use longhaul_types::Timestamp;
@@ -31,6 +32,8 @@ pub(super) struct LocalNode {
     findings: super::LocalFindings,
     last_backup: Arc<LastBackup>,
     safeguards: Safeguards,
+    /// `None` on a node that runs alone.
+    links: Option<Arc<dyn Links>>,
 }
 
 impl LocalNode {
@@ -53,7 +56,13 @@ impl LocalNode {
             findings,
             last_backup,
             safeguards,
+            links: None,
         }
+    }
+
+    /// Lets the node report which of these links are relayed.
+    pub(super) fn with_links(self, links: Option<Arc<dyn Links>>) -> Self {
+        Self { links, ..self }
     }
 
     pub(super) fn node(&self) -> NodeId {
@@ -132,7 +141,9 @@ impl LocalNode {
                 .flat_map(ContinuousBackup::findings),
         );
         let seal = self.safeguards.seal.as_ref().map(KnownSeal::get);
+        let relays = self.links.iter().flat_map(|links| links.relays());
         wire::NodeReport {
+            relays: relays.map(|(to, via)| (to.0, via.0)).collect(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             disk_bytes: bytes(|disk| disk.f_blocks),
             disk_free_bytes: bytes(|disk| disk.f_bavail),

@@ -17,7 +17,7 @@ use longhaul_cluster::meta::{FirstNodes, Me, Meta, MetaSetup, ReplicaOps};
 use longhaul_config::Config;
 use longhaul_config::ListenAddress;
 use longhaul_partition::Randomness;
-use longhaul_peer::{AddressBook, ClusterId, Identity, Links, Versions};
+use longhaul_peer::{AddressBook, ClusterId, Identity, Links, RelayedLinks, Versions};
 use longhaul_replication::{GroupLog, Network, NodeId};
 use longhaul_types::{PartitionCount, PartitionId};
 use tokio::sync::watch;
@@ -132,7 +132,8 @@ impl Member {
         port: Box<dyn PeerPort>,
         components: &Components,
     ) -> anyhow::Result<Connections> {
-        let links = port.into_links(self.identity, self.addresses.clone(), &self.formation)?;
+        let direct = port.into_links(self.identity, self.addresses.clone(), &self.formation)?;
+        let links: Arc<dyn Links> = Arc::new(RelayedLinks::start(self.identity.node, direct));
         let network = Network::remote(self.identity.node, links.clone(), components.remote.clone());
         Ok(Connections { links, network })
     }

@@ -10,7 +10,7 @@
 //!
 //! A [`Link`] is one bidirectional stream. It keeps frames in order and buffers only a few of them, so a sender that is
 //! too fast waits. There are two kinds of [`Links`]: [`GrpcLinks`] between processes and [`MemoryLinks`] within one
-//! process. This crate does not interpret frames.
+//! process. [`RelayedLinks`] adds paths through a third node to either kind. This crate does not interpret frames.
 //!
 //! An [`RpcEndpoint`] sends requests and responses over the links of one class.
 //!
@@ -26,6 +26,7 @@ mod identity;
 mod link;
 mod memory;
 mod meters;
+mod relay;
 mod rpc;
 mod sockets;
 mod tls;
@@ -44,6 +45,7 @@ pub use link::{
     Room,
 };
 pub use memory::MemoryLinks;
+pub use relay::RelayedLinks;
 pub use rpc::{
     ConnectionEvents, Contact, RpcCaller, RpcCallerId, RpcChannel, RpcEndpoint, RpcError,
     RpcHandler, RpcSetup, WeakRpcEndpoint,

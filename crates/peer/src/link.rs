@@ -1,6 +1,6 @@
 //! The interface of links, which are streams of frames between two nodes.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
@@ -32,16 +32,19 @@ pub enum Class {
     Forward,
     /// Reports, statistics and backups for operators: one link from each node to each other node.
     Admin,
+    /// The legs of relayed links, and the search for a relay. Only [`RelayedLinks`](crate::RelayedLinks) uses it.
+    Relay,
 }
 
 impl Class {
     /// All classes.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Raft,
         Self::Bulk,
         Self::Control,
         Self::Forward,
         Self::Admin,
+        Self::Relay,
     ];
 
     /// Returns the name of the class in metrics and messages.
@@ -53,6 +56,7 @@ impl Class {
             Self::Control => "control",
             Self::Forward => "forward",
             Self::Admin => "admin",
+            Self::Relay => "relay",
         }
     }
 }
@@ -85,6 +89,11 @@ pub trait Links: Send + Sync + 'static {
     fn give_up(&self, node: NodeId) {
         let _ = node;
     }
+
+    /// Returns the nodes that this one does not reach directly, each with the node that relays its links.
+    fn relays(&self) -> BTreeMap<NodeId, NodeId> {
+        BTreeMap::new()
+    }
 }
 
 /// The links of one class that others have opened. When it is dropped, links of that class are refused.
@@ -111,7 +120,11 @@ pub struct Link {
 pub struct LinkSender(mpsc::Sender<Bytes>);
 
 /// Receives frames, in order.
-pub struct LinkReceiver(BoxStream<'static, Result<Bytes, Broken>>);
+pub struct LinkReceiver {
+    frames: BoxStream<'static, Result<Bytes, Broken>>,
+    /// See [`LinkReceiver::hold`].
+    held: Vec<Box<dyn Send>>,
+}
 
 /// A link is broken.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -150,6 +163,11 @@ pub enum OpenError {
 impl LinkSender {
     pub(crate) fn new(frames: mpsc::Sender<Bytes>) -> Self {
         Self(frames)
+    }
+
+    /// Returns a second sender. The other side sees the end of the stream when both are dropped.
+    pub(crate) fn share(&self) -> Self {
+        Self(self.0.clone())
     }
 
     /// Waits for room in the buffer and sends a frame. If the future is dropped, either the whole frame is sent or
@@ -198,7 +216,15 @@ fn no_receiver() -> Broken {
 
 impl LinkReceiver {
     pub(crate) fn new(frames: BoxStream<'static, Result<Bytes, Broken>>) -> Self {
-        Self(frames)
+        Self {
+            frames,
+            held: Vec::new(),
+        }
+    }
+
+    /// Keeps a guard until this receiver is dropped.
+    pub(crate) fn hold(&mut self, guard: impl Send + 'static) {
+        self.held.push(Box::new(guard));
     }
 
     /// Returns the next frame. `None` means that the other side has dropped its sender, and sometimes that its process
@@ -208,7 +234,7 @@ impl LinkReceiver {
     /// # Errors
     /// The link is broken. Frames that were on their way are lost.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Broken> {
-        self.0.next().await.transpose()
+        self.frames.next().await.transpose()
     }
 }
 

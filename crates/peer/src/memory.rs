@@ -24,16 +24,30 @@ pub struct MemoryLinks(Arc<Hub>);
 
 struct Hub {
     acceptors: Mutex<BTreeMap<(NodeId, Class), mpsc::Sender<Link>>>,
-    cut_off: watch::Sender<BTreeSet<NodeId>>,
+    cuts: watch::Sender<Cuts>,
     /// The protocol versions of nodes that simulate an older release.
     older: Mutex<BTreeMap<NodeId, Versions>>,
+}
+
+/// The paths on which no link can be open.
+#[derive(Default)]
+struct Cuts {
+    nodes: BTreeSet<NodeId>,
+    /// Pairs of the node that opens a link and the one that accepts it.
+    paths: BTreeSet<(NodeId, NodeId)>,
+}
+
+impl Cuts {
+    fn separate(&self, from: NodeId, to: NodeId) -> bool {
+        self.nodes.contains(&from) || self.nodes.contains(&to) || self.paths.contains(&(from, to))
+    }
 }
 
 impl Default for MemoryLinks {
     fn default() -> Self {
         Self(Arc::new(Hub {
             acceptors: Mutex::default(),
-            cut_off: watch::Sender::default(),
+            cuts: watch::Sender::default(),
             older: Mutex::default(),
         }))
     }
@@ -62,16 +76,28 @@ impl MemoryLinks {
 
     /// Cuts a node off from all others. Its links break, and new ones wait until it is reconnected.
     pub fn cut_off(&self, node: NodeId) {
-        self.0.cut_off.send_modify(|cut_off| {
-            cut_off.insert(node);
+        self.0.cuts.send_modify(|cuts| {
+            cuts.nodes.insert(node);
         });
     }
 
     /// Undoes [`MemoryLinks::cut_off`].
     pub fn reconnect(&self, node: NodeId) {
-        self.0.cut_off.send_modify(|cut_off| {
-            cut_off.remove(&node);
+        self.0.cuts.send_modify(|cuts| {
+            cuts.nodes.remove(&node);
         });
+    }
+
+    /// Breaks the links that one node has opened to another. New ones wait until [`MemoryLinks::mend`] is called.
+    pub fn cut(&self, from: NodeId, to: NodeId) {
+        self.0.cuts.send_modify(|cuts| {
+            cuts.paths.insert((from, to));
+        });
+    }
+
+    /// Undoes all calls of [`MemoryLinks::cut`].
+    pub fn mend(&self) {
+        self.0.cuts.send_modify(|cuts| cuts.paths.clear());
     }
 }
 
@@ -112,10 +138,9 @@ impl Hub {
             to,
             reason: reason.to_owned(),
         };
-        let mut cut_off = self.cut_off.subscribe();
+        let mut cuts = self.cuts.subscribe();
         // Wait until both nodes are connected, instead of failing.
-        let together =
-            cut_off.wait_for(|cut_off| !cut_off.contains(&from) && !cut_off.contains(&to));
+        let together = cuts.wait_for(|cuts| !cuts.separate(from, to));
         together
             .await
             .map_err(|_| unreachable("the network is gone"))?;
@@ -157,14 +182,13 @@ impl Hub {
         (end(from, back, forth_frames), end(to, forth, back_frames))
     }
 
-    /// Returns a receiver that fails as soon as one of the nodes is cut off.
+    /// Returns a receiver that fails as soon as the path from the first node to the second is cut.
     fn receiver(&self, frames: ReceiverStream<bytes::Bytes>, nodes: [NodeId; 2]) -> LinkReceiver {
-        let mut cut_off = self.cut_off.subscribe();
+        let mut cuts = self.cuts.subscribe();
         let cut = async move {
-            let apart =
-                |cut_off: &BTreeSet<NodeId>| nodes.iter().any(|node| cut_off.contains(node));
+            let apart = |cuts: &Cuts| cuts.separate(nodes[0], nodes[1]);
             // If the network has been dropped, no node is cut off any more.
-            if cut_off.wait_for(apart).await.is_err() {
+            if cuts.wait_for(apart).await.is_err() {
                 std::future::pending::<()>().await;
             }
         };

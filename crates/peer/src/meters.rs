@@ -10,6 +10,7 @@ const FRAMES: &str = "longhaul_peer_frames_total";
 const BYTES: &str = "longhaul_peer_bytes_total";
 const RECONNECTS: &str = "longhaul_peer_reconnects_total";
 const REFUSED: &str = "longhaul_peer_refused_handshakes_total";
+const RELAYED: &str = "longhaul_peer_relayed_nodes";
 const RELOADS: &str = "longhaul_peer_certificate_reloads_total";
 
 /// The metrics of one class.
@@ -65,6 +66,11 @@ impl Drop for Counted {
     fn drop(&mut self) {
         self.0.decrement(1);
     }
+}
+
+/// Returns the gauge of the nodes that this one reaches only through another.
+pub(crate) fn relayed_nodes() -> Gauge {
+    gauge!(RELAYED)
 }
 
 /// Counts a handshake that this node or the other one has refused.

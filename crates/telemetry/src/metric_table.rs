@@ -236,6 +236,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Unix time at which this node had last purged all instances past their age. At first, the time of its start."),
         gauge("longhaul_peer_streams", &["class"],
             "Open streams with other nodes."),
+        gauge("longhaul_peer_relayed_nodes", &[],
+            "Nodes that this one reaches only through a third node."),
         counter("longhaul_claims_total", &["outcome"],
             "Requests of other nodes for work items that this node has answered: with `items`, or `empty`."),
         counter("longhaul_work_notices_total", &["content"],

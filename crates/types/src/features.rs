@@ -129,6 +129,8 @@ features! {
     TaskAliases: 7, Catalog, "recognise the results of activities from workers without tokens",
         "With [Go 0.6 and Java 1.5](../develop/compatibility.md#workers-without-tokens), the late result of an activity can count for \
          an activity of a later instance with the same id.";
+    RelayedLinks: 7, Links, "relay the links between two nodes",
+        "If two nodes [do not reach each other](failures.md#a-cut-link), the workers of each get no work of the other's partitions.";
     PlaceHolders: 7, Catalog, "look for the holders of a task queue's places",
         "A [deadlock](task-queues.md#deadlocks) on the places of a task queue is neither ended nor reported, and `why` does not name \
          the activities that use up a concurrency.";

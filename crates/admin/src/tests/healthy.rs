@@ -34,6 +34,7 @@ fn report(free_percent: u64, ahead_ms: i64) -> Report {
             clock_ms: 0,
             findings: Vec::new(),
             last_backup_ms: 0,
+            relays: BTreeMap::new(),
         },
         ahead_ms,
     }
@@ -84,6 +85,42 @@ fn nodes_that_are_down_put_replicas_at_risk() {
         (Warning, "node-down", "n3 has been down for 1m 30s"),
     ];
     check(&view(&made_up, true), &[], &expected);
+}
+
+#[test]
+fn a_cut_link_is_named_with_its_nodes_and_their_relay() {
+    let relaying = |node, relays: &[(u64, u64)]| {
+        let mut report = report(50, 0);
+        report.message.relays = relays.iter().copied().collect();
+        (node, report)
+    };
+    let cut = |says| [(Warning, "link-cut", says)];
+    let cluster = view(&of_nodes(3), true);
+    let both = [relaying(1, &[(2, 3)]), relaying(2, &[(1, 3)])];
+    let says = "n1 and n2 do not reach each other; calls, work and replication go through n3";
+    check(&cluster, &both, &cut(says));
+    check(&cluster, &both[1..], &cut("n2 does not reach n1; calls"));
+
+    let zone = [1, 2, 3].map(|node| relaying(node, &[(4, 7), (5, 7), (6, 8)]));
+    let found = findings(&view(&of_nodes(8), true), &zone.into());
+    let found = found.iter().find(|it| it.kind == "link-cut");
+    let what = &found.expect("a finding").what;
+    let end = "n2 does not reach n5, and 4 more; calls, work and replication go through n7, n8";
+    assert!(what.ends_with(end), "{what}");
+}
+
+#[test]
+fn the_advice_is_to_start_nodes_only_if_some_are_down() {
+    let mut made_up = of_nodes(3);
+    made_up.status.groups.remove(&PartitionId(1));
+    let advice = |made_up: &MadeUp| {
+        findings(&view(made_up, true), &BTreeMap::new())
+            .remove(0)
+            .advice
+    };
+    assert!(advice(&made_up).contains("check the network"));
+    made_up.goes_down(3);
+    assert!(advice(&made_up).contains("start the nodes that are down"));
 }
 
 #[test]

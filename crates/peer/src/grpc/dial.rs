@@ -195,6 +195,7 @@ async fn call(
         Class::Control => client.control(outgoing).await,
         Class::Forward => client.forward(outgoing).await,
         Class::Admin => client.admin(outgoing).await,
+        Class::Relay => client.relay(outgoing).await,
     };
     answered.map(tonic::Response::into_inner)
 }

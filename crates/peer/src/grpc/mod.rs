@@ -53,7 +53,8 @@ pub struct GrpcConfig {
     pub backoff: BackoffConfig,
     /// HTTP/2 flow control window of a link, in bytes.
     pub window_bytes: u32,
-    /// Number of connections from other nodes at the same time; further ones wait.
+    /// Number of connections from other nodes at the same time; further ones wait. Each node opens up to four, and
+    /// as many for each node to which this one relays its links.
     pub connections_max: usize,
     /// Seed for the jitter of the backoff.
     pub seed: u64,
@@ -67,7 +68,7 @@ impl Default for GrpcConfig {
             keepalive_timeout: Duration::from_secs(3),
             backoff: BackoffConfig::default(),
             window_bytes: 4 << 20,
-            connections_max: 256,
+            connections_max: 512,
             seed: 0,
         }
     }

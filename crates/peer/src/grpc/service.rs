@@ -96,6 +96,7 @@ impl Peer for PeerService {
     type ControlStream = Frames;
     type ForwardStream = Frames;
     type AdminStream = Frames;
+    type RelayStream = Frames;
 
     async fn raft(
         &self,
@@ -130,5 +131,12 @@ impl Peer for PeerService {
         request: Request<Streaming<proto::Frame>>,
     ) -> Result<Response<Frames>, Status> {
         self.open(Class::Admin, request).await
+    }
+
+    async fn relay(
+        &self,
+        request: Request<Streaming<proto::Frame>>,
+    ) -> Result<Response<Frames>, Status> {
+        self.open(Class::Relay, request).await
     }
 }

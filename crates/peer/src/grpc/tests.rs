@@ -184,6 +184,48 @@ pub(crate) fn pair() -> (GrpcLinks, GrpcLinks) {
     (world.start(identity(1)), world.start(identity(2)))
 }
 
+/// Three nodes, whose incarnations are ten times their ids. The first has a wrong address of the second, until that is mended.
+pub(crate) struct Trio {
+    nodes: BTreeMap<NodeId, GrpcLinks>,
+    book_of_first: AddressBook,
+}
+
+impl Trio {
+    pub(crate) fn apart() -> Self {
+        let (pipes, book_of_first) = (World::new().pipes, AddressBook::default());
+        let start = |node: u64| {
+            let book = if node == 1 {
+                book_of_first.clone()
+            } else {
+                AddressBook::default()
+            };
+            for other in 1..=3 {
+                book.set(NodeId(other), Some(format!("node-{other}")));
+            }
+            let identity = Identity {
+                incarnation: 10 * node,
+                ..identity(node)
+            };
+            let pipes = pipes.clone();
+            World { pipes, book }.start_at(identity, &format!("node-{node}"))
+        };
+        let nodes = (1..=3).map(|node| (NodeId(node), start(node))).collect();
+        book_of_first.set(NodeId(2), Some("nowhere".to_owned()));
+        Self {
+            nodes,
+            book_of_first,
+        }
+    }
+
+    pub(crate) fn links(&self, node: NodeId) -> Arc<dyn Links> {
+        Arc::new(self.nodes[&node].clone())
+    }
+
+    pub(crate) fn mend(&self) {
+        self.book_of_first.set(NodeId(2), Some("node-2".to_owned()));
+    }
+}
+
 /// Opens a link from one node to another, and returns both ends.
 async fn linked(from: &dyn Links, to: NodeId, incoming: &mut Incoming) -> (Link, Link) {
     let link = from.open(to, Class::Raft).await.expect("opened");
