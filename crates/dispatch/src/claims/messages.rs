@@ -135,6 +135,8 @@ pub struct Freed {
     pub slots: ByKind<u32>,
     /// Numbers of the leases that have ended.
     pub ended: Vec<u64>,
+    /// Number of the slots for activities whose worker has not answered, so that it may still run them.
+    pub unanswered: u32,
 }
 
 /// Items of one kind that were leased to a stream on its credit.

@@ -177,14 +177,14 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
         }),
         Notice::Pushed(pushed) => Wire::Pushed(pushed::to_wire(pushed)),
         Notice::Freed(streams) => {
-            let streams =
-                streams
-                    .into_iter()
-                    .map(|(stream, Freed { slots, ended })| proto::FreedSlots {
-                        stream,
-                        slots: slots.to_vec(),
-                        ended,
-                    });
+            let streams = streams
+                .into_iter()
+                .map(|(stream, freed)| proto::FreedSlots {
+                    stream,
+                    slots: freed.slots.to_vec(),
+                    ended: freed.ended,
+                    unanswered: freed.unanswered,
+                });
             Wire::Freed(proto::Freed {
                 streams: streams.collect(),
             })
@@ -208,9 +208,12 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
         Wire::Freed(freed) => {
             let streams = freed.streams.into_iter();
             let streams = streams.map(|freed| {
-                let slots = by_kind(&freed.slots)?;
-                let ended = freed.ended;
-                Ok((freed.stream, Freed { slots, ended }))
+                let of_stream = Freed {
+                    slots: by_kind(&freed.slots)?,
+                    ended: freed.ended,
+                    unanswered: freed.unanswered,
+                };
+                Ok((freed.stream, of_stream))
             });
             Notice::Freed(streams.collect::<Result<_, Malformed>>()?)
         }

@@ -163,6 +163,7 @@ impl Peers {
         let freed = Freed {
             slots: [1, 0, 0],
             ended: Vec::new(),
+            unanswered: 0,
         };
         self.claims
             .on_notice(TWO.node, Notice::Freed([(stream, freed)].into()));

@@ -139,7 +139,11 @@ fn notice() -> impl Strategy<Value = Notice> {
         poll: PollSeq(poll),
     });
     let freed = (any::<ByKind<u32>>(), collection::vec(any::<u64>(), 0..4));
-    let freed = freed.prop_map(|(slots, ended)| Freed { slots, ended });
+    let freed = (freed, any::<u32>()).prop_map(|((slots, ended), unanswered)| Freed {
+        slots,
+        ended,
+        unanswered,
+    });
     let freed = collection::btree_map(any::<u64>(), freed, 0..4);
     let pushed = (any::<u64>(), kind(), items(), any::<u32>());
     let pushed = pushed.prop_map(|(stream, kind, mut items, unsent)| {
