@@ -61,7 +61,7 @@ pub use takeover::RECONNECT_MAX;
 pub use takeover::Takeover;
 use task_queues::TaskQueues;
 pub use task_queues::{Failure, HubGate, ignored_priority, instant};
-pub use task_queues::{FailureCause, QueueFigures, TenantFigures};
+pub use task_queues::{FailureCause, Holders, Orphans, QueueFigures, RunningItem, TenantFigures};
 use tokenless::Ballot;
 pub use tokenless::{Attribution, TokenlessAnswer};
 
@@ -385,6 +385,7 @@ impl Dispatcher {
         if self.ready_since.is_some() {
             tracked.inherit();
         }
+        self.task_queues.note_item(&item);
         let class = class.for_all_streams();
         self.enqueue(Entry {
             item,
@@ -560,7 +561,7 @@ impl Dispatcher {
     /// Removes the instance's turn or the entity's batch, which is no longer wanted, and ends its lease.
     pub fn void_turn(&mut self, key: &InstanceKey) {
         self.end(&Item::main_of(key));
-        self.task_queues.note_instance(key);
+        self.task_queues.note_voided_turn(key);
         self.ballots.remove(key);
         self.late.note_free_id(key);
     }
@@ -664,6 +665,7 @@ impl Dispatcher {
         let lease = self.leases.remove(&number)?;
         self.late.note_ended(&lease);
         self.close_ballot(&lease.item);
+        self.task_queues.note_item(&lease.item);
         if let Some(stream) = &lease.stream {
             self.release_suspect(stream, &lease);
             self.forget_stream(stream.id, number);
@@ -722,6 +724,7 @@ impl Dispatcher {
                 let item = &self.leases.get(&id.number)?.item;
                 if self.tracker.place(item) == leased {
                     let lease = self.leases.remove(&id.number)?;
+                    self.task_queues.reserve_place(&lease.item);
                     self.queue(lease.item, lease.class, None, End::Front);
                 }
                 None

@@ -14,6 +14,7 @@
 mod batch_limits;
 pub mod claims;
 mod command_target;
+pub mod deadlocks;
 mod dispatcher;
 mod fair_queue;
 mod filters;
@@ -44,8 +45,8 @@ pub use dispatcher::{
     Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority, instant,
 };
 pub use dispatcher::{
-    Attribution, Backlog, FailureCause, HeldWork, ItemLocation, ItemStatus, QueueFigures,
-    RECONNECT_MAX, StreamAddress, TenantFigures, TokenlessAnswer,
+    Attribution, Backlog, FailureCause, HeldWork, Holders, ItemLocation, ItemStatus, Orphans,
+    QueueFigures, RECONNECT_MAX, RunningItem, StreamAddress, TenantFigures, TokenlessAnswer,
 };
 pub use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};

@@ -342,7 +342,7 @@ impl Backlog {
     }
 }
 
-fn holder(lease: &Lease, here: NodeId) -> Option<StreamAddress> {
+pub(super) fn holder(lease: &Lease, here: NodeId) -> Option<StreamAddress> {
     let stream = lease.stream.as_ref()?;
     let (node, stream) = stream.origin.unwrap_or((here, stream.id));
     Some(StreamAddress { node, stream })

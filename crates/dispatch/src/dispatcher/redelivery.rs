@@ -211,6 +211,7 @@ impl Dispatcher {
         let ticket = self.next_number();
         self.tracker
             .put(&item, ItemState::Delayed { ticket, lost }, self.now);
+        self.task_queues.note_item(&item);
         if let Some(stream) = by {
             self.offer_to_others(&item, class.clone().also_refused_by(stream), ticket, delay);
         }
@@ -280,6 +281,9 @@ impl Dispatcher {
         self.withdraw_offer(number);
         self.task_queues.end_lease(number);
         let lease = self.leases.get_mut(&number)?;
+        if !lease.owes_answer {
+            self.task_queues.reserve_place(&lease.item);
+        }
         if let Some(stream) = lease.stream.take() {
             lease.owes_answer &= !stream.echoes_tokens();
             let (kind, weight) = (lease.item.kind(), lease.class.suspicion.weight());

@@ -1,4 +1,5 @@
-//! Finds the instances whose work items do not advance: refused by workers, leased for long, or accepted by no worker.
+//! Finds the instances whose work items do not advance: refused by workers, leased for long, accepted by no worker, or in a
+//! deadlock.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -6,7 +7,8 @@ use std::time::Duration;
 
 use longhaul_engine::attention::{Flag, Reason, Selector};
 use longhaul_engine::{InstanceKey, Now};
-use longhaul_types::{HubId, Timestamp};
+use longhaul_limiter::Account;
+use longhaul_types::{HubId, InstanceId, Timestamp};
 
 use super::Dispatcher;
 use crate::Patience;
@@ -25,6 +27,8 @@ pub struct StuckWork {
     queued: Vec<Unaccepted>,
     /// The same at the gates of task queues.
     gated: Vec<Unaccepted>,
+    /// The accounts whose places never become free.
+    deadlocked: Vec<(HubId, Account)>,
 }
 
 /// A class that no worker accepts.
@@ -48,6 +52,8 @@ pub enum Source {
     Queued((HubId, WorkKind, Class), Option<Rank>),
     /// Items at the gate of a task hub that no worker accepts.
     Gated(HubId, Option<(InstanceKey, u64)>),
+    /// The sub-orchestrations that wait in a deadlock for the places of an account.
+    Deadlocked((HubId, Account), Option<InstanceId>),
 }
 
 impl StuckWork {
@@ -69,6 +75,13 @@ impl StuckWork {
         }
         if selector.may_admit(Reason::Hanging, None) {
             sources.push(Source::Hanging(self.hanging.keys().cloned().collect()));
+        }
+        if selector.may_admit(Reason::Deadlocked, None) {
+            let of_hub = self
+                .deadlocked
+                .iter()
+                .filter(|(of, _)| hub.is_none_or(|hub| hub == *of));
+            sources.extend(of_hub.map(|it| Source::Deadlocked(it.clone(), None)));
         }
         sources
     }
@@ -101,6 +114,7 @@ impl Dispatcher {
             hanging: BTreeMap::new(),
             queued: Vec::new(),
             gated: Vec::new(),
+            deadlocked: self.deadlocked_accounts(),
         };
         let long = self.leases.values().filter(|lease| {
             now.at.since(lease.since) >= patience.hanging
@@ -178,6 +192,11 @@ impl Dispatcher {
                 *after = ranks.last().copied();
                 page
             }
+            Source::Deadlocked(account, after) => {
+                let page = self.waiting_children(account, after.as_ref(), limit);
+                *after = page.last().map(|key| key.id.clone());
+                page
+            }
             Source::Gated(hub, after) => {
                 let range = (after.take().map_or(Unbounded, Excluded), Unbounded);
                 let items = self.task_queues.gate(*hub).map(|gate| gate.items(range));
@@ -222,9 +241,11 @@ impl Dispatcher {
             .filter(|(since, _)| stuck.is_long(*since));
         let unaccepted =
             unaccepted.map(|(since, class)| stuck.flag(Reason::NoWorker, since, &class.name));
+        let deadlocked = self.deadlocked_since(key);
         refused
             .chain(stuck.hanging.get(key).cloned())
             .chain(unaccepted)
+            .chain(deadlocked.map(|(since, name)| stuck.flag(Reason::Deadlocked, since, name)))
             .min()
     }
 

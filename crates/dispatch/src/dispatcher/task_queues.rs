@@ -10,8 +10,11 @@
 
 mod failures;
 mod figures;
+mod holders;
+mod places;
 mod sorting;
 mod usage;
+mod waiting_children;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,9 +29,11 @@ pub use self::failures::Failure;
 pub use self::failures::FailureCause;
 use self::figures::Totals;
 pub use self::figures::{QueueFigures, TenantFigures};
+pub use self::holders::{Holders, Orphans, RunningItem};
+use self::places::Places;
 use self::sorting::Resorting;
 pub use self::sorting::ignored_priority;
-use self::usage::{CountedLease, Places};
+use self::usage::CountedLease;
 use super::{Dispatcher, Entry, Queued};
 use crate::{Class, WorkKind};
 
@@ -192,6 +197,7 @@ impl Dispatcher {
         let old = limited.gate.queues().clone();
         limited.gate.define(new.clone());
         limited.totals.retain(|name, _| new.get(name).is_some());
+        limited.places.waiting.forget_deadlocks();
         limited.session_job.iter().for_each(|it| it.notify_one());
         if !new.needs_limiter() {
             limited.session_job = None;
@@ -220,12 +226,7 @@ impl Dispatcher {
     /// Selects the task queues of the items, leases and instances that have changed. Returns by when
     /// [`Dispatcher::tend_task_queues`] has to be called because of the changes.
     pub fn sort(&mut self, tables: &mut dyn Tables) -> Result<Option<Instant>, TableFault> {
-        for key in std::mem::take(&mut self.task_queues.uncounted_instances) {
-            self.count_instance(tables, &key)?;
-        }
-        for number in std::mem::take(&mut self.task_queues.uncounted_leases) {
-            self.count_lease(tables, number)?;
-        }
+        self.count_changes(tables)?;
         for entry in std::mem::take(&mut self.task_queues.unsorted) {
             self.sort_entry(tables, entry)?;
         }
@@ -234,6 +235,17 @@ impl Dispatcher {
             due = due.into_iter().chain(self.publish(hub)).min();
         }
         Ok(due)
+    }
+
+    /// Counts the instances and leases that have changed. That must precede the sorting of items, whose needs depend on it.
+    fn count_changes(&mut self, tables: &mut dyn Tables) -> Result<(), TableFault> {
+        for key in std::mem::take(&mut self.task_queues.uncounted_instances) {
+            self.count_instance(tables, &key)?;
+        }
+        for number in std::mem::take(&mut self.task_queues.uncounted_leases) {
+            self.count_lease(tables, number)?;
+        }
+        Ok(())
     }
 
     /// Tells streams and the session of a gate's changes. Returns when the hub has to be tended.
@@ -255,10 +267,14 @@ impl Dispatcher {
         if limited.gate.has_urgent_news() {
             limited.session_job.iter().for_each(|it| it.notify_one());
         }
-        match limited.resorting.is_empty() && limited.places.are_counted() {
-            true => limited.gate.next_expiry(),
-            false => Some(instant() + sorting::SLICE_PAUSE),
+        if !limited.resorting.is_empty() || !limited.places.are_counted() {
+            return Some(instant() + sorting::SLICE_PAUSE);
         }
+        let due = [
+            limited.gate.next_expiry(),
+            limited.places.waiting.next_search(),
+        ];
+        due.into_iter().flatten().min()
     }
 
     /// Returns the permits that have expired, and sorts and counts up to `limit` items and instances from before a change of the
@@ -270,6 +286,7 @@ impl Dispatcher {
         has_workers: impl Fn(HubId, WorkKind, &Class) -> bool,
     ) -> Result<(), TableFault> {
         let now = instant();
+        self.count_changes(tables)?;
         for hub in Vec::from_iter(self.task_queues.hubs.keys().copied()) {
             self.count_instances(tables, hub, limit)?;
             self.resort(tables, hub, limit)?;

@@ -18,6 +18,7 @@ mod failures;
 mod fairness;
 mod memory;
 mod overlong;
+mod places;
 mod takeover;
 mod tokenless;
 
@@ -111,13 +112,17 @@ impl Fixture {
                     self.dispatcher.void_turn(&key);
                 }
                 Effect::ActivitiesVoided { key } => self.dispatcher.void_activities(&key),
+                Effect::StatusChanged { key } => {
+                    if let Some(instance) = self.tables.instances.get(&key) {
+                        self.dispatcher.status_changed(&key, instance);
+                    }
+                }
                 Effect::TimerArmed { .. }
                 | Effect::StartArmed { .. }
                 | Effect::TerminationArmed { .. }
                 | Effect::OperationArmed { .. }
                 | Effect::OperationsFailed { .. }
                 | Effect::ExpiryArmed { .. }
-                | Effect::StatusChanged { .. }
                 | Effect::OutboxGrew { .. } => {}
             }
         }
@@ -222,6 +227,13 @@ impl Fixture {
     }
 
     fn claim(&mut self, stream: &WorkerStream, kind: WorkKind) -> Vec<Claimed> {
+        let claimed = self.claim_unchecked(stream, kind);
+        self.assert_consistent();
+        claimed
+    }
+
+    /// Claims without [`Fixture::assert_consistent`], which does not know the items at gates.
+    fn claim_unchecked(&mut self, stream: &WorkerStream, kind: WorkKind) -> Vec<Claimed> {
         let mut claimed = VecDeque::new();
         let share = Share::new(stream.state.free(kind), 1);
         let request = ClaimRequest {
@@ -239,7 +251,6 @@ impl Fixture {
         self.dispatcher
             .claim(&mut self.tables, &request, &mut nonce, &mut claimed)
             .expect("memory does not break");
-        self.assert_consistent();
         claimed.into()
     }
 

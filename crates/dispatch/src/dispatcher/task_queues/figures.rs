@@ -7,14 +7,17 @@ use longhaul_limiter::{QueueName, Tenant};
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
 use super::super::Dispatcher;
+use crate::deadlocks::{Deadlock, Scope};
 use crate::{Class, Item};
 
 /// The rate is the average of this many whole seconds.
 const RATE_SECONDS: usize = 5;
 
-/// Maximum number of instances that are named as holding places, and of those among which they are looked for.
+/// Maximum number of instances that are named as holding places.
 const HOLDERS_MAX: usize = 3;
-const HOLDERS_SEARCHED_MAX: usize = 1_000;
+
+/// Maximum number of deadlocks that are listed for a task hub.
+const DEADLOCKS_MAX: usize = 100;
 
 /// For how long a tag that names no task queue is reported.
 const UNKNOWN_TAG_AGE_MAX: Duration = Duration::from_secs(600);
@@ -32,6 +35,8 @@ pub struct QueueFigures {
     pub instances: u64,
     /// Some of those.
     pub holders: Vec<InstanceId>,
+    /// The deadlocks on its places, each with a sub-orchestration that waits in it.
+    pub deadlocks: Vec<(Deadlock, InstanceId)>,
     /// Items that were handed out in each of the last seconds, on average.
     pub per_second: f64,
 }
@@ -138,13 +143,16 @@ impl Dispatcher {
                 let figures = all.entry((*hub, queue.clone())).or_default();
                 (figures.running, figures.instances) = (totals.running, totals.instances);
                 figures.per_second = totals.per_second(self.now);
+                let scope = Scope {
+                    queue: queue.clone(),
+                    tenant: None,
+                };
+                let holders = limited.places.holders(&scope).take(HOLDERS_MAX);
+                figures.holders = holders.map(|(_, id)| id.clone()).collect();
             }
-            for (key, account) in limited.places.accounts.iter().take(HOLDERS_SEARCHED_MAX) {
-                let holders = &mut all
-                    .entry((*hub, account.queue.clone()))
-                    .or_default()
-                    .holders;
-                holders.extend((holders.len() < HOLDERS_MAX).then(|| key.id.clone()));
+            for (deadlock, id) in limited.places.waiting.deadlocks().take(DEADLOCKS_MAX) {
+                let figures = all.entry((*hub, deadlock.scope.queue.clone())).or_default();
+                figures.deadlocks.push((deadlock.clone(), id.clone()));
             }
         }
         all
@@ -177,12 +185,11 @@ impl Dispatcher {
         {
             count(&lease.account.tenant, |it| &mut it.running);
         }
-        for account in limited
-            .places
-            .accounts
-            .values()
-            .filter(|it| &*it.queue == queue)
-        {
+        let scope = Scope {
+            queue: queue.into(),
+            tenant: only.map(Tenant::from),
+        };
+        for (account, _) in limited.places.holders(&scope) {
             count(&account.tenant, |it| &mut it.instances);
         }
         all

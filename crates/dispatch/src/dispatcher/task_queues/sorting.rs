@@ -12,12 +12,15 @@ use longhaul_types::{HubId, Timestamp};
 
 use super::super::{Dispatcher, End, Entry, Queued};
 use super::LimitedHub;
-use super::usage::counts;
+use super::places::counts;
 use crate::tracker::ItemState;
 use crate::{Class, Item, WorkKind};
 
 /// Pause between two slices of the work after a change of the definitions, in which commands get the partition's lock.
 pub(super) const SLICE_PAUSE: Duration = Duration::from_millis(1);
+
+/// Setbacks in a row from which a first turn gets only the permits that no other work wants.
+const SETBACKS_FOR_LEFTOVERS: u32 = 2;
 
 /// Maximum length of a tag's value in a message, in characters.
 const SHOWN_CHARS_MAX: usize = 64;
@@ -115,7 +118,7 @@ impl LimitedHub {
         let selection = queues.select(work)?;
         let needs_place = |it: &Instance| {
             it.status == Status::Pending
-                && !self.places.has(item.key())
+                && !self.places.is_starting(&item.key().id)
                 && counts(queues, &selection.queue, work, it)
         };
         let need = match item {
@@ -217,6 +220,7 @@ impl Dispatcher {
             .or(queue.and_then(|it| it.definition.priority))
             .unwrap_or(Priority::DEFAULT);
         entry.class.queue = queue.map(|it| it.name.clone());
+        let takes_leftovers = self.note_first_turn(tables, &entry, selected.as_ref())?;
         let (Some((Selection { queue, tenant }, Some(need))), Some(gate)) =
             (selected, self.task_queues.gate_mut(hub))
         else {
@@ -224,6 +228,7 @@ impl Dispatcher {
             return Ok(());
         };
         let place = match (need, entry.end) {
+            (Need::Start, _) if takes_leftovers => Place::Since(micros(entry.since)),
             (Need::Start, _) => Place::Since(micros(created_at.unwrap_or(entry.since))),
             (_, End::Front) => Place::First,
             (_, End::Back) => Place::InTurn,
@@ -237,10 +242,44 @@ impl Dispatcher {
             class: (queued.item.kind(), class.first(false)),
             queue: queue.name.clone(),
             need,
-            takes_leftovers: false,
+            takes_leftovers,
         };
         gate.hold(key, tenant, place, queued);
         Ok(())
+    }
+
+    /// Notes whether an entry is the first turn of a sub-orchestration that waits for a place. Returns whether it is a first turn that
+    /// has come back so often that other work goes first. Otherwise the oldest instances, which no worker begins, would use up the
+    /// places and the rate again and again.
+    fn note_first_turn(
+        &mut self,
+        tables: &mut dyn Tables,
+        entry: &Entry,
+        selected: Option<&(Selection, Option<Need>)>,
+    ) -> Result<bool, TableFault> {
+        let (Item::Turn(key), Some(limited)) = (
+            &entry.item,
+            self.task_queues.hubs.get_mut(&entry.item.key().hub),
+        ) else {
+            return Ok(false);
+        };
+        let Some(instance) = tables
+            .instance(key)?
+            .filter(|it| it.status == Status::Pending)
+        else {
+            return Ok(false);
+        };
+        let places = &mut limited.places;
+        match selected {
+            Some((selection, Some(Need::Start))) if instance.parent.is_some() => {
+                places
+                    .waiting
+                    .insert(&key.id, selection.account(), entry.class.clone());
+            }
+            _ => places.waiting.remove(&key.id),
+        }
+        let (setbacks, _) = self.tracker.failures(&entry.item);
+        Ok(setbacks >= SETBACKS_FOR_LEFTOVERS && !places.is_starting(&key.id))
     }
 
     /// Returns whether a queue entry with this ticket still stands for its item.

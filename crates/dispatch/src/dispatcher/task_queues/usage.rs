@@ -1,18 +1,16 @@
-//! Counts the leases and instances of task queues.
+//! Counts the activities and batches of task queues that are at workers.
 //!
 //! An activity counts until its worker answers or is lost, even if its result is no longer wanted: no SDK can be told to stop it.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Instant;
 
-use longhaul_engine::history::read::parent_name;
-use longhaul_engine::outstanding::read_active;
-use longhaul_engine::{Instance, InstanceKey, Status, TableFault, Tables};
-use longhaul_limiter::{Account, HubQueues, Queue, Usage, Work};
-use longhaul_types::{HubId, InstanceId};
+use longhaul_engine::{InstanceKey, TableFault, Tables};
+use longhaul_limiter::{Account, Usage};
+use longhaul_types::{HubId, NodeId, Timestamp};
 
 use super::super::Dispatcher;
-use super::sorting::{with_work, work};
+use super::sorting::with_work;
 use super::{LimitedHub, TaskQueues, instant};
 use crate::lease::{Body, Lease};
 use crate::{Item, LeaseId};
@@ -25,83 +23,34 @@ pub(super) struct CountedLease {
     pub(super) since: Instant,
     deadline: Option<Instant>,
     /// Set once the lease has ended, while the worker still runs the activity.
-    voided: Option<Voided>,
+    pub(super) voided: Option<Voided>,
 }
 
 #[derive(Debug)]
-struct Voided {
-    stream: u64,
-    key: InstanceKey,
+pub(super) struct Voided {
+    pub(super) stream: u64,
+    /// The node and the number of that stream, if it is open elsewhere.
+    pub(super) origin: Option<(NodeId, u64)>,
+    pub(super) key: InstanceKey,
+    pub(super) name: Arc<str>,
+    pub(super) leased_at: Timestamp,
     /// The task id of the activity and its alias. A result without a token has one of them.
     task_ids: [i32; 2],
 }
 
-/// The instances of a hub that count against a limit.
-#[derive(Debug, Default)]
-pub(super) struct Places {
-    pub(super) accounts: BTreeMap<InstanceKey, Account>,
-    /// The instances after this key are not counted yet.
-    uncounted_after: Option<InstanceKey>,
-}
-
-impl Places {
-    pub(super) fn has(&self, key: &InstanceKey) -> bool {
-        self.accounts.contains_key(key)
-    }
-
-    pub(super) fn are_counted(&self) -> bool {
-        self.uncounted_after.is_none()
-    }
-}
-
-/// Returns whether an instance counts against the limits of its task queue.
-pub(super) fn counts(
-    queues: &HubQueues,
-    queue: &Queue,
-    work: &Work<'_>,
-    instance: &Instance,
-) -> bool {
-    queue.counts_instances
-        && queues.counts(
-            queue,
-            work,
-            instance
-                .parent
-                .as_ref()
-                .map(|it| parent_name(&it.info))
-                .as_deref(),
-        )
-}
-
 impl LimitedHub {
-    fn add_usage(&mut self, account: &Account, usage: Usage) {
+    pub(super) fn add_usage(&mut self, account: &Account, usage: Usage) {
         self.gate.add_usage(account, usage);
         let totals = self.totals.entry(account.queue.clone()).or_default();
         totals.running += u64::from(usage.running);
         totals.instances += u64::from(usage.instances);
     }
 
-    fn subtract_usage(&mut self, account: &Account, usage: Usage) {
+    pub(super) fn subtract_usage(&mut self, account: &Account, usage: Usage) {
         self.gate.subtract_usage(account, usage);
         if let Some(totals) = self.totals.get_mut(&account.queue) {
             totals.running = totals.running.saturating_sub(usage.running.into());
             totals.instances = totals.instances.saturating_sub(usage.instances.into());
-        }
-    }
-
-    /// Counts an instance that has begun, unless it is counted already.
-    fn give_place(&mut self, key: &InstanceKey, instance: &Instance) {
-        let (item, queues) = (Item::Turn(key.clone()), self.gate.queues());
-        let work = work(&item, &instance.name, Some(instance), None);
-        if !self.places.has(key)
-            && let Some(selection) = queues
-                .select(&work)
-                .filter(|it| counts(queues, &it.queue, &work, instance))
-        {
-            self.add_usage(&selection.account(), Usage::INSTANCE);
-            self.places
-                .accounts
-                .insert(key.clone(), selection.account());
         }
     }
 }
@@ -111,13 +60,6 @@ impl TaskQueues {
     pub(in super::super) fn note_lease(&mut self, lease: &Lease) {
         if self.hub_mut(lease.item.key().hub).is_some() {
             self.uncounted_leases.push(lease.id.number);
-        }
-    }
-
-    /// Notes that an instance has changed its status, or was deleted.
-    pub(in super::super) fn note_instance(&mut self, key: &InstanceKey) {
-        if self.hub_mut(key.hub).is_some() && !key.id.is_entity() {
-            self.uncounted_instances.push(key.clone());
         }
     }
 
@@ -146,7 +88,10 @@ impl TaskQueues {
             (Some(counted), Some(stream), Body::Activity { task_id, .. }) => {
                 counted.voided = Some(Voided {
                     stream: stream.id,
+                    origin: stream.origin,
                     key: lease.item.key().clone(),
+                    name: lease.class.name.clone(),
+                    leased_at: lease.since,
                     task_ids: [*task_id, lease.task_alias().unwrap_or(*task_id)],
                 });
             }
@@ -195,6 +140,9 @@ impl Dispatcher {
         tables: &mut dyn Tables,
         number: u64,
     ) -> Result<(), TableFault> {
+        if let Some(Item::Turn(key)) = self.leases.get(&number).map(|it| it.item.clone()) {
+            return self.count_instance(tables, &key);
+        }
         let is_at_worker = |it: &&mut Lease| {
             (it.stream.is_some() || it.reconnects_until.is_some())
                 && it.committing == 0
@@ -208,15 +156,6 @@ impl Dispatcher {
         let Some(limited) = task_queues.hub_mut(hub) else {
             return Ok(());
         };
-        if let Item::Turn(key) = &lease.item {
-            if let Some(instance) = tables
-                .instance(key)?
-                .filter(|it| it.status == Status::Pending)
-            {
-                limited.give_place(key, instance);
-            }
-            return Ok(());
-        }
         let selection = with_work(tables, &lease.item, &lease.class.name, |work, _| {
             limited.gate.queues().select(work)
         })?;
@@ -250,61 +189,4 @@ impl Dispatcher {
         );
         Ok(())
     }
-
-    /// Counts an instance that has changed its status, or was deleted. A pending one gets its place with the lease of its turn.
-    pub(super) fn count_instance(
-        &mut self,
-        tables: &mut dyn Tables,
-        key: &InstanceKey,
-    ) -> Result<(), TableFault> {
-        let Some(limited) = self.task_queues.hub_mut(key.hub) else {
-            return Ok(());
-        };
-        match tables.instance(key)?.filter(|it| has_begun(it)) {
-            Some(instance) => limited.give_place(key, instance),
-            None => {
-                if let Some(account) = limited.places.accounts.remove(key) {
-                    limited.subtract_usage(&account, Usage::INSTANCE);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Forgets the instances of a hub, to count them in slices.
-    pub(super) fn begin_counting_instances(&mut self, hub: HubId) {
-        let limited = self.task_queues.hub_mut(hub).expect("it has definitions");
-        for account in std::mem::take(&mut limited.places.accounts).into_values() {
-            limited.subtract_usage(&account, Usage::INSTANCE);
-        }
-        let any_count = limited.gate.queues().all().any(|it| it.counts_instances);
-        limited.places.uncounted_after =
-            any_count.then(|| InstanceKey::new(hub, InstanceId::trusted("")));
-    }
-
-    pub(super) fn count_instances(
-        &mut self,
-        tables: &mut dyn Tables,
-        hub: HubId,
-        limit: usize,
-    ) -> Result<(), TableFault> {
-        let limited = self.task_queues.hub_mut(hub).expect("it has definitions");
-        let Some(after) = limited.places.uncounted_after.take() else {
-            return Ok(());
-        };
-        let (_, next) = read_active(tables, Some(&after), limit, |tables, key| {
-            if key.hub == hub
-                && let Some(instance) = tables.instance(key)?.filter(|it| has_begun(it))
-            {
-                limited.give_place(key, instance);
-            }
-            Ok(())
-        })?;
-        limited.places.uncounted_after = next.filter(|it| it.hub == hub);
-        Ok(())
-    }
-}
-
-fn has_begun(instance: &Instance) -> bool {
-    matches!(instance.status, Status::Running | Status::Suspended)
 }

@@ -1,0 +1,274 @@
+//! Decides which instances hold a place of their task queue, and counts them.
+//!
+//! ```text
+//!                      ┌──── first turn given back or lost ────┐
+//!                      ▼                                       │
+//!   pending ──► waits for a place ──permit, lease──► holds: `Leased` ──committed──► holds: `Begun` ──► ended
+//!                      │                               ▲       │
+//!                      │                             lease   lost after its answer
+//!                      │                               │       ▼
+//!                      └────────── lent ───────────► holds: `Reserved`
+//! ```
+//!
+//! Events only say which instance to look at. [`Dispatcher::count_instance`] then derives its place from the state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use longhaul_engine::history::read::parent_name;
+use longhaul_engine::outstanding::read_active;
+use longhaul_engine::{Instance, InstanceKey, Status, TableFault, Tables};
+use longhaul_limiter::{Account, HubQueues, Queue, Usage, Work};
+use longhaul_types::{HubId, InstanceId};
+
+use super::super::{Dispatcher, End};
+use super::sorting::work;
+use super::waiting_children::WaitingChildren;
+use super::{LimitedHub, TaskQueues};
+use crate::Item;
+use crate::deadlocks::Scope;
+use crate::lease::Body;
+use crate::tracker::ItemState;
+
+/// The reason why an instance holds a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Holding {
+    /// Its first turn is committed.
+    Begun,
+    /// A worker has its first turn, or the answer is being committed.
+    Leased,
+    /// Its first turn waits for a worker, and needs no other place: an answer may still be committed, or the place is lent.
+    Reserved,
+}
+
+/// The instances of a hub that count against a limit.
+#[derive(Debug, Default)]
+pub(super) struct Places {
+    /// Whether any task queue of the hub has a limit for instances.
+    are_limited: bool,
+    accounts: BTreeMap<InstanceId, Account>,
+    by_account: BTreeSet<(Account, InstanceId)>,
+    /// The holders that are still pending.
+    starting: BTreeMap<InstanceId, Holding>,
+    /// The instances after this key are not counted yet.
+    uncounted_after: Option<InstanceKey>,
+    pub(super) waiting: WaitingChildren,
+}
+
+impl Places {
+    /// Returns whether a pending instance holds a place.
+    pub(super) fn is_starting(&self, id: &InstanceId) -> bool {
+        self.starting.contains_key(id)
+    }
+
+    pub(super) fn are_counted(&self) -> bool {
+        self.uncounted_after.is_none()
+    }
+
+    /// Returns the holders in a task queue or one of its tenants.
+    pub(super) fn holders(&self, scope: &Scope) -> impl Iterator<Item = &(Account, InstanceId)> {
+        let first = Account {
+            queue: scope.queue.clone(),
+            tenant: scope.tenant.clone().unwrap_or_default(),
+        };
+        let rest = self.by_account.range((first, InstanceId::trusted(""))..);
+        rest.take_while(move |(account, _)| scope.covers(account))
+    }
+}
+
+/// Returns whether an instance counts against the limits of its task queue.
+pub(super) fn counts(
+    queues: &HubQueues,
+    queue: &Queue,
+    work: &Work<'_>,
+    instance: &Instance,
+) -> bool {
+    let parent = || instance.parent.as_ref().map(|it| parent_name(&it.info));
+    queue.counts_instances && queues.counts(queue, work, parent().as_deref())
+}
+
+impl LimitedHub {
+    /// Returns the account in which an instance counts while it holds a place.
+    fn account_of(&self, key: &InstanceKey, instance: &Instance) -> Option<Account> {
+        let (item, queues) = (Item::Turn(key.clone()), self.gate.queues());
+        let work = work(&item, &instance.name, Some(instance), None);
+        let selection = queues.select(&work)?;
+        counts(queues, &selection.queue, &work, instance).then(|| selection.account())
+    }
+
+    fn set_place(&mut self, id: &InstanceId, place: Option<(Account, Holding)>) {
+        let (account, holding) = place.unzip();
+        match holding {
+            Some(it @ (Holding::Leased | Holding::Reserved)) => {
+                self.places.starting.insert(id.clone(), it)
+            }
+            Some(Holding::Begun) | None => self.places.starting.remove(id),
+        };
+        if self.places.accounts.get(id) == account.as_ref() {
+            return;
+        }
+        if let Some(before) = self.places.accounts.remove(id) {
+            self.subtract_usage(&before, Usage::INSTANCE);
+            self.places.by_account.remove(&(before, id.clone()));
+        }
+        if let Some(account) = account {
+            self.add_usage(&account, Usage::INSTANCE);
+            self.places.by_account.insert((account.clone(), id.clone()));
+            self.places.accounts.insert(id.clone(), account);
+        }
+    }
+}
+
+impl TaskQueues {
+    /// Notes that an instance has changed its status.
+    pub(in super::super) fn note_instance(&mut self, key: &InstanceKey) {
+        let limited = self.hubs.get(&key.hub);
+        if limited.is_some_and(|it| it.places.are_limited) && !key.id.is_entity() {
+            self.touched.insert(key.hub);
+            self.uncounted_instances.push(key.clone());
+        }
+    }
+
+    /// Notes that an item has lost its lease, or waits anew.
+    pub(in super::super) fn note_item(&mut self, item: &Item) {
+        if let Item::Turn(key) = item
+            && let Some(limited) = self.hubs.get(&key.hub)
+            && limited.places.is_starting(&key.id)
+        {
+            self.note_instance(key);
+        }
+    }
+
+    /// Notes that the turn of an instance is no longer wanted. Another instance with its id does not inherit a reservation.
+    pub(in super::super) fn note_voided_turn(&mut self, key: &InstanceKey) {
+        if let Some(limited) = self.hubs.get_mut(&key.hub) {
+            limited.places.starting.remove(&key.id);
+        }
+        self.note_instance(key);
+    }
+
+    /// Keeps the place of a first turn that waits for a worker again, because its answer may still be committed.
+    pub(in super::super) fn reserve_place(&mut self, item: &Item) {
+        if let Item::Turn(key) = item
+            && let Some(limited) = self.hubs.get_mut(&key.hub)
+            && let Some(holding) = limited.places.starting.get_mut(&key.id)
+        {
+            *holding = Holding::Reserved;
+        }
+    }
+}
+
+impl Dispatcher {
+    /// Returns why an instance that counts holds a place; `None` if it does not.
+    fn holding(&self, places: &Places, key: &InstanceKey, status: Status) -> Option<Holding> {
+        if status != Status::Pending {
+            return (!status.is_terminal()).then_some(Holding::Begun);
+        }
+        match self.tracker.place(&Item::Turn(key.clone()))? {
+            ItemState::Leased { lease } => {
+                let has_turn = matches!(self.leases.get(&lease)?.body, Body::Turn(_));
+                has_turn.then_some(Holding::Leased)
+            }
+            ItemState::Queued { .. } | ItemState::Delayed { lost: Some(_), .. } => {
+                let before = places.starting.get(&key.id).copied();
+                before.filter(|it| *it == Holding::Reserved)
+            }
+            ItemState::Delayed { lost: None, .. } => None,
+        }
+    }
+
+    /// Gives an instance its place or takes it away, as its record and the state of its turn demand.
+    pub(super) fn count_instance(
+        &mut self,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+    ) -> Result<(), TableFault> {
+        let limited = self.task_queues.hubs.get(&key.hub);
+        let Some(limited) = limited.filter(|it| it.places.are_limited) else {
+            return Ok(());
+        };
+        let instance = tables.instance(key)?.filter(|it| !it.status.is_terminal());
+        let account = instance.and_then(|it| limited.account_of(key, it));
+        let holding = instance.and_then(|it| self.holding(&limited.places, key, it.status));
+        let needs_place = account.is_some() && holding.is_none();
+        let limited = self.task_queues.hub_mut(key.hub).expect("just seen");
+        limited.set_place(&key.id, account.zip(holding));
+        if needs_place {
+            self.end_lost_turn(key);
+        } else {
+            limited.places.waiting.remove(&key.id);
+        }
+        Ok(())
+    }
+
+    /// Ends the lease under which a lost turn could still be completed. Its instance would begin without a place.
+    fn end_lost_turn(&mut self, key: &InstanceKey) {
+        if let Some(
+            ItemState::Queued {
+                lost: Some(number), ..
+            }
+            | ItemState::Delayed {
+                lost: Some(number), ..
+            },
+        ) = self.tracker.place(&Item::Turn(key.clone()))
+            && let Some(lease) = self.remove_lease(number)
+        {
+            self.forget_lost(&lease);
+        }
+    }
+
+    /// Lets a sub-orchestration that waits for a place begin above the limit. It still follows rates and pauses.
+    pub fn lend_place(&mut self, key: &InstanceKey) {
+        let item = Item::Turn(key.clone());
+        if let Some(ItemState::Queued { ticket, lost }) = self.tracker.place(&item)
+            && let Some(limited) = self.task_queues.hubs.get_mut(&key.hub)
+            && let Some(class) = limited.places.waiting.class_of(&key.id).cloned()
+        {
+            let starting = &mut limited.places.starting;
+            starting.insert(key.id.clone(), Holding::Reserved);
+            self.purge(key, item.kind(), |it| it == ticket);
+            self.queue(item, class, lost, End::Front);
+        }
+    }
+
+    /// Forgets the instances of a hub, to count them in slices. The pending holders are counted at once.
+    pub(super) fn begin_counting_instances(&mut self, hub: HubId) {
+        let limited = self.task_queues.hub_mut(hub).expect("it has definitions");
+        let before = std::mem::take(&mut limited.places);
+        for account in before.accounts.into_values() {
+            limited.subtract_usage(&account, Usage::INSTANCE);
+        }
+        if limited.gate.queues().all().any(|it| it.counts_instances) {
+            let key = |id: &InstanceId| InstanceKey::new(hub, id.clone());
+            let starting = Vec::from_iter(before.starting.keys().map(key));
+            limited.places = Places {
+                are_limited: true,
+                starting: before.starting,
+                uncounted_after: Some(key(&InstanceId::trusted(""))),
+                ..Places::default()
+            };
+            self.task_queues.uncounted_instances.extend(starting);
+        }
+    }
+
+    /// Counts up to `limit` of the instances from before a change of the definitions.
+    pub(super) fn count_instances(
+        &mut self,
+        tables: &mut dyn Tables,
+        hub: HubId,
+        limit: usize,
+    ) -> Result<(), TableFault> {
+        let limited = self.task_queues.hub_mut(hub).expect("it has definitions");
+        let Some(after) = limited.places.uncounted_after.take() else {
+            return Ok(());
+        };
+        let (_, next) = read_active(tables, Some(&after), limit, |tables, key| {
+            if key.hub == hub && !key.id.is_entity() {
+                self.count_instance(tables, key)?;
+            }
+            Ok(())
+        })?;
+        let limited = self.task_queues.hub_mut(hub).expect("just seen");
+        limited.places.uncounted_after = next.filter(|it| it.hub == hub);
+        Ok(())
+    }
+}

@@ -1,0 +1,492 @@
+//! The places of instances and the holders of a concurrency, with a real limiter.
+
+use std::collections::BTreeMap;
+
+use longhaul_engine::attention::{Reason, Selector};
+use longhaul_engine::history::event::parent_info;
+use longhaul_engine::instance::ParentLink;
+use longhaul_limiter::{
+    Account, Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Need, SessionId,
+    TenantKey,
+};
+use longhaul_types::{HashRange, NodeId};
+use tokio::sync::Notify;
+
+use super::*;
+use crate::Patience;
+use crate::deadlocks::{Deadlock, Finding, Scope};
+
+mod model;
+
+const QUEUE: &str = "jobs";
+const HERE: NodeId = NodeId(1);
+
+/// A partition that runs the limiter of its task hub. Each method ends as a hold of the partition's lock does.
+struct Limited {
+    fixture: Fixture,
+    queues: Arc<HubQueues>,
+    limiter: Limiter,
+    session: SessionId,
+    job: Option<Arc<Notify>>,
+}
+
+fn instances(count: u32) -> Limits {
+    Limits {
+        instances: Some(count),
+        ..Limits::default()
+    }
+}
+
+fn scope() -> Scope {
+    Scope {
+        queue: QUEUE.into(),
+        tenant: None,
+    }
+}
+
+fn account() -> Account {
+    Account {
+        queue: QUEUE.into(),
+        tenant: "".into(),
+    }
+}
+
+impl Limited {
+    /// Creates a task queue for the orchestration `Job`. Its tenants are the ids up to a colon.
+    fn new(limits: Limits, tenant_limits: Limits) -> Self {
+        let mut this = Self {
+            fixture: Fixture::new(),
+            queues: Arc::default(),
+            limiter: Limiter::new(1, Arc::default(), instant()),
+            session: SessionId {
+                range: HashRange::around(0, 0),
+                term: 1,
+                number: 0,
+            },
+            job: None,
+        };
+        let has_tenants = tenant_limits != Limits::default();
+        let mut definition = Definition {
+            limits,
+            tenant_limits,
+            tenant: has_tenants.then(|| TenantKey::IdPrefix(":".to_owned())),
+            ..Definition::default()
+        };
+        definition.names[WorkKind::Orchestration as usize] = vec!["Job".to_owned()];
+        this.define(QUEUE, Some(definition));
+        this
+    }
+
+    fn define(&mut self, name: &str, definition: Option<Definition>) {
+        self.queues = Arc::new(self.queues.changed(Change {
+            queues: [(name.into(), definition)].into(),
+            pause: None,
+        }));
+        self.limiter.define(self.queues.clone(), instant());
+        let definitions = BTreeMap::from([(HUB, self.queues.clone())]);
+        self.fixture.dispatcher.define(&definitions);
+        self.settle();
+    }
+
+    /// Creates or deletes another task queue, so that all work is sorted and counted again.
+    fn change_another_queue(&mut self) {
+        let is_missing = self.queues.get("other").is_none();
+        self.define("other", is_missing.then(Definition::default));
+    }
+
+    /// Sorts and counts one instance at a time, and exchanges reports until the limiter has nothing to say.
+    fn settle(&mut self) {
+        let Fixture {
+            dispatcher, tables, ..
+        } = &mut self.fixture;
+        for _ in 0..1_000 {
+            dispatcher
+                .tend_task_queues(tables, 1, |_, _, _| true)
+                .expect("memory does not break");
+            dispatcher.sort(tables).expect("memory does not break");
+            if let Some((_, job)) = dispatcher.take_new_sessions().pop() {
+                self.job = Some(job);
+            }
+            let is_sorted = dispatcher.resortings(None).is_some();
+            let job = self.job.as_ref().expect("it has limits");
+            let (gate, is_counted) = dispatcher.gate_of(HUB, job).expect("it is its job");
+            let report = match gate.has_news(self.session) {
+                _ if !is_counted || !is_sorted => continue,
+                Some(false) if !self.limiter.has_news(self.session) => return,
+                Some(_) => gate.report(self.session).expect("it is open"),
+                None => {
+                    self.session.number += 1;
+                    gate.open(self.limiter.id(), self.session)
+                }
+            };
+            match self.limiter.report(report, instant()) {
+                Permits::Permits {
+                    grants,
+                    is_contended,
+                    ..
+                } => {
+                    gate.receive(self.session, grants, is_contended, instant());
+                }
+                Permits::Reopen { .. } => gate.close(),
+            }
+        }
+        panic!("reports never end");
+    }
+
+    fn apply(&mut self, command: Command) {
+        self.fixture.apply(command);
+        self.settle();
+    }
+
+    /// Creates instances, each a second after the last.
+    fn create(&mut self, ids: &[&str]) {
+        for id in ids {
+            self.fixture.now = self.fixture.now + Duration::from_secs(1);
+            self.fixture.create(id, "Job");
+        }
+        self.settle();
+    }
+
+    /// Creates a sub-orchestration of an orchestration that no task queue lists.
+    fn create_child(&mut self, id: &str) {
+        self.fixture.create(id, "Job");
+        let (instance, execution) = (InstanceId::trusted("parent"), ExecutionId::new("first"));
+        let link = ParentLink {
+            info: parent_info(1, "Parse", None, &instance, &execution),
+            instance,
+            execution,
+            task_id: 1,
+            seq: 1,
+        };
+        let child = self.fixture.tables.instances.get_mut(&Fixture::key(id));
+        child.expect("just created").parent = Some(Arc::new(link));
+        self.settle();
+    }
+
+    fn terminate(&mut self, id: &str) {
+        self.apply(Command::Terminate {
+            key: Fixture::key(id),
+            output: None,
+            recurse: false,
+        });
+    }
+
+    /// Claims twice, because a lane gets permits only after a stream has asked for its items.
+    fn claim(&mut self, stream: &WorkerStream, kind: WorkKind) -> Vec<(LeaseId, String)> {
+        let mut all = Vec::new();
+        for _ in 0..2 {
+            all.extend(self.fixture.claim_unchecked(stream, kind));
+            self.settle();
+        }
+        all.iter()
+            .map(|it| (lease_of(it), instance_of(it)))
+            .collect()
+    }
+
+    #[track_caller]
+    fn claim_only(&mut self, stream: &WorkerStream, expected: &str) -> LeaseId {
+        let (leases, ids): (Vec<_>, Vec<_>) = self
+            .claim(stream, WorkKind::Orchestration)
+            .into_iter()
+            .unzip();
+        assert_eq!(ids, [expected]);
+        leases[0]
+    }
+
+    #[track_caller]
+    fn claim_nothing(&mut self, stream: &WorkerStream) {
+        assert_eq!(self.claim(stream, WorkKind::Orchestration), []);
+    }
+
+    fn answer(&mut self, lease: LeaseId, actions: Vec<Action>) {
+        self.fixture.answer(lease, actions);
+        self.settle();
+    }
+
+    fn abandon(&mut self, lease: LeaseId) {
+        let delayed = self.fixture.dispatcher.abandon(lease, true);
+        self.fixture.delayed.extend(delayed);
+        self.settle();
+    }
+
+    fn lose(&mut self, stream: &WorkerStream) {
+        let delayed = self.fixture.dispatcher.stream_lost(stream.state.id);
+        self.fixture.delayed.extend(delayed);
+        self.settle();
+    }
+
+    fn pass(&mut self, time: Duration) {
+        self.fixture.now = self.fixture.now + time;
+        self.fixture.dispatcher.time_is(self.fixture.now);
+    }
+
+    fn end_delays(&mut self) {
+        self.pass(Duration::from_secs(60));
+        for (offer, _) in std::mem::take(&mut self.fixture.delayed) {
+            self.fixture.dispatcher.offer_delayed(offer);
+        }
+        self.settle();
+    }
+
+    fn status(&self, id: &str) -> Option<Status> {
+        let instance = self.fixture.tables.instances.get(&Fixture::key(id));
+        instance.map(|it| it.status)
+    }
+
+    /// Returns the instances with a place, after checking that the figures agree.
+    fn holders(&self) -> Vec<String> {
+        let dispatcher = &self.fixture.dispatcher;
+        let holders = dispatcher
+            .holders((HUB, &scope(), Need::Start), usize::MAX, HERE)
+            .instances;
+        let counted: u64 = dispatcher
+            .queue_figures(None)
+            .values()
+            .map(|it| it.instances)
+            .sum();
+        assert_eq!(counted, holders.len() as u64);
+        holders.iter().map(|(id, _)| id.to_string()).collect()
+    }
+
+    /// Returns the instances that a survey finds in a deadlock.
+    fn deadlocked(&self) -> Vec<String> {
+        let dispatcher = &self.fixture.dispatcher;
+        let stuck =
+            dispatcher.stuck_work(self.fixture.now.into(), Patience::default(), |_, _, _| None);
+        let mut keys = Vec::new();
+        for mut source in stuck.sources(Some(HUB), &Selector::default()) {
+            while let Some(key) = dispatcher.list_stuck(&stuck, &mut source, 1).pop() {
+                keys.push(key);
+            }
+        }
+        keys.retain(|key| {
+            dispatcher
+                .flag_of(&stuck, key)
+                .is_some_and(|it| it.reason == Reason::Deadlocked)
+        });
+        keys.iter().map(|key| key.id.to_string()).collect()
+    }
+}
+
+fn one_place() -> (Limited, WorkerStream) {
+    let limited = Limited::new(instances(1), Limits::default());
+    let stream = limited.fixture.stream(10, None);
+    (limited, stream)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_place_lasts_through_a_suspension_a_change_and_a_takeover() {
+    let (mut limited, slow) = one_place();
+    limited.create(&["a", "b"]);
+    limited.claim_only(&slow, "a");
+    let (key, reason) = (Fixture::key("a"), None);
+    limited.apply(Command::Suspend { key, reason });
+    limited.claim_nothing(&slow);
+
+    limited.pass(Duration::from_secs(11));
+    limited
+        .fixture
+        .dispatcher
+        .offer_slow_turns(Duration::from_secs(10));
+    limited.change_another_queue();
+    let other = limited.fixture.stream(10, None);
+    let lease = limited.claim_only(&other, "a");
+
+    let begun = limited
+        .fixture
+        .dispatcher
+        .begin_turn(lease)
+        .expect("it is leased");
+    limited.change_another_queue();
+    limited.claim_nothing(&other);
+    assert_eq!(
+        limited.fixture.complete(&begun.context, Vec::new()),
+        Reply::Done
+    );
+    limited.settle();
+    limited.claim_nothing(&other);
+    assert_eq!(limited.holders(), ["a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_first_turn_keeps_its_place_only_if_its_answer_may_be_committed() {
+    for (has_answered, holders) in [(false, &[][..]), (true, &["a"][..])] {
+        let (mut limited, stream) = one_place();
+        limited.create(&["a"]);
+        let lease = limited.claim_only(&stream, "a");
+        if has_answered {
+            limited
+                .fixture
+                .dispatcher
+                .begin_turn(lease)
+                .expect("it is leased");
+            limited.fixture.dispatcher.settle(lease, Settled::Unknown);
+        }
+        limited.lose(&stream);
+        assert_eq!(limited.holders(), holders);
+        let can_complete = limited.fixture.dispatcher.begin_turn(lease).is_some();
+        assert_eq!(can_complete, has_answered);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_turns_that_keep_coming_back_go_behind_all_others() {
+    for (limits, tenant_limits) in [
+        (instances(1), Limits::default()),
+        (Limits::default(), instances(1)),
+    ] {
+        let mut limited = Limited::new(limits, tenant_limits);
+        let stream = limited.fixture.stream(10, None);
+        limited.create(&["old1", "old2"]);
+        for _ in 0..2 {
+            for id in ["old1", "old2"] {
+                let lease = limited.claim_only(&stream, id);
+                limited.abandon(lease);
+            }
+            assert!(limited.holders().is_empty());
+            limited.end_delays();
+        }
+        limited.create(&["new1", "new2"]);
+        for id in ["new1", "new2", "old1", "old2"] {
+            let lease = limited.claim_only(&stream, id);
+            limited.answer(lease, vec![complete()]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lent_place_lets_one_waiting_child_begin_above_the_limit() {
+    let (mut limited, stream) = one_place();
+    limited.create(&["a", "root"]);
+    let lease = limited.claim_only(&stream, "a");
+    limited.answer(lease, Vec::new());
+    limited.create_child("x");
+    limited.create_child("y");
+    for id in ["root", "y", "missing"] {
+        limited.fixture.dispatcher.lend_place(&Fixture::key(id));
+    }
+    limited.change_another_queue();
+    assert_eq!(limited.holders(), ["a", "y"]);
+
+    let lease = limited.claim_only(&stream, "y");
+    limited.abandon(lease);
+    limited.end_delays();
+    limited.claim_nothing(&stream);
+    assert_eq!(limited.holders(), ["a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_waiting_children_ask_for_searches_and_ever_more_rarely() {
+    async fn count_searches(limited: &mut Limited) -> usize {
+        let mut count = 0;
+        for _ in 0..600 {
+            tokio::time::advance(Duration::from_secs(1)).await;
+            count += limited.fixture.dispatcher.take_due_searches(10).len();
+        }
+        count
+    }
+    let (mut limited, _stream) = one_place();
+    limited.create(&["root"]);
+    assert_eq!(count_searches(&mut limited).await, 0);
+    limited.create_child("x");
+    let count = count_searches(&mut limited).await;
+    assert!((20..35).contains(&count), "{count}");
+    limited.terminate("x");
+    assert_eq!(count_searches(&mut limited).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn children_need_attention_for_as_long_as_their_deadlock_lasts() {
+    let (mut limited, _stream) = one_place();
+    limited.create(&["root"]);
+    limited.create_child("x");
+    limited.create_child("y");
+    let deadlock = Finding::Deadlock(Deadlock {
+        scope: scope(),
+        queues: vec![QUEUE.into()],
+    });
+    for (finding, expected) in [
+        (&deadlock, &["x", "y"][..]),
+        (&Finding::Nothing, &[]),
+        (&deadlock, &["x", "y"]),
+    ] {
+        limited
+            .fixture
+            .dispatcher
+            .note_search(HUB, &account(), finding);
+        assert_eq!(limited.deadlocked(), expected);
+    }
+    limited.terminate("x");
+    assert_eq!(limited.deadlocked(), ["y"]);
+    let raised = Definition {
+        limits: instances(2),
+        ..limited
+            .queues
+            .get(QUEUE)
+            .expect("defined")
+            .definition
+            .clone()
+    };
+    limited.define(QUEUE, Some(raised));
+    assert!(limited.deadlocked().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn activities_that_outlive_their_instances_are_listed_first_until_they_end() {
+    let limits = Limits {
+        concurrency: Some(3),
+        ..Limits::default()
+    };
+    let mut limited = Limited::new(limits, Limits::default());
+    let stream = limited.fixture.stream(10, None);
+    let mut leases = Vec::new();
+    for (id, actions) in [
+        ("living", vec![activity("Export")]),
+        ("replaced", vec![activity("Export")]),
+        ("completed", vec![activity("Export"), complete()]),
+    ] {
+        limited.create(&[id]);
+        let turn = limited.claim_only(&stream, id);
+        limited.answer(turn, actions);
+        if id == "completed" {
+            limited.fixture.dispatcher.note_ended(&Fixture::key(id));
+        }
+        leases.extend(limited.claim(&stream, WorkKind::Activity));
+    }
+    limited.fixture.replace("replaced", "Job");
+    limited.settle();
+
+    let running = limited
+        .fixture
+        .dispatcher
+        .holders((HUB, &scope(), Need::Run), 3, HERE)
+        .running;
+    let listed = Vec::from_iter(running.iter().map(|it| (it.id.as_str(), it.is_orphaned)));
+    assert_eq!(
+        listed,
+        [("replaced", true), ("completed", true), ("living", false)]
+    );
+    let (node, number) = (HERE, stream.state.id);
+    assert!(running.iter().all(|it| it.stream
+        == Some(StreamAddress {
+            node,
+            stream: number
+        })));
+
+    let minute = Duration::from_secs(60);
+    let orphans = |limited: &Limited| {
+        let (_, it) = limited
+            .fixture
+            .dispatcher
+            .orphans(None, minute, HERE)
+            .pop_first()?;
+        Some((it.count, it.oldest.id.to_string(), it.is_hanging))
+    };
+    assert_eq!(orphans(&limited), Some((2, "replaced".to_owned(), false)));
+    limited.pass(minute);
+    assert_eq!(orphans(&limited), Some((2, "replaced".to_owned(), true)));
+    limited.fixture.finish(leases[1].0);
+    assert_eq!(orphans(&limited), Some((1, "completed".to_owned(), true)));
+    limited.lose(&stream);
+    assert_eq!(orphans(&limited), None);
+}
