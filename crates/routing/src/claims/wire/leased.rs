@@ -22,6 +22,7 @@ pub(in crate::claims) fn encode_request(partition: PartitionId, range: HashRange
             bits: range.bits().into(),
         }),
         partition: partition.0.into(),
+        term: None,
     };
     let mut out = BytesMut::with_capacity(1 + request.encoded_len());
     out.put_u8(LEASES_KIND);
@@ -33,7 +34,9 @@ pub(in crate::claims) fn encode_request(partition: PartitionId, range: HashRange
 pub(in crate::claims) fn decode_request(
     bytes: Bytes,
 ) -> Result<(PartitionId, Option<HashRange>), Malformed> {
-    let proto::LeasesRequest { partition, range } = proto::LeasesRequest::decode(bytes)?;
+    let proto::LeasesRequest {
+        partition, range, ..
+    } = proto::LeasesRequest::decode(bytes)?;
     let range =
         range.map(|it| HashRange::around(it.first, u8::try_from(it.bits).unwrap_or(u8::MAX)));
     Ok((partition_from_wire(partition)?, range))
