@@ -46,6 +46,7 @@ use super::history_fetch::HistoryFetch;
 use super::late_answers::LateAnswers;
 use super::lease::{ActivityOut, Body, Lease};
 use super::queue_age::QueueAge;
+use super::recent_work::WorkerTimes;
 use super::redelivery_policy::RedeliveryPolicy;
 use super::tracker::{ItemState, ItemTracker};
 use super::{DispatchStats, Item, LeaseId, ReadyCounts, StreamState, Tokens, WorkKind};
@@ -101,6 +102,7 @@ pub struct Dispatcher {
     ready_since: Option<Timestamp>,
     /// Counters and latencies since they were last collected.
     pub stats: DispatchStats,
+    worker_times: WorkerTimes,
     /// Sizes of the next batches of entities whose batches were lost.
     pub batch_limits: BatchLimits,
     /// Number of times that an instance was created or changed its status, by hub.
@@ -241,6 +243,7 @@ impl Dispatcher {
             now: Timestamp::EPOCH,
             ready_since: None,
             stats: DispatchStats::default(),
+            worker_times: WorkerTimes::default(),
             batch_limits: BatchLimits::default(),
             changes: HashMap::default(),
             stalled: Vec::new(),
@@ -589,6 +592,8 @@ impl Dispatcher {
             let item = &lease.item;
             let work = self.stats.work(item.key().hub, item.kind());
             work.answered.record(self.now.since(lease.since));
+            self.worker_times
+                .record(lease.work(), lease.since, self.now);
             if item.kind() == WorkKind::Activity {
                 self.stats.activity_ended(item.key().hub, &lease.class.name);
             }

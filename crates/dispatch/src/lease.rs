@@ -9,7 +9,7 @@ use longhaul_engine::batch::{Batch, BatchContext};
 use longhaul_engine::dispatch::{Turn, TurnContext};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::turn::Answer;
-use longhaul_types::{ExecutionId, Timestamp, limits};
+use longhaul_types::{ExecutionId, HubId, Timestamp, limits};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -206,6 +206,11 @@ impl Lease {
             calls: 0,
             waiter: None,
         }
+    }
+
+    /// Returns the task hub, the kind and the name of its item.
+    pub(crate) fn work(&self) -> (HubId, WorkKind, &Arc<str>) {
+        (self.item.key().hub, self.item.kind(), &self.class.name)
     }
 
     /// Returns whether its stream is open, and known to be that of a worker that echoes tokens.

@@ -28,6 +28,7 @@ mod patience;
 mod profile;
 mod queue_age;
 mod ready_counts;
+mod recent_work;
 mod redelivery_policy;
 mod stats;
 mod stream_leases;
@@ -61,6 +62,7 @@ pub use name_stats::{DurationHistogram, NameStats};
 pub use patience::Patience;
 pub use profile::Profile;
 pub use ready_counts::ReadyCounts;
+pub use recent_work::{RecentWork, whole_items};
 pub use redelivery_policy::RedeliveryPolicy;
 pub use stats::{
     DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,

@@ -5,7 +5,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_dispatch::{Backlog, DispatchStats, Dispatcher, Item, ItemStatus, ignored_priority};
+use longhaul_dispatch::{
+    Backlog, DispatchStats, Dispatcher, Item, ItemStatus, RecentWork, ignored_priority,
+};
 use longhaul_engine::entity::Failures;
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
@@ -148,6 +150,15 @@ impl Partition {
             *since = *since - ahead;
         }
         Some(backlog)
+    }
+
+    /// Returns the work that workers have finished in the last seconds, of one hub or of all. It is empty if another replica leads.
+    #[must_use]
+    pub fn recent_work(&self, hub: Option<HubId>) -> Vec<RecentWork> {
+        let now = self.shared.now().at;
+        self.shared
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.recent_work(hub, now)))
+            .unwrap_or_default()
     }
 
     /// Returns a number that changes whenever an instance of the hub, or of any hub, is created or changes its status;

@@ -106,6 +106,7 @@ impl Dispatcher {
         }
         let work = self.stats.work(key.hub, lease.item.kind());
         work.answered.record(now.since(lease.since));
+        self.worker_times.record(lease.work(), lease.since, now);
         lease.keep = false;
         lease.answers += 1;
         lease.since = now;

@@ -11,7 +11,7 @@ use longhaul_types::{HubId, InstanceId, NodeId, Timestamp};
 
 use super::super::lease::Lease;
 use super::super::tracker::ItemState;
-use super::super::{Class, DispatchStats, Item, Load, WorkKind};
+use super::super::{Class, DispatchStats, Item, Load, RecentWork, WorkKind};
 use super::{Dispatcher, Waiting};
 
 /// Numbers of work items of one kind, name and version.
@@ -167,6 +167,11 @@ impl Dispatcher {
                 .then_with(|| a.version.cmp(&b.version))
         });
         rows
+    }
+
+    /// Returns the work that workers have finished in the last seconds, of one hub or of all.
+    pub fn recent_work(&self, hub: Option<HubId>, now: Timestamp) -> Vec<RecentWork> {
+        self.worker_times.means(hub, now)
     }
 
     /// Returns the load of a hub. The cost depends on the number of leases, not on the number of queued items.
