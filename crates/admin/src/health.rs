@@ -2,6 +2,7 @@
 
 mod links;
 mod replicas;
+mod sizes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,6 +12,7 @@ use longhaul_node::findings::{finding, set_what, what};
 use longhaul_proto::admin::v1 as wire;
 use wire::{MovePhase, NodeState, Severity};
 
+pub(crate) use self::sizes::oversized;
 use crate::lost_majority::WAYS_OUT;
 
 /// Free disk space in percent below which there is a warning, and below which it is critical.

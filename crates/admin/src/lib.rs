@@ -77,6 +77,8 @@ pub(crate) struct Safeguards {
     pub(crate) strangers: Option<Strangers>,
     /// Whether health notes that there is no backup.
     pub(crate) expects_backup: bool,
+    /// The size above which partitions are split; `None` if the cluster splits none by itself.
+    pub(crate) split_bytes: Option<u64>,
 }
 
 /// The dependencies of the Admin service.
@@ -144,6 +146,10 @@ impl Admin {
                 continuous: node.backup.clone(),
                 strangers: Some(node.strangers.clone()),
                 expects_backup,
+                split_bytes: config
+                    .cluster
+                    .auto_split
+                    .then_some(config.cluster.split_size.0),
             },
             clock: node.machine.clock.clone(),
             randomness: node.machine.randomness.clone(),

@@ -198,6 +198,9 @@ impl Admin for Service {
         let up: Vec<NodeId> = up.map(|node| NodeId(node.id)).collect();
         let reports = self.nodes.reports(up.clone()).await;
         let mut findings = health::findings(&cluster, &reports);
+        if let Some(split_bytes) = self.safeguards.split_bytes {
+            findings.extend(health::oversized(&cluster, split_bytes));
+        }
         let catalog = self.cluster.copy();
         if let Some((strangers, catalog)) = self.safeguards.strangers.as_ref().zip(catalog.as_ref())
         {

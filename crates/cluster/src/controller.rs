@@ -14,11 +14,12 @@
 //! | voters that are those after the move | record the end of the move |
 //! | a learner that belongs to no move | remove it from its group |
 //! | a leader other than the wanted one, while both nodes have been up for long enough and no replica is behind | transfer leadership |
-//! | too few partitions, or one that is too large | begin a split: see `controller/splits.rs` |
+//! | too few partitions, or one that is too large and would get smaller | begin a split: see `controller/splits.rs` |
 //! | a node that stays busier than the others | choose another leader for one of its partitions: see `controller/load.rs` |
 //! | a leaving member without replicas | record that it is gone |
 
 mod load;
+mod sizes;
 mod splits;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use longhaul_placement::{Candidate, Placement};
 use longhaul_types::{NodeId, PartitionId, PartitionMap};
 
 pub use self::load::BusyNodes;
+pub use self::sizes::{Size, UsualDensity};
 pub use self::splits::{Obstacle, obstacle};
 use crate::catalog::{Catalog, Command, MemberState, Move, Phase, Plan, same};
 

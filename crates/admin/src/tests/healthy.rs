@@ -8,7 +8,7 @@ use longhaul_replication::NodeId;
 use longhaul_types::PartitionId;
 use wire::Severity::{Critical, Note, Warning};
 
-use super::super::health::{Report, findings};
+use super::super::health::{Report, findings, oversized};
 use super::super::view::ClusterView;
 use super::{MadeUp, of_nodes};
 
@@ -324,4 +324,30 @@ fn a_zone_without_which_a_group_has_no_majority_is_reported() {
     );
     check(&in_zones("abca"), &[], &[]);
     check(&in_zones("aaaa"), &[], &[]);
+}
+
+#[test]
+fn a_large_partition_is_reported_if_no_split_would_make_it_smaller() {
+    let found = |mebibytes: [u64; 2], change: fn(&mut wire::Partition)| {
+        let mut cluster = view(&of_nodes(3), true);
+        for (partition, mebibytes) in cluster.partitions.iter_mut().zip(mebibytes) {
+            partition.bytes = mebibytes << 20;
+        }
+        change(&mut cluster.partitions[0]);
+        oversized(&cluster, 8 << 20)
+    };
+    let [finding] = &found([1, 15], |_| {})[..] else {
+        panic!("one finding");
+    };
+    assert_eq!(
+        (finding.severity(), &*finding.kind),
+        (Note, "partition-oversized")
+    );
+    assert!(
+        finding.what.starts_with("partition 1 has 15 MiB"),
+        "{finding:?}"
+    );
+    assert_eq!(found([14, 15], |_| {}), []);
+    assert_eq!(found([0, 8], |_| {}), []);
+    assert_eq!(found([0, 15], |it| it.leader = None), []);
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use longhaul_types::{Feature, NodeId, PartitionId, limits};
 
-use super::{Contact, Observed, Pass, Step};
+use super::{Contact, Observed, Pass, Size, Step, UsualDensity};
 use crate::catalog::{Catalog, Command, MemberState};
 
 /// Partitions for each node, so that their shares are about equal, and a further node has something to take.
@@ -113,8 +113,8 @@ impl Pass<'_> {
         })
     }
 
-    /// Returns the partition to split: the largest of those that are too large, or that have the widest range while there are
-    /// too few. A split cannot be undone, so all nodes must have been up for a while.
+    /// Returns the partition to split: the largest of those that are too large and would get smaller, or that have the widest
+    /// range while there are too few. A split cannot be undone, so all nodes must have been up for a while.
     fn due_split(&self) -> Option<PartitionId> {
         let (catalog, config) = (self.catalog, self.config);
         let staying = catalog
@@ -134,11 +134,18 @@ impl Pass<'_> {
             .min()
             .filter(|_| usize::from(catalog.map.count()) < wanted);
         let bytes = |id| self.observed.groups.get(&id).map_or(0, |it| it.bytes);
+        let size = |id| Size {
+            bits: bits(id),
+            bytes: bytes(id),
+        };
+        // A partition that has not reported counts as empty, which can only put a split off.
+        let usual = UsualDensity::of(catalog.map.all().map(size));
+        let is_too_large = |id| bytes(id) > config.split_bytes && usual.split_helps(size(id));
         let mut due = Vec::from_iter(
             catalog
                 .map
                 .all()
-                .filter(|id| Some(bits(*id)) == widest || bytes(*id) > config.split_bytes),
+                .filter(|id| Some(bits(*id)) == widest || is_too_large(*id)),
         );
         due.sort_by_key(|id| Reverse(bytes(*id)));
         due.into_iter()

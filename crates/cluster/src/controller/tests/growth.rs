@@ -27,6 +27,13 @@ fn run(world: &mut World, passes: usize) {
     (0..passes).for_each(|_| world.look());
 }
 
+/// Gives partition 1 a size of its own, and all others the same.
+fn fill(world: &mut World, others: u64, own: u64) {
+    for (id, group) in &mut world.groups {
+        group.bytes = if *id == PartitionId(1) { own } else { others };
+    }
+}
+
 fn led(world: &World, load: fn(&Group) -> u64) -> BTreeMap<NodeId, u64> {
     let mut led = BTreeMap::from_iter(world.up.keys().map(|node| (*node, 0)));
     world
@@ -74,7 +81,7 @@ fn nothing_is_split_while_that_is_off_or_a_node_is_down_or_may_go_back() {
 #[test]
 fn a_large_partition_is_split_once_its_nodes_have_room() {
     let mut world = cluster(3);
-    world.groups.get_mut(&PartitionId(1)).expect("led").bytes = 100 * GIB;
+    fill(&mut world, 30 * GIB, 100 * GIB);
     let disk = Some(DiskSpace {
         bytes: 500 * GIB,
         free_bytes: 150 * GIB,
@@ -94,6 +101,20 @@ fn a_large_partition_is_split_once_its_nodes_have_room() {
     world.reports.clear();
     run(&mut world, 100);
     assert_eq!(world.catalog.map.count(), PARTITIONS + 3);
+}
+
+#[test]
+fn a_partition_is_not_split_for_one_large_entity_but_the_others_are() {
+    let mut world = cluster(3);
+    fill(&mut world, GIB, 200 * GIB);
+    run(&mut world, 100);
+    assert_eq!(world.catalog.map.parents(), []);
+
+    fill(&mut world, 40 * GIB, 240 * GIB);
+    run(&mut world, 100);
+    let parents = world.catalog.map.parents();
+    assert_eq!(parents.len(), usize::from(PARTITIONS) - 1);
+    assert!(!parents.contains(&PartitionId(1)));
 }
 
 #[test]
