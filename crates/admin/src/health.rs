@@ -3,6 +3,7 @@
 mod links;
 mod replicas;
 mod sizes;
+mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use longhaul_proto::admin::v1 as wire;
 use wire::{MovePhase, NodeState, Severity};
 
 pub(crate) use self::sizes::oversized;
+pub(crate) use self::upgrade::unfinished_upgrade;
 use crate::lost_majority::WAYS_OUT;
 
 /// Free disk space in percent below which there is a warning, and below which it is critical.
@@ -85,7 +87,8 @@ impl Observed<'_> {
     fn of_nodes(&self) -> Vec<wire::Finding> {
         let mut by_text: BTreeMap<&str, (&wire::Finding, Vec<Phrase>)> = BTreeMap::new();
         for (node, report) in self.reports {
-            for finding in &report.message.findings {
+            let findings = report.message.findings.iter();
+            for finding in findings.filter(|it| !self.is_premature(it)) {
                 let (_, nodes) = by_text
                     .entry(&finding.what)
                     .or_insert((finding, Vec::new()));

@@ -79,6 +79,8 @@ pub(crate) struct Safeguards {
     pub(crate) expects_backup: bool,
     /// The size above which partitions are split; `None` if the cluster splits none by itself.
     pub(crate) split_bytes: Option<u64>,
+    /// The finding about this node's `node.compatible_with`, if that is set.
+    pub(crate) unfinished_upgrade: Option<longhaul_proto::admin::v1::Finding>,
 }
 
 /// The dependencies of the Admin service.
@@ -146,6 +148,7 @@ impl Admin {
                 continuous: node.backup.clone(),
                 strangers: Some(node.strangers.clone()),
                 expects_backup,
+                unfinished_upgrade: health::unfinished_upgrade(config.node.compatible_with),
                 split_bytes: config
                     .cluster
                     .auto_split

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use longhaul_cluster::catalog::{Command, MemberState, Move};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
-use longhaul_types::PartitionId;
+use longhaul_types::{PartitionId, Release};
 use wire::Severity::{Critical, Note, Warning};
 
-use super::super::health::{Report, findings, oversized};
+use super::super::health::{Report, findings, oversized, unfinished_upgrade};
 use super::super::view::ClusterView;
 use super::{MadeUp, of_nodes};
 
@@ -350,4 +350,29 @@ fn a_large_partition_is_reported_if_no_split_would_make_it_smaller() {
     assert_eq!(found([14, 15], |_| {}), []);
     assert_eq!(found([0, 8], |_| {}), []);
     assert_eq!(found([0, 15], |it| it.leader = None), []);
+}
+
+#[test]
+fn compatible_with_is_noted_once_all_nodes_run_the_same_release() {
+    let of = |version: &str, compatible_with| {
+        let mut report = report(50, 0);
+        report.message.version = version.to_owned();
+        report.message.findings = Vec::from_iter(unfinished_upgrade(compatible_with));
+        report
+    };
+    let cluster = view(&of_nodes(3), true);
+    let mut reports = vec![
+        (1, of("0.4.0", Release::V0_3)),
+        (2, of("0.4.0", Release::Current)),
+    ];
+    check(&cluster, &reports, &[]);
+    reports.push((3, of("0.3.0", Release::Current)));
+    check(
+        &cluster,
+        &reports,
+        &[(Note, "several-releases", "0.3.0 on n3")],
+    );
+    reports[2].1 = of("0.4.0", Release::V0_3);
+    let says = "on n1, n3, node.compatible_with is 0.3";
+    check(&cluster, &reports, &[(Note, "upgrade-unfinished", says)]);
 }
