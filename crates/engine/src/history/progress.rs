@@ -5,8 +5,11 @@
 //!
 //! ```text
 //!   scheduled ─► failed ─► (timer created ─► fired) ─► scheduled with the same name and input      a retry
+//!   the same with any input, and no success of that name in between                                a streak, see `streaks`
 //!   event raised ─► no decision, in that turn or a later one                                       an ignored event
 //! ```
+
+mod streaks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use longhaul_types::{InstanceId, Timestamp};
 
+use self::streaks::Streaks;
 use super::Frames;
 use super::classic::{self, ToEntity};
 use super::read::{Stored, failure_of, kind_of, read, time_of};
@@ -37,7 +41,8 @@ const BACKOFF_MAX: (u32, Duration) = (10, Duration::from_secs(60));
 /// The steps of a history that have not succeeded, and its ignored event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The steps that have failed and are being tried again, those with the most failures first.
+    /// The steps that have failed and are being tried again, those with the most failures first. The failures in a row of one
+    /// name count as a step, too, if they are more than those of each of its steps.
     pub retries: Vec<(Step, NextAttempt)>,
     /// The last step that has failed and was not tried again.
     pub given_up: Option<Step>,
@@ -59,6 +64,8 @@ pub struct Step {
     pub error: Option<Bytes>,
     /// The pause before its last attempt.
     pause: Duration,
+    /// The number of failures in a row that its name had when its last attempt was scheduled.
+    streak: usize,
 }
 
 /// The properties that all attempts of a step share.
@@ -109,6 +116,34 @@ impl Progress {
     }
 }
 
+impl Step {
+    fn new(call: Call) -> Self {
+        Self {
+            call,
+            failures: Vec::new(),
+            error: None,
+            pause: Duration::ZERO,
+            streak: 0,
+        }
+    }
+}
+
+impl Call {
+    fn without_input(&self) -> Self {
+        Self {
+            is_child: self.is_child,
+            name: self.name.clone(),
+            input: None,
+        }
+    }
+}
+
+/// Returns whether a pause can be the one before a retry, given the pause before the last attempt.
+fn is_backoff(earlier: Duration, pause: Duration) -> bool {
+    let (factor, slack) = BACKOFF_MAX;
+    pause <= earlier * factor + slack
+}
+
 #[derive(Default)]
 struct Reader {
     /// Steps with an attempt that has no result, by action id.
@@ -119,6 +154,7 @@ struct Reader {
     sleeping: BTreeMap<i32, Step>,
     /// Steps that have failed, and that the orchestrator may schedule again.
     idle: BTreeMap<Call, Vec<Step>>,
+    streaks: Streaks,
     /// Calls of entities and requests for locks without an answer, by their ids: the entities, and when they were due.
     unanswered: BTreeMap<Arc<str>, (Vec<String>, Timestamp)>,
     /// The last external event, until a decision follows.
@@ -157,17 +193,21 @@ impl Reader {
                 },
             ),
             Stored::TaskCompleted(id) | Stored::ChildCompleted(id) => {
-                drop(self.scheduled.remove(&id))
+                if let Some(step) = self.scheduled.remove(&id) {
+                    self.streaks.succeeded(&step.call);
+                }
             }
             Stored::TaskFailed(id) | Stored::ChildFailed(id) => {
                 if let Some(mut step) = self.scheduled.remove(&id) {
                     step.failures.push(at());
                     step.error = failure_of(event);
+                    self.streaks.failed(&step, at());
                     self.failed.push_back(step);
                 }
             }
             Stored::TimerCreated(id, fire_at) => self.pause(id, fire_at.since(at())),
             Stored::TimerFired(id) => {
+                self.streaks.timer_fired(id);
                 if let Some(step) = self.sleeping.remove(&id) {
                     self.rest(step);
                 }
@@ -210,6 +250,7 @@ impl Reader {
             Stored::Rewound => {
                 self.end_turn();
                 self.idle.clear();
+                self.streaks = Streaks::default();
             }
             _ => {}
         }
@@ -223,22 +264,18 @@ impl Reader {
             let place = self.failed.iter().position(|step| step.call == call)?;
             self.failed.remove(place)
         });
-        let step = earlier.unwrap_or(Step {
-            call,
-            failures: Vec::new(),
-            error: None,
-            pause: Duration::ZERO,
-        });
+        let mut step = earlier.unwrap_or_else(|| Step::new(call));
+        step.streak = self.streaks.scheduled(id, &step.call);
         self.scheduled.insert(id, step);
     }
 
     /// Takes a timer for the pause before the next attempt of a step that has just failed.
     fn pause(&mut self, id: i32, pause: Duration) {
+        self.streaks.timer_created(id, pause);
         let Some(mut step) = self.failed.pop_front() else {
             return;
         };
-        let (factor, slack) = BACKOFF_MAX;
-        if step.failures.len() > 1 && pause > step.pause * factor + slack {
+        if step.failures.len() > 1 && !is_backoff(step.pause, pause) {
             return self.rest(step);
         }
         step.pause = pause;
@@ -272,6 +309,7 @@ impl Reader {
             .into_iter()
             .map(|(id, step)| (step, NextAttempt::AfterTimer(id)));
         let mut retries = Vec::from_iter(scheduled.chain(sleeping));
+        add_streaks(&mut retries, self.streaks);
         retries.sort_by_key(|(step, _)| std::cmp::Reverse(step.failures.len()));
         let given_up = self
             .idle
@@ -293,6 +331,24 @@ impl Reader {
             ignored_event,
         }
     }
+}
+
+/// Adds the streaks that are longer than the retries of their names. Each replaces the step that has the same next attempt.
+fn add_streaks(retries: &mut Vec<(Step, NextAttempt)>, streaks: Streaks) {
+    let mut longest = BTreeMap::new();
+    for (step, _) in &*retries {
+        let failures = longest.entry(step.call.without_input()).or_default();
+        *failures = step.failures.len().max(*failures);
+    }
+    let longer = streaks
+        .ongoing()
+        .filter(|(it, _)| longest.get(&it.call) < Some(&it.failures.len()));
+    let longer = BTreeMap::from_iter(longer.map(|(it, next)| (it.call.clone(), (it, next))));
+    retries.retain(|(step, next)| {
+        let streak = longer.get(&step.call.without_input());
+        streak.is_none_or(|(_, of_streak)| of_streak != next)
+    });
+    retries.extend(longer.into_values());
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::instance::Tags;
 const AT: Timestamp = Timestamp::EPOCH;
 
 /// Encodes a history from words: `|` begins a turn, `Name:1` schedules an activity under an action id, `ok:1` and `failed:1` end
-/// it, `timer:1` and `fired:1` are a timer, `day:1` is a long one, and `event:Name` is an external event. `Charge():1` has an empty input.
+/// it, `timer:1` and `fired:1` are a timer, `day:1` is a long one, and `event:Name` is an external event. `Ask(x):1` has the input `x`.
 fn history(words: &str) -> Bytes {
     let mut run = BytesMut::new();
     for word in words.split(' ') {
@@ -25,10 +25,12 @@ fn history(words: &str) -> Bytes {
             "fired" => event::timer_fired(AT, id, AT),
             "event" => event::event_raised(AT, argument, None),
             "rewound" => event::execution_rewound(AT, None),
-            "Charge()" => {
-                event::task_scheduled(id, AT, "Charge", None, Some(b""), None, &Tags::new())
+            call => {
+                let (name, input) = call.split_once('(').unzip();
+                let input = input.map(|it| it.trim_end_matches(')').as_bytes());
+                let name = name.unwrap_or(call);
+                event::task_scheduled(id, AT, name, None, input, None, &Tags::new())
             }
-            name => event::task_scheduled(id, AT, name, None, None, None, &Tags::new()),
         };
         frame(&mut run, &event);
     }
@@ -76,14 +78,71 @@ fn attempts_of_one_step_are_counted_while_another_one_follows() {
         ("| Charge:1 | failed:1 | rewound Charge:1", &[]),
     ];
     for (words, expected) in cases {
-        let retries = Progress::of([history(words)]).retries;
-        let found = Vec::from_iter(
-            retries
-                .iter()
-                .map(|(step, next)| (step.failures.len(), *next)),
-        );
-        assert_eq!(found, expected, "{words}");
+        assert_eq!(retries(words), expected, "{words}");
         assert!(shows_setback([&history(words)]), "{words}");
+    }
+}
+
+/// Returns the failures and the next attempt of each retry.
+fn retries(words: &str) -> Vec<(usize, NextAttempt)> {
+    let retries = Progress::of([history(words)]).retries.into_iter();
+    Vec::from_iter(retries.map(|(step, next)| (step.failures.len(), next)))
+}
+
+#[test]
+fn failures_in_a_row_of_one_name_count_whatever_their_inputs() {
+    use NextAttempt::{AfterTimer, Scheduled};
+    for (words, expected) in [
+        (
+            "| Ask(1):1 | failed:1 timer:2 | fired:2 Ask(2):3 | failed:3 timer:4",
+            (2, AfterTimer(4)),
+        ),
+        (
+            "| Ask(1):1 | failed:1 Ask(2):2 | failed:2 Ask(3):3 | failed:3 Ask(4):4",
+            (3, Scheduled(4)),
+        ),
+        // The loop reports each failure before it sleeps.
+        (
+            "| Ask:1 | failed:1 Log:2 | ok:2 timer:3 | fired:3 Ask:4 | failed:4 Log:5 | ok:5 timer:6",
+            (2, AfterTimer(6)),
+        ),
+        (
+            "| Ask(1):1 | failed:1 day:2 | fired:2 Ask(2):3 | failed:3 day:4",
+            (2, AfterTimer(4)),
+        ),
+        // Each fan-out counts once.
+        (
+            "| Ask(1):1 Ask(2):2 | failed:1 failed:2 Ask(3):3 Ask(4):4 | failed:4 failed:3 Ask(5):5 Ask(6):6",
+            (2, Scheduled(5)),
+        ),
+        // One input fails again and again, while others succeed.
+        (
+            "| Ask(1):1 | failed:1 Ask(2):2 | ok:2 Ask(1):3 | failed:3 Ask(2):4 | ok:4 Ask(1):5",
+            (2, Scheduled(5)),
+        ),
+    ] {
+        assert_eq!(retries(words), [expected], "{words}");
+    }
+}
+
+#[test]
+fn failures_that_a_program_tolerates_are_no_retries() {
+    for words in [
+        // A loop over items, of which some fail.
+        "| Ask(1):1 | failed:1 Ask(2):2",
+        "| Ask(1):1 | failed:1 Ask(2):2 | failed:2 Ask(3):3 | ok:3 Ask(4):4 | failed:4 Ask(5):5",
+        // Its last items have failed, and it goes on with something else.
+        "| Ask(1):1 | failed:1 Ask(2):2 | failed:2 Report:3",
+        "| Ask(1):1 | failed:1 Ask(2):2 | failed:2 Report:3 | ok:3 day:4",
+        "| Ask(1):1 | failed:1 Ask(2):2 | failed:2 timer:3 | fired:3 timer:4",
+        // A fan-out whose failures come first, and a further one.
+        "| Ask(1):1 Ask(2):2 Ask(3):3 Ask(4):4 | failed:1 | failed:2 | failed:3",
+        "| Ask(1):1 Ask(2):2 Ask(3):3 | failed:1 | failed:2 | failed:3 Ask(4):4",
+        // Batches whose failures come last.
+        "| Ask(1):1 Ask(2):2 | ok:1 failed:2 Ask(3):3 Ask(4):4 | ok:3 failed:4 Ask(5):5",
+        "| Ask(1):1 | failed:1 Ask(2):2 | failed:2 | rewound Ask(2):2",
+    ] {
+        assert_eq!(retries(words), [], "{words}");
     }
 }
 
