@@ -1,5 +1,7 @@
 //! Lists connected workers and waiting work items: those of this node, and merged from all nodes.
 
+use std::collections::BTreeMap;
+
 use longhaul_dispatch::{
     Backlog, Filters, HeldWork, NameFilter, StreamView, WorkKind, WorkSelector,
 };
@@ -18,6 +20,7 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
     let streams = worker_streams.streams(hub).into_iter();
     let mut work = wire::Work {
         streams: streams.map(|it| stream(node, draining, it)).collect(),
+        recent: hub.map(|hub| recent(partitions, hub)).unwrap_or_default(),
         ..wire::Work::default()
     };
     for partition in partitions.all_hosted() {
@@ -33,6 +36,25 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
     work
 }
 
+/// Returns the recent work of a task hub in the partitions that this node leads, by kind and name.
+fn recent(partitions: &Partitions, hub: HubId) -> Vec<wire::RecentWork> {
+    let mut means = BTreeMap::<_, f64>::new();
+    for partition in partitions.all_hosted() {
+        for work in partition.recent_work(Some(hub)) {
+            *means.entry((work.kind as u32, work.name)).or_default() += work.mean_out;
+        }
+    }
+    means
+        .into_iter()
+        .map(|((kind, name), mean_out)| wire::RecentWork {
+            hub_id: hub.0,
+            kind,
+            name: name.as_deref().unwrap_or_default().to_owned(),
+            mean_out,
+        })
+        .collect()
+}
+
 /// Merges the lists of several nodes. Nodes without a response are listed as silent.
 pub(super) fn together(
     nodes: impl IntoIterator<Item = (NodeId, Option<wire::Work>)>,
@@ -46,6 +68,7 @@ pub(super) fn together(
         all.streams.extend(work.streams);
         all.partitions.extend(work.partitions);
         all.changes += work.changes;
+        all.recent.extend(work.recent);
         task_queues::merge(&mut all, work.queues, work.limiters, work.unknown_queues);
         for row in work.waiting {
             let known = all.waiting.iter_mut().find(|known| is_alike(known, &row));

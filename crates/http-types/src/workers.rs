@@ -146,7 +146,11 @@ pub struct Load {
     pub pending: u64,
     /// Number of work items that workers have.
     pub active: u64,
-    /// Sum of both.
+    /// Mean number of work items that workers had in the last 10 to 20 seconds and have finished; at least 1 if there was any.
+    /// Absent before release 0.4.
+    #[serde(default)]
+    pub recent: u64,
+    /// The figure to scale by: the sum of `pending` and `active`, or `recent` if that is greater.
     pub total: u64,
     /// Seconds for which the oldest work item has been waiting.
     pub oldest_seconds: Option<u64>,

@@ -110,6 +110,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Age of the oldest work item that waits for a worker."),
         gauge("longhaul_work_items_inflight", &["hub", "kind"],
             "Work items that are leased to workers."),
+        gauge("longhaul_work_items_load", &["hub", "kind"],
+            "For autoscalers: work items that wait for a worker or are at one, or the mean at workers in the last 10 to 20 seconds if that is greater."),
         gauge("longhaul_work_items_out", &[],
             "Work items that are leased to workers, in all task hubs together."),
         gauge("longhaul_work_items_parked", &["kind"],

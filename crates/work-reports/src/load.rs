@@ -1,6 +1,6 @@
 //! Computes the load of workers, for autoscalers.
 
-use longhaul_dispatch::WorkSelector;
+use longhaul_dispatch::{WorkSelector, whole_items};
 use longhaul_http_types::{Load, Time};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::WorkKind;
@@ -24,9 +24,7 @@ pub fn load(
         ..Load::default()
     };
     for waiting in &work.waiting {
-        let kind = WorkKind::ALL.get(waiting.kind as usize).copied();
-        let kind = kind.unwrap_or(WorkKind::Orchestration);
-        if !selected.selects(kind, &waiting.name) {
+        if !selected.selects(kind_of(waiting.kind), &waiting.name) {
             continue;
         }
         load.pending += waiting.queued + waiting.delayed.saturating_sub(waiting.parked);
@@ -37,8 +35,19 @@ pub fn load(
         let age = age.and_then(|age| u64::try_from(age).ok());
         load.oldest_seconds = load.oldest_seconds.max(age);
     }
-    load.total = load.pending + load.active;
+    let recent = work.recent.iter().filter(|it| {
+        // Work without a name may have the selected one.
+        let name = selected.name.as_ref().filter(|_| it.name.is_empty());
+        selected.selects(kind_of(it.kind), name.unwrap_or(&it.name))
+    });
+    load.recent = whole_items(recent.map(|it| it.mean_out).sum());
+    load.total = load.recent.max(load.pending + load.active);
     Some(load)
+}
+
+fn kind_of(number: u32) -> WorkKind {
+    let kind = WorkKind::ALL.get(number as usize).copied();
+    kind.unwrap_or(WorkKind::Orchestration)
 }
 
 #[cfg(test)]
@@ -85,5 +94,42 @@ mod tests {
         assert_eq!(of(Some(WorkKind::Entity), None), (0, 0, None));
         let incomplete = load(&work, 3, &WorkSelector::default(), Time::new(9, 0));
         assert_eq!(incomplete, None);
+    }
+
+    #[test]
+    fn the_work_of_the_last_seconds_counts_if_there_is_less_now() {
+        let recent = |kind: WorkKind, name: &str, mean_out| admin::RecentWork {
+            hub_id: 1,
+            kind: kind as u32,
+            name: name.to_owned(),
+            mean_out,
+        };
+        let work = admin::Work {
+            waiting: vec![admin::WaitingWork {
+                name: "Order".to_owned(),
+                queued: 3,
+                ..admin::WaitingWork::default()
+            }],
+            recent: vec![
+                recent(WorkKind::Orchestration, "Order", 0.001),
+                recent(WorkKind::Activity, "Charge", 2.4),
+                recent(WorkKind::Activity, "Charge", 2.4),
+                recent(WorkKind::Activity, "Refund", 0.001),
+                recent(WorkKind::Entity, "", 0.001),
+            ],
+            ..admin::Work::default()
+        };
+        for (kind, name, expected) in [
+            (None, None, (5, 5)),
+            (Some(WorkKind::Orchestration), None, (1, 3)),
+            (Some(WorkKind::Activity), Some("refund"), (1, 1)),
+            (Some(WorkKind::Activity), Some("Ship"), (0, 0)),
+            (Some(WorkKind::Entity), Some("cart"), (1, 1)),
+        ] {
+            let name = name.map(str::to_owned);
+            let selected = WorkSelector { kind, name };
+            let found = load(&work, 0, &selected, Time::new(9, 0)).expect("complete");
+            assert_eq!((found.recent, found.total), expected, "{selected:?}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   idle ── work arrives: the leader of its partition reports it at once ──► active
 //!     ▲                                                                        │
-//!     └──────── no work is left: checked every 2 s, because it is not urgent ──┘
+//!     └──────── no work for 10 to 20 s: checked every 2 s ─────────────────────┘
 //! ```
 //!
 //! So an idle task hub causes no requests between the nodes.

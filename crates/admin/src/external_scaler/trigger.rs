@@ -120,7 +120,8 @@ impl Trigger {
     pub(super) fn is_active(&self, load: &Load) -> bool {
         // Work that was given back has no age. It has waited before.
         let old_enough = |age| Duration::from_secs(age) >= self.activation_age;
-        load.active > 0 || load.pending > 0 && load.oldest_seconds.is_none_or(old_enough)
+        let workers_are_busy = load.active > 0 || load.recent > 0;
+        workers_are_busy || load.pending > 0 && load.oldest_seconds.is_none_or(old_enough)
     }
 
     /// Returns the name of the metric. It does not have to be unique, because KEDA adds the number of the trigger.
@@ -279,9 +280,10 @@ mod tests {
                 active,
                 total: pending + active,
                 oldest_seconds,
-                workers: 0,
+                ..Load::default()
             };
             assert_eq!(patient.is_active(&load), expected, "{load:?}");
+            assert!(patient.is_active(&Load { recent: 1, ..load }), "{load:?}");
         }
     }
 

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use longhaul_dispatch::WorkKind;
+use longhaul_dispatch::{WorkKind, whole_items};
 use longhaul_partition::{Clock, Partitions};
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName, Timestamp};
@@ -15,6 +15,7 @@ use super::task_queues::QueueGauges;
 
 const PENDING: &str = "longhaul_work_items_pending";
 const INFLIGHT: &str = "longhaul_work_items_inflight";
+const LOAD: &str = "longhaul_work_items_load";
 const OLDEST: &str = "longhaul_work_item_oldest_age_seconds";
 const CONNECTED: &str = "longhaul_workers_connected";
 const SLOTS: &str = "longhaul_worker_slots";
@@ -38,6 +39,8 @@ struct Counted {
 struct CountedOfKind {
     pending: u64,
     inflight: u64,
+    /// The mean number of items at workers in the last seconds.
+    recent: f64,
     oldest: Option<Timestamp>,
     used: u64,
     slots: u64,
@@ -81,6 +84,9 @@ impl WorkGauges {
             let since = row.oldest.map(|(since, _)| since);
             of_kind.oldest = [of_kind.oldest, since].into_iter().flatten().min();
         }
+        for work in led.iter().flat_map(|it| it.recent_work(None)) {
+            hubs.entry(work.hub).or_default().by_kind[work.kind as usize].recent += work.mean_out;
+        }
         for stream in self.partitions.worker_streams().streams(None) {
             let hub = hubs.entry(stream.spec.hub).or_default();
             hub.workers += 1;
@@ -103,6 +109,8 @@ impl Counted {
             let age = counted.oldest.map(|since| now.since(since).as_secs_f64());
             gauge!(PENDING, &labels).set(counted.pending as f64);
             gauge!(INFLIGHT, &labels).set(counted.inflight as f64);
+            let load = whole_items(counted.recent).max(counted.pending + counted.inflight);
+            gauge!(LOAD, &labels).set(load as f64);
             gauge!(OLDEST, &labels).set(age.unwrap_or(0.0));
             for (state, slots) in [
                 ("used", counted.used),

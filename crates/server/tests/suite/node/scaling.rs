@@ -130,6 +130,15 @@ async fn workers_are_wanted_from_the_first_work_item_to_the_last() {
     assert_eq!(others.poll().await.expect("answered").1, 0.0);
 
     complete(&orders, 3).await;
+    // The work of the last seconds keeps the workers that took it.
+    let named = Keda::connect(&node, &[("name", "order")]).await;
+    for keda in [&keda, &named] {
+        let (_, value, is_active) = keda.poll().await.expect("answered");
+        assert!(value >= 1.0 && is_active, "{value}");
+    }
+    for keda in [&activities, &others] {
+        assert_eq!(keda.poll().await.expect("answered"), (2.0, 0.0, false));
+    }
     assert_eq!(next(&mut stream).await.expect("open"), Some(false));
     assert_eq!(keda.poll().await.expect("answered"), (2.0, 0.0, false));
     node.stop().await;
@@ -227,6 +236,10 @@ async fn every_node_of_a_cluster_answers_for_the_whole_task_hub() {
         assert_eq!(found, (2.0, 12.0, true));
     }
     complete(&orders, INSTANCES).await;
+    for keda in &triggers {
+        let (_, value, is_active) = keda.poll().await.expect("answered");
+        assert!(value >= 1.0 && is_active, "{value}");
+    }
     for (keda, stream) in triggers.iter().zip(&mut streams) {
         assert_eq!(next(stream).await.expect("open"), Some(false));
         let found = keda.poll().await.expect("answered");
