@@ -1,5 +1,6 @@
 //! The jobs that run for as long as a node: deleting the content of removed hubs, retention, removing purged data
-//! from the disk, limiting held logs, the disk reserve for the next start, and looking for a second cluster.
+//! from the disk, limiting held logs, the disk reserve for the next start, and looking for a second cluster and for deadlocks on
+//! the places of task queues.
 
 use std::sync::Arc;
 
@@ -72,6 +73,7 @@ impl Background {
                 AbortOnDropHandle::new(tokio::spawn(asking)),
                 AbortOnDropHandle::new(tokio::spawn(deletion)),
                 AbortOnDropHandle::new(tokio::spawn(retention)),
+                AbortOnDropHandle::new(tokio::spawn(node.router.clone().resolve_deadlocks())),
                 AbortOnDropHandle::new(tokio::spawn(reclaimer.make_room())),
                 AbortOnDropHandle::new(tokio::spawn(erasing)),
                 reserve,

@@ -4,18 +4,20 @@
 //!   job.rs       follows the definitions, lets time pass, and fails activities
 //!   session.rs   a leader's session with the limiter of a task hub
 //!   limiters.rs  the limiters that a leader runs for the whole cluster
+//!   holders.rs   the holders of limits, and the searches for deadlocks
 //! ```
 
+mod holders;
 pub(crate) mod job;
 pub(crate) mod limiters;
 mod session;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
-use longhaul_dispatch::{QueueFigures, TenantFigures};
-use longhaul_limiter::{Answer, HubQueues, QueueName, Report, SessionId, Tenant};
+use longhaul_dispatch::{Orphans, QueueFigures, TenantFigures};
+use longhaul_limiter::{Account, Answer, HubQueues, QueueName, Report, SessionId, Tenant};
 use longhaul_types::{HashRange, HubId, InstanceId};
 use tokio::sync::watch;
 
@@ -40,6 +42,8 @@ pub trait LimiterTransport: Send + Sync + 'static {
 pub struct TaskQueues {
     definitions: watch::Sender<Arc<Definitions>>,
     transport: Arc<OnceLock<Arc<dyn LimiterTransport>>>,
+    /// The accounts that have to be searched for a deadlock.
+    searches: watch::Sender<BTreeSet<(HubId, Account)>>,
 }
 
 /// The numbers of the task queues in a partition.
@@ -47,6 +51,8 @@ pub struct TaskQueues {
 pub struct TaskQueueFigures {
     /// The task queues that have work here.
     pub queues: BTreeMap<(HubId, QueueName), QueueFigures>,
+    /// Those among them with items that have outlived their instances.
+    pub orphans: BTreeMap<(HubId, QueueName), Orphans>,
     /// The limiters that run here.
     pub limiters: Vec<LimiterFigures>,
     /// Recent values of the tag for task queues that have named none.
@@ -118,6 +124,7 @@ impl Partition {
     #[must_use]
     pub fn task_queue_figures(&self, hub: Option<HubId>) -> Option<TaskQueueFigures> {
         let now = self.shared.now();
+        let (hanging_after, here) = (self.shared.config.patience.hanging, self.group.node());
         let mut figures = self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.time_is(now.at);
             let unknown = leader.dispatcher.unknown_queues();
@@ -126,6 +133,7 @@ impl Partition {
                     .filter(|(of, _)| hub.is_none_or(|it| it == *of))
                     .collect(),
                 queues: leader.dispatcher.queue_figures(hub),
+                orphans: leader.dispatcher.orphans(hub, hanging_after, here),
                 limiters: leader.limiters.figures(hub),
             })
         })?;
@@ -135,6 +143,9 @@ impl Partition {
             .filter_map(|it| it.oldest.as_mut())
         {
             *oldest = *oldest - now.ahead;
+        }
+        for Orphans { oldest, .. } in figures.orphans.values_mut() {
+            oldest.since = oldest.since - now.ahead;
         }
         Some(figures)
     }

@@ -6,6 +6,7 @@ pub(crate) mod blobs;
 pub(crate) mod complete;
 pub(crate) mod entities;
 pub(crate) mod history;
+mod holders;
 pub(crate) mod hubs;
 pub(crate) mod instances;
 mod pages;
@@ -150,6 +151,8 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::AwaitPermits(it) => of::<task_queues::AwaitPermits>(it),
         Request::ConfirmQueues(it) => of::<task_queues::ConfirmQueues>(it),
         Request::ListTenants(it) => of::<task_queues::ListTenants>(it),
+        Request::ListHolders(it) => of::<holders::ListHolders>(it),
+        Request::LendPlace(it) => of::<holders::LendPlace>(it),
     }
 }
 

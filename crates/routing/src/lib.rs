@@ -19,6 +19,7 @@ mod calls;
 pub mod claims;
 mod codec;
 mod completions;
+mod deadlocks;
 mod errors;
 #[cfg(test)]
 mod faulty_links;

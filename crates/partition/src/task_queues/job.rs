@@ -40,6 +40,10 @@ pub(crate) async fn run(partition: Partition) {
                 leader.dispatcher.take_new_sessions(),
                 leader.dispatcher.take_failures(),
             );
+            let searches = leader
+                .dispatcher
+                .take_due_searches(shared.config.rebuild_page);
+            shared.task_queues.ask_for_searches(searches);
             leader.next_tending = leader.limiters.tick();
             leader.sort(tables, notifications)?;
             notifications.task_queues = false;

@@ -12,6 +12,9 @@ use super::values::{
     id, id_to_wire, key, key_to_wire, shared, text, text_to_wire, timestamp, timestamp_to_wire,
 };
 
+/// Nodes of release 0.3 refuse a term with a later reason.
+const LAST_REASON_OF_0_3: Reason = Reason::NoWorker;
+
 fn reason(number: u32) -> Result<Reason, Malformed> {
     Reason::ALL
         .get(number as usize)
@@ -42,14 +45,16 @@ pub(crate) fn term_to_wire(term: &Term) -> wire::AttentionTerm {
         reason: *reason as u32,
         name: name.as_deref().map(text_to_wire),
     });
+    let (any_of, any_of_later) = listed.partition(|it| it.reason <= LAST_REASON_OF_0_3 as u32);
     wire::AttentionTerm {
-        any_of: listed.collect(),
+        any_of,
+        any_of_later,
         negated: term.is_negated,
     }
 }
 
 pub(crate) fn term(term: &wire::AttentionTerm) -> Result<Term, Malformed> {
-    let listed = term.any_of.iter().map(|it| {
+    let listed = term.any_of.iter().chain(&term.any_of_later).map(|it| {
         let name = it
             .name
             .as_ref()
@@ -106,4 +111,21 @@ pub(crate) fn summary(summary: wire::AttentionSummary) -> Result<Summary, Malfor
         reasons: reasons.collect::<Result<_, Malformed>>()?,
         is_partial: summary.partial,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_of_an_earlier_release_sees_only_the_reasons_that_it_knows() {
+        let sent = Term {
+            any_of: Reason::ALL.map(|it| (it, None)).into(),
+            is_negated: false,
+        };
+        let message = term_to_wire(&sent);
+        let seen = Vec::from_iter(message.any_of.iter().map(|it| it.reason));
+        assert_eq!(seen, [0, 1, 2, 3, 4, 5, 6]);
+        assert_eq!(term(&message), Ok(sent));
+    }
 }

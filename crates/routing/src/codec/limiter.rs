@@ -203,7 +203,7 @@ pub(super) fn hold(message: wire::Hold) -> Result<Hold, Malformed> {
     })
 }
 
-fn need(number: u32) -> Result<Need, Malformed> {
+pub(crate) fn need(number: u32) -> Result<Need, Malformed> {
     Need::ALL
         .into_iter()
         .find(|it| *it as u32 == number)

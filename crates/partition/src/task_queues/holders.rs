@@ -1,0 +1,88 @@
+//! The holders of the limits of task queues, and the leader's part in the [search for deadlocks](longhaul_dispatch::deadlocks).
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use longhaul_dispatch::Holders;
+use longhaul_dispatch::deadlocks::{Finding, Scope};
+use longhaul_engine::InstanceKey;
+use longhaul_limiter::{Account, Need};
+use longhaul_types::HubId;
+
+use super::TaskQueues;
+use crate::errors::ReadError;
+use crate::partition::Partition;
+
+impl TaskQueues {
+    /// Asks for searches. Several partitions that wait for the same account share one.
+    pub(super) fn ask_for_searches(&self, accounts: Vec<(HubId, Account)>) {
+        if !accounts.is_empty() {
+            self.searches.send_modify(|wanted| wanted.extend(accounts));
+        }
+    }
+
+    /// Waits until a leader of this node asks for a search, and returns its account. Accounts take turns, after the `last` one.
+    pub async fn next_search(&self, last: Option<&(HubId, Account)>) -> (HubId, Account) {
+        loop {
+            // It fails only without the sender, which is part of `self`.
+            drop(
+                self.searches
+                    .subscribe()
+                    .wait_for(|it| !it.is_empty())
+                    .await,
+            );
+            let mut next = None;
+            self.searches.send_if_modified(|wanted| {
+                let mut later = wanted
+                    .range::<(HubId, Account), _>((last.map_or(Unbounded, Excluded), Unbounded));
+                let first = later.next().or(wanted.first()).cloned();
+                next = first.and_then(|it| wanted.take(&it));
+                false
+            });
+            if let Some(next) = next {
+                return next;
+            }
+        }
+    }
+}
+
+impl Partition {
+    /// Returns up to `limit` holders of the limit for which work with a need waits.
+    ///
+    /// # Errors
+    /// [`ReadError::NotLeader`].
+    pub fn holders(&self, of: (HubId, &Scope, Need), limit: usize) -> Result<Holders, ReadError> {
+        let (here, ahead) = (self.group.node(), self.shared.now().ahead);
+        let holders = self
+            .shared
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.holders(of, limit, here)));
+        let mut holders = holders.ok_or_else(|| self.not_leading())?;
+        for item in &mut holders.running {
+            item.since = item.since - ahead;
+        }
+        Ok(holders)
+    }
+
+    /// Lets a sub-orchestration begin above the limit, if it still waits for a place.
+    ///
+    /// # Errors
+    /// [`ReadError::NotLeader`].
+    pub fn lend_place(&self, key: &InstanceKey) -> Result<(), ReadError> {
+        let now = self.shared.now();
+        let lent = self.shared.with_leader(|leader, _, _| {
+            leader.dispatcher.time_is(now.at);
+            leader.dispatcher.lend_place(key);
+            Ok(())
+        });
+        lent.ok_or_else(|| self.not_leading())
+    }
+
+    /// Follows the result of a search, if this replica leads.
+    pub fn note_search(&self, hub: HubId, account: &Account, finding: &Finding) {
+        let now = self.shared.now();
+        self.shared.with_leader(|leader, _, _| {
+            leader.dispatcher.time_is(now.at);
+            leader.dispatcher.note_search(hub, account, finding);
+            Ok(())
+        });
+    }
+}
