@@ -37,10 +37,14 @@ pub(super) fn task_alias(execution: &ExecutionId, seq: u64) -> i32 {
     i32::MIN + i32::try_from(rest).expect("has 31 bits")
 }
 
-/// Returns whether a task id may be the alias of the activity with this fingerprint. Only their numbers can be compared.
-pub(super) fn may_have_alias(fingerprint: u64, task_id: i32) -> bool {
-    let difference = number(fingerprint) ^ u64::from(task_id.cast_unsigned());
-    task_id < 0 && difference.trailing_zeros() >= ALIAS_NUMBER_BITS
+/// Returns the part of an activity's alias that follows from its fingerprint: the lowest bits of its number.
+pub(super) fn alias_part(fingerprint: u64) -> u32 {
+    fingerprint as u32 % (1 << ALIAS_NUMBER_BITS)
+}
+
+/// Returns that part of a task id; `None` if it is no alias.
+pub(super) fn part_of_alias(task_id: i32) -> Option<u32> {
+    (task_id < 0).then(|| task_id.cast_unsigned() % (1 << ALIAS_NUMBER_BITS))
 }
 
 fn with_number(hash: &Xxh3, number: u64) -> u64 {
@@ -69,7 +73,8 @@ mod tests {
         for seq in 0..200_000 {
             let alias = task_alias(&execution, seq);
             assert!(aliases.insert(alias), "{seq}");
-            assert!(may_have_alias(of_activity(&execution, seq), alias), "{seq}");
+            let part = alias_part(of_activity(&execution, seq));
+            assert_eq!(part_of_alias(alias), Some(part), "{seq}");
         }
     }
 }

@@ -2,7 +2,7 @@
 //! other nodes, or by one on this node that no longer leads. The next leader of their partition takes them over instead
 //! of offering the work again.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use longhaul_engine::InstanceKey;
@@ -61,6 +61,41 @@ struct Entries {
     held: HashMap<u64, StreamLease>,
     /// Leases that ended before their work item arrived.
     ended: HashSet<u64>,
+    /// The held leases, ordered for results without a token.
+    by_alias: BTreeSet<AliasEntry>,
+}
+
+/// The instance of a lease, the [known part](fingerprint::alias_part) of its activity's alias, and its number.
+type AliasEntry = (InstanceKey, u32, u64);
+
+impl StreamLease {
+    fn alias_entry(&self) -> AliasEntry {
+        (
+            self.key.clone(),
+            fingerprint::alias_part(self.id.nonce),
+            self.id.number,
+        )
+    }
+}
+
+impl Entries {
+    fn insert(&mut self, lease: StreamLease) {
+        self.remove(lease.id.number);
+        self.by_alias.insert(lease.alias_entry());
+        self.held.insert(lease.id.number, lease);
+    }
+
+    /// Returns whether the lease was held.
+    fn remove(&mut self, number: u64) -> bool {
+        let lease = self.held.remove(&number);
+        lease.is_some_and(|it| self.by_alias.remove(&it.alias_entry()))
+    }
+
+    fn remove_all(&mut self, matches: impl Fn(&StreamLease) -> bool) {
+        for (_, lease) in self.held.extract_if(|_, it| matches(it)) {
+            self.by_alias.remove(&lease.alias_entry());
+        }
+    }
 }
 
 impl StreamLeases {
@@ -82,7 +117,7 @@ impl StreamLeases {
         let mut entries = self.0.lock();
         for lease in leases {
             if !entries.ended.remove(&lease.id.number) {
-                entries.held.insert(lease.id.number, lease);
+                entries.insert(lease);
             }
         }
     }
@@ -91,7 +126,7 @@ impl StreamLeases {
     pub fn end(&self, numbers: impl IntoIterator<Item = u64>) {
         let mut entries = self.0.lock();
         for number in numbers {
-            if entries.held.remove(&number).is_none() {
+            if !entries.remove(number) {
                 if entries.ended.len() >= ENDED_MAX {
                     entries.ended.clear();
                 }
@@ -102,16 +137,22 @@ impl StreamLeases {
 
     /// Removes a lease whose worker has sent a completion.
     pub fn answered(&self, lease: LeaseId) {
-        self.0.lock().held.remove(&lease.number);
+        self.0.lock().remove(lease.number);
     }
 
     /// Removes the leases that a result without a token may answer. Otherwise a later leader could take one over after an earlier
     /// leader has dropped the result. If another lease goes with them, a later leader at worst delivers its activity again.
     pub fn answered_without_token(&self, key: &InstanceKey, task_id: i32) {
-        let is_answered = |lease: &StreamLease| {
-            fingerprint::may_have_alias(lease.id.nonce, task_id) && lease.key == *key
+        let Some(part) = fingerprint::part_of_alias(task_id) else {
+            return;
         };
-        self.0.lock().held.retain(|_, lease| !is_answered(lease));
+        let mut entries = self.0.lock();
+        let answered = entries
+            .by_alias
+            .range((key.clone(), part, 0)..=(key.clone(), part, u64::MAX));
+        for number in Vec::from_iter(answered.map(|(.., number)| *number)) {
+            entries.remove(number);
+        }
     }
 
     /// Keeps the leases of a stream that ends with its node for the worker's next stream, on another node.
@@ -127,10 +168,7 @@ impl StreamLeases {
     /// Removes the leases of a stream that has ended.
     pub(crate) fn end_stream(&self, stream: u64) {
         let of_stream = LeaseHolder::Stream(stream);
-        self.0
-            .lock()
-            .held
-            .retain(|_, lease| lease.holder != of_stream);
+        self.0.lock().remove_all(|lease| lease.holder == of_stream);
     }
 
     /// Returns all leases.
@@ -143,9 +181,9 @@ impl StreamLeases {
     pub fn in_range(&self, range: HashRange) -> Vec<StreamLease> {
         let now = Instant::now();
         let mut entries = self.0.lock();
-        entries.held.retain(|_, lease| match lease.holder {
-            LeaseHolder::Stream(_) => true,
-            LeaseHolder::Reconnecting { until } => until > now,
+        entries.remove_all(|lease| match lease.holder {
+            LeaseHolder::Stream(_) => false,
+            LeaseHolder::Reconnecting { until } => until <= now,
         });
         let leases = entries.held.values();
         let of_it = leases.filter(|it| range.covers(it.key.hashed()));
@@ -158,5 +196,43 @@ impl StreamLeases {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.lock().held.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_types::{ExecutionId, HubId, InstanceId};
+
+    use super::*;
+
+    fn key(id: &str) -> InstanceKey {
+        InstanceKey::new(HubId(1), InstanceId::trusted(id))
+    }
+
+    #[test]
+    fn a_result_without_a_token_removes_only_the_leases_that_it_may_answer() {
+        let (leases, execution) = (StreamLeases::default(), ExecutionId::new("e"));
+        let held = [
+            (1, "a", 7),
+            (2, "a", 8),
+            (3, "b", 7),
+            (4, "a", 7),
+            (5, "c", 1),
+        ];
+        leases.add(held.map(|(number, id, seq)| StreamLease {
+            key: key(id),
+            id: LeaseId::from_parts(number, fingerprint::of_activity(&execution, seq)),
+            holder: LeaseHolder::Stream(number),
+        }));
+        let numbers = || BTreeSet::from_iter(leases.all().iter().map(|it| it.id.number));
+        leases.answered_without_token(&key("a"), 7);
+        assert_eq!(numbers().len(), 5, "a task id is no alias");
+        leases.answered_without_token(&key("a"), fingerprint::task_alias(&execution, 7));
+        assert_eq!(numbers(), [2, 3, 5].into());
+
+        leases.end([2]);
+        leases.end_stream(3);
+        leases.answered(LeaseId::from_parts(5, 0));
+        assert!(leases.is_empty() && leases.0.lock().by_alias.is_empty());
     }
 }
