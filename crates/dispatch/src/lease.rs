@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_engine::InstanceKey;
@@ -9,6 +10,7 @@ use longhaul_engine::batch::{Batch, BatchContext};
 use longhaul_engine::dispatch::{Turn, TurnContext};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::turn::Answer;
+use longhaul_limiter::Account;
 use longhaul_types::{ExecutionId, HubId, Timestamp, limits};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -148,6 +150,13 @@ pub enum AbandonDelay {
 )]
 pub struct PartialTooLarge;
 
+/// The tokens of a rate that an item has used.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    pub(crate) account: Account,
+    pub(crate) tokens: u32,
+}
+
 #[derive(Debug)]
 pub struct Lease {
     pub(crate) id: LeaseId,
@@ -161,6 +170,9 @@ pub struct Lease {
     /// Number of completions that are being committed.
     pub(crate) committing: u32,
     pub(crate) since: Timestamp,
+    /// The wait with which the item was counted as dispatched.
+    pub(crate) waited: Option<Duration>,
+    pub(crate) charge: Option<Box<Charge>>,
     pub(crate) history: HistoryFetch,
     /// Whether other streams may take the item, too, because its worker is slow. The queue entry has the lease's number as its
     /// ticket.
@@ -194,6 +206,8 @@ impl Lease {
             stream: None,
             reconnects_until: None,
             committing: 0,
+            waited: None,
+            charge: None,
             history: HistoryFetch::default(),
             is_offered: false,
             owes_answer: true,

@@ -142,6 +142,12 @@ impl LatencyHistogram {
         *count = count.saturating_add(1);
     }
 
+    /// Removes a duration, unless it has been collected already.
+    pub(crate) fn retract(&mut self, duration: Duration) {
+        let count = &mut self.0[bucket(duration)];
+        *count = count.saturating_sub(1);
+    }
+
     /// Adds the durations of another histogram.
     pub fn merge(&mut self, other: &Self) {
         for (count, more) in self.0.iter_mut().zip(other.0) {

@@ -99,6 +99,8 @@ pub struct Permitted<C, T> {
     pub waited: Duration,
     /// Number of the permit's tokens, and so the maximum number of operations in a batch; `None` if no rate applies.
     pub tokens: Option<u32>,
+    /// The account that has paid for them.
+    pub account: Account,
 }
 
 /// The numbers of a lane.
@@ -324,6 +326,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             item: permit.item,
             waited: (now + PERMIT_LIFETIME).saturating_duration_since(permit.expires),
             tokens: has_rate.then_some(permit.tokens),
+            account,
         }
     }
 
@@ -401,6 +404,11 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         } else if self.offering.insert(number) {
             self.woken.push(lane.key.class.clone());
         }
+    }
+
+    /// Gives back the tokens of an item that was taken, but has reached no worker.
+    pub fn refund(&mut self, account: &Account, tokens: u32) {
+        self.ledger.refund(account, tokens);
     }
 
     /// Counts a lease or an instance.

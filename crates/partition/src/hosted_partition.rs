@@ -77,8 +77,12 @@ impl HostedPartition for Partition {
         served
     }
 
-    fn abandon(&self, lease: LeaseId, delay: AbandonDelay) {
-        Partition::abandon(self, lease, delay);
+    fn take_back_undelivered(&self, lease: LeaseId, delay: AbandonDelay) {
+        self.shared.with_leader(|leader, _, _| {
+            leader.dispatcher.note_undelivered(lease);
+            Ok(())
+        });
+        self.abandon(lease, delay);
     }
 
     fn take_over(&self, lease: &StreamLease, stream: Option<&Arc<StreamState>>) -> Takeover {

@@ -7,13 +7,13 @@ use std::time::Duration;
 use longhaul_engine::dispatch::Past;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
 use longhaul_limiter::{Permitted, Priority};
-use longhaul_types::{Feature, Timestamp};
+use longhaul_types::{Feature, HubId, Timestamp};
 
 use super::load_item::{overlong, take};
 use super::{Dispatcher, Queued, Waiting, instant};
 use crate::fair_queue::Taken;
 use crate::history_fetch::HistoryFetch;
-use crate::lease::Lease;
+use crate::lease::{Charge, Lease};
 use crate::tracker::ItemState;
 use crate::{Claimed, Class, Item, LeaseId, Share, StreamState, WorkKind, fingerprint};
 
@@ -77,7 +77,7 @@ impl Dispatcher {
         &mut self,
         request: &ClaimRequest<'_>,
         takes: impl Fn(&Class) -> bool,
-    ) -> Option<(Taken<Queued>, Option<u32>)> {
+    ) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
         let (hub, kind) = (request.stream.spec.hub, request.kind);
         let gate = self.task_queues.gate_mut(hub)?;
         let takes = |class: &Class| !class.is_refused_by(request.stream.id) && takes(class);
@@ -100,6 +100,7 @@ impl Dispatcher {
             item,
             waited,
             tokens,
+            account,
         } = self.task_queues.gate_mut(hub)?.take(accepts, slots, now)?;
         let taken = Taken {
             class,
@@ -107,7 +108,10 @@ impl Dispatcher {
             waited,
             is_ahead_of_turn: false,
         };
-        Some((taken, tokens))
+        Some((
+            taken,
+            tokens.map(|tokens| Box::new(Charge { account, tokens })),
+        ))
     }
 
     /// Takes the next item from the ordinary queue. One that the stream has abandoned is left to other streams once.
@@ -136,6 +140,33 @@ impl Dispatcher {
         }
         self.ready.subtract(kind, taken.class.priority, 1);
         Some(taken)
+    }
+
+    /// Gives back the tokens of an item that reaches no worker.
+    fn refund(&mut self, hub: HubId, charge: Option<&Charge>) {
+        if let Some(Charge { account, tokens }) = charge
+            && let Some(gate) = self.task_queues.gate_mut(hub)
+        {
+            gate.refund(account, *tokens);
+        }
+    }
+
+    /// Records that the item of a lease has reached no worker. It uses no tokens, and does not count as dispatched. The caller
+    /// ends the lease.
+    pub fn note_undelivered(&mut self, id: LeaseId) {
+        let Some(lease) = self.lease_mut(id) else {
+            return;
+        };
+        let (hub, kind) = (lease.item.key().hub, lease.item.kind());
+        let (charge, waited) = (lease.charge.take(), lease.waited.take());
+        let (queue, since) = (lease.class.queue.clone(), lease.since);
+        self.refund(hub, charge.as_deref());
+        if let Some(waited) = waited {
+            self.stats.work(hub, kind).dispatched.retract(waited);
+            if let Some(queue) = queue {
+                self.retract_dispatch(hub, &queue, since, waited);
+            }
+        }
     }
 
     /// Leases to a stream its share of the ready items.
@@ -186,7 +217,7 @@ impl Dispatcher {
             let taken = self
                 .take_permitted(request, takes)
                 .or_else(|| Some((self.take_queued(request, takes, &mut served)?, None)));
-            let Some((taken, tokens)) = taken else {
+            let Some((taken, charge)) = taken else {
                 return Ok(served);
             };
             let Taken {
@@ -207,10 +238,14 @@ impl Dispatcher {
                 }
                 Some(ItemState::Leased { lease })
                     if lease == ticket && self.take_from_slow_worker(lease) => {}
-                _ => continue,
+                _ => {
+                    self.refund(hub, charge.as_deref());
+                    continue;
+                }
             }
             if let Some((bytes, context)) = overlong(tables, &item, now, capabilities)? {
                 self.hold(item, class, stream.id, bytes, &context);
+                self.refund(hub, charge.as_deref());
                 continue;
             }
             let mut id = LeaseId {
@@ -232,12 +267,13 @@ impl Dispatcher {
                 |key| {
                     self.batch_limits
                         .of(key)
-                        .min(tokens.map_or(usize::MAX, |it| it as usize))
+                        .min(charge.as_ref().map_or(usize::MAX, |it| it.tokens as usize))
                 },
                 token,
             )?
             else {
                 self.tracker.remove(&item);
+                self.refund(hub, charge.as_deref());
                 // The clock was set back after this item was queued, so it is not due any longer.
                 if let Item::Turn(key) = item {
                     self.released.push(key);
@@ -257,10 +293,11 @@ impl Dispatcher {
             {
                 *alias = has_alias.then(|| fingerprint::task_alias(&activity.execution, *seq));
             }
-            if let Some(since) = self.tracker.since(&item) {
+            let ready_for = self.tracker.since(&item).map(|it| self.now.since(it));
+            if let Some(ready_for) = ready_for {
                 let work = self.stats.work(item.key().hub, kind);
-                work.dispatched.record(self.now.since(since));
-                self.count_dispatch(&item, &class, self.now.since(since));
+                work.dispatched.record(ready_for);
+                self.count_dispatch(&item, &class, ready_for);
             }
             let history = match &claimed {
                 Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
@@ -274,6 +311,8 @@ impl Dispatcher {
             };
             self.add_lease(Lease {
                 stream: Some(stream.clone()),
+                waited: ready_for,
+                charge,
                 history,
                 has_alias,
                 ..Lease::new(id, item, class, body, now.at)

@@ -34,8 +34,8 @@ pub trait HostedPartition: Send + Sync + 'static {
         out: &mut VecDeque<Claimed>,
     ) -> Served;
 
-    /// Takes a work item back from its worker.
-    fn abandon(&self, lease: LeaseId, delay: AbandonDelay);
+    /// Takes back a work item that has not reached its worker.
+    fn take_back_undelivered(&self, lease: LeaseId, delay: AbandonDelay);
 
     /// Takes over a lease that an earlier leader gave. `stream` is the worker's stream, or `None` while the worker
     /// reconnects.

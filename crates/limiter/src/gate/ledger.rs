@@ -45,6 +45,11 @@ impl Ledger {
         });
     }
 
+    /// Adds tokens that were spent in vain.
+    pub(super) fn refund(&mut self, account: &Account, tokens: u32) {
+        self.update(account, |it| it.returned += tokens);
+    }
+
     fn update(&mut self, account: &Account, change: impl FnOnce(&mut Entry)) {
         let entry = self.entries.entry(account.clone()).or_default();
         change(entry);

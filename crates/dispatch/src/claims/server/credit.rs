@@ -33,6 +33,8 @@ pub(super) struct Credits(Mutex<ByKind<State>>);
 struct State {
     credit: Option<Credit>,
     paused_until: Option<Instant>,
+    /// Whether the last claimed items were too large for a push. The next ones probably are, too, however late they come.
+    has_large_items: bool,
 }
 
 struct Credit {
@@ -55,6 +57,10 @@ impl Credits {
                 continue;
             };
             state.paused_until.take_if(|until| *until <= Instant::now());
+            let of_kind = given.items.iter().filter(|it| it.kind as usize == kind);
+            if let Some(largest) = of_kind.map(|it| it.bytes.len()).max() {
+                state.has_large_items = largest > PUSH_BYTES_MAX;
+            }
             let empty =
                 claim.slots[kind].saturating_sub(u32::try_from(taken[kind]).unwrap_or(u32::MAX));
             let items = empty.min(if claim.streams[kind] > 1 {
@@ -63,7 +69,8 @@ impl Credits {
                 CREDIT_MAX
             });
             let waits = claim.gives_credit && !polled.more && !polled.refused;
-            state.credit = (waits && items > 0 && state.paused_until.is_none()).then(|| Credit {
+            let are_small = !state.has_large_items && state.paused_until.is_none();
+            state.credit = (waits && items > 0 && are_small).then(|| Credit {
                 number: claim.stream,
                 stream: Arc::downgrade(stream),
                 items,

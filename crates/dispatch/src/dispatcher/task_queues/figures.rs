@@ -110,6 +110,23 @@ impl Dispatcher {
         *second = self.now.seconds;
     }
 
+    /// Undoes [`Dispatcher::count_dispatch`] for an item that was leased at this time.
+    pub(in super::super) fn retract_dispatch(
+        &mut self,
+        hub: HubId,
+        queue: &QueueName,
+        at: Timestamp,
+        waited: Duration,
+    ) {
+        self.stats.queue(hub, queue).dispatched.retract(waited);
+        let limited = self.task_queues.hubs.get_mut(&hub);
+        if let Some(totals) = limited.and_then(|it| it.totals.get_mut(queue))
+            && let Some((_, count)) = totals.dispatched.iter_mut().find(|it| it.0 == at.seconds)
+        {
+            *count = count.saturating_sub(1);
+        }
+    }
+
     /// Returns the numbers of the task queues that have work here, of one hub or of all.
     pub fn queue_figures(&self, only: Option<HubId>) -> BTreeMap<(HubId, QueueName), QueueFigures> {
         let mut all: BTreeMap<_, QueueFigures> = BTreeMap::new();
