@@ -122,11 +122,13 @@ pub struct StreamState {
     out: [AtomicU32; 3],
     /// Weight of its leased items that are suspected of ending workers, by kind: see [`super::suspicion`].
     pub(super) suspects: [AtomicU32; 3],
-    /// The second in which one of its completions was last committed on this node.
+    /// The second in which its worker has last answered on this node: with a completion that was committed, or too late.
     pub(super) answered_at: AtomicI64,
-    /// Number of partitions in which another stream has just taken over one of its turns, while it completed nothing. It gets
+    /// Number of its turns that other streams have just taken over, while it completed nothing. It gets
     /// no new items meanwhile.
     pub(super) stalls: AtomicU32,
+    /// The second of the last such takeover. An answer since then ends all stalls.
+    pub(super) stalled_at: AtomicI64,
     /// Whether its worker is known to send completion tokens back.
     echoes_tokens: AtomicBool,
     /// Whether its worker has closed it, and may still complete its items.
@@ -171,6 +173,7 @@ impl StreamState {
             suspects: Default::default(),
             answered_at: AtomicI64::new(0),
             stalls: AtomicU32::new(0),
+            stalled_at: AtomicI64::new(0),
             echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
             is_closed: AtomicBool::new(false),
             waits: Mutex::default(),
@@ -222,6 +225,7 @@ impl StreamState {
 
     pub(super) fn is_stalled(&self) -> bool {
         self.stalls.load(Ordering::Relaxed) > 0
+            && self.answered_at.load(Ordering::Relaxed) < self.stalled_at.load(Ordering::Relaxed)
     }
 
     /// Records that its worker has sent a completion token back.

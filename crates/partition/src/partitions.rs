@@ -13,6 +13,7 @@ use longhaul_storage::{PartitionTables, Store};
 use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
 
 use crate::backup::Shipping;
 use crate::calls::Calls;
@@ -117,6 +118,7 @@ struct Directory {
     hosted: RwLock<BTreeMap<PartitionId, Hosted>>,
     /// Held while replicas are started or stopped.
     changing: tokio::sync::Mutex<()>,
+    _repeating: JoinSet<()>,
 }
 
 struct Hosted {
@@ -125,17 +127,20 @@ struct Hosted {
 }
 
 impl Partitions {
-    /// Creates the partitions of a node that has no replica yet.
+    /// Creates the partitions of a node that has no replica yet. Must be called within a tokio runtime.
     #[must_use]
     pub fn new(setup: Setup) -> Self {
+        let (worker_streams, mut repeating) = (WorkerStreams::default(), JoinSet::new());
+        repeating.spawn(worker_streams.repeat_wake_ups());
         Self(Arc::new(Directory {
             map: KnownMap(watch::Sender::new(setup.count.into())),
             tokens: Tokens::new(&setup.token_key),
             allowed_level: Arc::new(Mutex::new(setup.config.level)),
-            worker_streams: WorkerStreams::default(),
+            worker_streams,
             task_queues: TaskQueues::default(),
             hosted: RwLock::default(),
             changing: tokio::sync::Mutex::default(),
+            _repeating: repeating,
             setup,
         }))
     }

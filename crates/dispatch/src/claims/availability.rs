@@ -7,8 +7,8 @@
 //!                       one stream claims, others wait     any stream claims
 //! ```
 //!
-//! After a notice, only one stream claims at first, because there may be a single item. If that stream has given the
-//! item back before, another stream claims next.
+//! After a notice, only one stream claims at first, because there may be a single item. If that stream is refused, because
+//! it has given the item back, is stalled or has too many suspects, another stream claims next. The next notice ends all refusals.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ pub(super) struct Availability {
     /// Whether one stream has claimed first, and the others wait for the response.
     probing: bool,
     kinds: ByKind<(PollSeq, Supply)>,
-    /// Streams that have given back the items that are left.
+    /// Streams that may not take the items that are left.
     refused_by: ByKind<BTreeSet<u64>>,
     waits: ByKind<Wait>,
     priorities: ByKind<Priority>,
@@ -81,7 +81,7 @@ impl Availability {
         )
     }
 
-    /// Returns whether this stream has given back the items that are left of a kind. Only other streams may take them.
+    /// Returns whether only other streams may take the items that are left of a kind.
     pub(super) fn is_refused_by(&self, stream: u64, kind: WorkKind) -> bool {
         self.refused_by[kind as usize].contains(&stream)
     }
@@ -111,7 +111,7 @@ impl Availability {
                 Polled { refused: true, .. } => Supply::Hinted,
                 _ => Supply::Empty,
             };
-            // An outdated refusal must not exclude the stream, because the node sends no further notice before the next claim.
+            // An outdated refusal must not exclude the stream, because the next notice may be a second away.
             if !update(kind, found.poll, supply) {
                 continue;
             }
@@ -136,6 +136,13 @@ impl Availability {
 
     pub(super) fn end_pause(&mut self) {
         self.probing = false;
+    }
+
+    /// Lets a stream claim again that was refused.
+    pub(super) fn end_refusal(&mut self, stream: u64) {
+        for refused_by in &mut self.refused_by {
+            refused_by.remove(&stream);
+        }
     }
 
     /// Records a notice that there is work.

@@ -17,6 +17,9 @@ use crate::{LeaseHolder, StreamLease, StreamLeases, StreamState, Urgency};
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+/// Pause before a refused stream claims again by itself, while leaders of 0.3.0 or earlier may be among the nodes. These do not
+/// always send a notice when a refusal ends.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// How long a new leader waits for other nodes to report their leases.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long this node waits for the responses to its open claims before it reports leases to a new leader.
@@ -85,14 +88,19 @@ impl Client {
 
     async fn claim(self, Outgoing { ticket, claim }: Outgoing) {
         match self.0.transport.claim(ticket.link, ticket.hub, claim).await {
-            Ok(given) => self.given(ticket, given),
+            Ok(given) => self.given(ticket, given).await,
             Err(error) => self.failed(ticket, &error).await,
         }
     }
 
-    fn given(&self, ticket: Ticket, given: Given) {
+    async fn given(&self, ticket: Ticket, given: Given) {
+        let is_refused = given.kinds.iter().flatten().any(|it| it.refused);
         let message = self.0.registry.lock().given(ticket, given);
         self.unsubscribe(message);
+        if is_refused && self.0.transport.has_older_nodes() {
+            tokio::time::sleep(REFUSAL_PAUSE).await;
+            self.0.registry.lock().end_refusal(ticket);
+        }
     }
 
     async fn failed(&self, ticket: Ticket, error: &NoResponse) {

@@ -347,6 +347,15 @@ impl Registry {
         self.settle(ticket.profile);
     }
 
+    /// Lets the stream of a refused claim try again.
+    pub(super) fn end_refusal(&mut self, ticket: Ticket) {
+        let node = node_of(&mut self.nodes, ticket);
+        if let Some(availability) = node.and_then(|it| it.availabilities.get_mut(&ticket.profile)) {
+            availability.end_refusal(ticket.stream);
+        }
+        self.settle(ticket.profile);
+    }
+
     /// Adds a node with a new link. It may have work for all streams.
     pub(super) fn link_opened(&mut self, link: LinkId) {
         let opened = Node {

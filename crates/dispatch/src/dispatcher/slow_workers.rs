@@ -7,27 +7,39 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use longhaul_engine::InstanceKey;
 use longhaul_types::Timestamp;
 
 use super::Dispatcher;
 use crate::lease::{Body, Lease};
-use crate::{StreamState, WorkKind};
+use crate::{LeaseId, StreamState, WorkKind};
 
 /// How long a stream that has lost a turn and completes nothing gets no new items. By then, its node has found out whether
 /// the worker answers pings.
 const STALL: Duration = Duration::from_secs(40);
 
-/// A stream that gets no new items until this is dropped.
+/// A stream that has lost a turn. It gets no new items until its worker answers, or this is dropped.
 #[derive(Debug)]
 pub(super) struct Stalled {
     stream: Arc<StreamState>,
     since: Timestamp,
+    /// The lease of that turn, and its instance.
+    pub(super) lease: LeaseId,
+    pub(super) key: InstanceKey,
 }
 
 impl Stalled {
-    fn new(stream: Arc<StreamState>, since: Timestamp) -> Self {
+    fn new(stream: Arc<StreamState>, since: Timestamp, lease: LeaseId, key: InstanceKey) -> Self {
+        stream
+            .stalled_at
+            .fetch_max(since.seconds, Ordering::Relaxed);
         stream.stalls.fetch_add(1, Ordering::Relaxed);
-        Self { stream, since }
+        Self {
+            stream,
+            since,
+            lease,
+            key,
+        }
     }
 
     fn is_over(&self, now: Timestamp) -> bool {
@@ -75,20 +87,20 @@ impl Dispatcher {
         }
     }
 
+    /// The streams get work again with the next repeated wake-up, in whichever partition it waits.
     fn end_stalls(&mut self) {
-        let now = self.now;
-        let over: Vec<Stalled> = self.stalled.extract_if(.., |it| it.is_over(now)).collect();
-        for Stalled { stream, .. } in &over {
-            // Wakes the node of a stream that is open elsewhere.
-            for kind in WorkKind::ALL {
-                let classes = self
-                    .offered(stream.spec.hub, kind)
-                    .map(|(class, _)| class)
-                    .filter(|it| !it.is_given_back());
-                let woken =
-                    Vec::from_iter(classes.map(|class| (stream.spec.hub, kind, class.clone())));
-                self.woken.extend(woken);
-            }
+        self.stalled.retain(|it| !it.is_over(self.now));
+    }
+
+    /// Ends the stall of a stream whose late answer shows that its worker lives.
+    pub(super) fn note_slow_answer(&mut self, is_answered: impl Fn(&Stalled) -> bool) {
+        if let Some(index) = self.stalled.iter().position(is_answered) {
+            let Stalled { stream, .. } = &self.stalled.swap_remove(index);
+            let at = stream
+                .stalled_at
+                .load(Ordering::Relaxed)
+                .max(self.now.seconds);
+            stream.answered_at.fetch_max(at, Ordering::Relaxed);
         }
     }
 
@@ -111,15 +123,18 @@ impl Dispatcher {
         }
         if let Some(stream) = lease.stream
             && stream.answered_at.load(Ordering::Relaxed) <= lease.since.seconds
-            && !stream.is_stalled()
         {
-            tracing::info!(
-                partition = %self.partition,
-                instance = %lease.item.key().id,
-                worker = stream.spec.worker_id,
-                "a worker has completed nothing for a while; other workers get its turns"
-            );
-            self.stalled.push(Stalled::new(stream, self.now));
+            if !stream.is_stalled() {
+                tracing::info!(
+                    partition = %self.partition,
+                    instance = %lease.item.key().id,
+                    worker = stream.spec.worker_id,
+                    "a worker has completed nothing for a while; other workers get its turns"
+                );
+            }
+            let key = lease.item.key().clone();
+            self.stalled
+                .push(Stalled::new(stream, self.now, lease.id, key));
         }
         true
     }

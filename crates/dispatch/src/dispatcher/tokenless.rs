@@ -92,10 +92,12 @@ impl Dispatcher {
         self
     }
 
-    /// Records that the worker of a lease has echoed its token.
+    /// Records that the worker of a lease has echoed its token. The lease may have ended.
     pub fn note_token(&mut self, id: LeaseId) {
         if let Some(stream) = self.lease_mut(id).and_then(|it| it.stream.as_ref()) {
             stream.note_token();
+        } else {
+            self.note_slow_answer(|it| it.lease == id);
         }
     }
 
@@ -146,6 +148,7 @@ impl Dispatcher {
             ) if !lease.is_with_token_worker() => (lease.id, context.clone()),
             Some(_) | None => {
                 self.late.note_arrival(key);
+                self.note_slow_answer(|it| it.key == *key);
                 return Attribution::Late;
             }
         };

@@ -4,6 +4,7 @@
 //!   stream.rs   one stream: claims work while it has free slots
 //!   mod.rs      all streams: opens, drains and closes them
 //!   wake.rs     wakes one stream for each work item that becomes ready
+//!   repeat.rs   wakes them again while work stays queued
 //!   claim.rs    takes a stream's share of the ready items, the oldest first
 //!   hosted_partition.rs  the partitions of this node, as streams see them
 //!   remote.rs   the subscriptions of other nodes
@@ -16,6 +17,7 @@ mod claim;
 mod departures;
 mod hosted_partition;
 mod remote;
+mod repeat;
 mod stream;
 mod wake;
 
@@ -32,6 +34,7 @@ use self::arrivals::AwaitedWork;
 pub(crate) use self::claim::first_priority;
 use self::departures::Departures;
 pub use self::hosted_partition::HostedPartition;
+pub(crate) use self::repeat::WaitingWork;
 pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
@@ -69,6 +72,8 @@ struct Registry {
     /// Notified when work has become ready about which other nodes were not told, because a stream here is about to
     /// take it.
     kept_here: Notify,
+    /// Notified when any work has become ready.
+    new_work: Arc<Notify>,
 }
 
 /// The streams that take work of one hub.

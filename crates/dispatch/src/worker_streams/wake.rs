@@ -88,6 +88,7 @@ impl WorkerStreams {
     /// Other nodes are notified only if no stream here is about to take the items. Otherwise they would poll in vain, or take
     /// work away from the node that has it.
     pub fn wake_for(&self, hub: HubId, kind: WorkKind, class: &Class, items: usize) -> bool {
+        self.0.new_work.notify_one();
         let by_hub = self.0.by_hub.read();
         let Some(of_hub) = by_hub.get(&hub) else {
             return false;

@@ -10,7 +10,7 @@ use longhaul_dispatch::Claimed;
 use longhaul_dispatch::claims::{
     Ask, Claim, ClaimTransport, Given, Leased, LinkId, NoResponse, Notice, Sent,
 };
-use longhaul_peer::{RpcCaller, RpcCallerId, RpcChannel, RpcEndpoint, WeakRpcEndpoint};
+use longhaul_peer::{RpcCaller, RpcCallerId, RpcChannel, RpcEndpoint, Versions, WeakRpcEndpoint};
 use longhaul_types::{Feature, FeatureLevel, HashRange, HubId, NodeId, PartitionId};
 use parking_lot::Mutex;
 
@@ -137,5 +137,10 @@ impl ClaimTransport for RpcTransport {
             feature.is_available(FeatureLevel::default(), || rpc.common_version())
         };
         self.rpc().is_some_and(has)
+    }
+
+    fn has_older_nodes(&self) -> bool {
+        self.rpc()
+            .is_some_and(|rpc| rpc.common_version() < Versions::OURS.newest)
     }
 }

@@ -93,6 +93,9 @@ impl RemoteStream {
             waited: served.waited,
             priority,
         };
+        if polled.refused {
+            subscription.note_refusal(kind, poll, &self.state);
+        }
         (items, polled)
     }
 
@@ -128,7 +131,7 @@ impl RemoteStream {
         let hash = HashRange::of(hub, &id);
         // A replica that is behind still covers the halves that were split off since.
         for partition in partitions.iter().filter(|it| it.range().covers(hash)) {
-            partition.abandon(lease, delay);
+            partition.take_back_undelivered(lease, delay);
         }
     }
 }

@@ -2,18 +2,23 @@
 //!
 //! After a poll, the next item that the profile accepts causes a notice, or is pushed if the node has given credit. Later items
 //! cause none before the next poll, unless they have an earlier priority.
+//!
+//! While work stays queued and the node does not poll, the notice is repeated. The exception is a node whose last poll was refused.
+//! It knows of the work, and its other streams claim without a notice. So it gets one only when a refusal has ended.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use longhaul_limiter::Priority;
+use parking_lot::Mutex;
 
 use super::NOTICES;
 use super::credit::Credits;
 use super::notices::Notices;
 use crate::claims::messages::{ByKind, Notice, PollSeq};
 use crate::claims::transport::LinkId;
-use crate::{Class, Profile, WorkKind};
+use crate::worker_streams::WaitingWork;
+use crate::{Class, Profile, StreamState, WorkKind};
 
 /// See the [module](self).
 pub(crate) struct Subscription {
@@ -32,6 +37,20 @@ pub(crate) struct Subscription {
     /// The number of the first priority here, as far as the node knows it.
     priorities: ByKind<AtomicU32>,
     polls: AtomicU64,
+    /// The number of the last poll or notice.
+    latest: ByKind<AtomicU64>,
+    repetitions: Mutex<ByKind<Repetition>>,
+}
+
+/// Decides whether a notice is repeated.
+#[derive(Default)]
+struct Repetition {
+    /// The last poll or notice before the last call of [`Subscription::repeat_notice`].
+    seen: PollSeq,
+    /// The last poll that was refused.
+    refusal: Option<PollSeq>,
+    /// The streams of such polls. They may not claim again without a notice.
+    refused: Vec<Weak<StreamState>>,
 }
 
 impl Subscription {
@@ -52,6 +71,8 @@ impl Subscription {
             streams: [1; 3].map(AtomicU32::new),
             priorities: [Priority::DEFAULT.number(); 3].map(AtomicU32::new),
             polls: AtomicU64::new(0),
+            latest: Default::default(),
+            repetitions: Mutex::default(),
         }
     }
 
@@ -109,7 +130,7 @@ impl Subscription {
         let notice = Notice::Ready {
             profile: self.number,
             kind,
-            poll: self.next_poll(),
+            poll: self.next_poll(kind),
             priority: self.priority(kind),
         };
         self.notices.transport.notify(self.caller, notice);
@@ -139,13 +160,50 @@ impl Subscription {
     /// The number is drawn before the poll is announced. So a poll with a smaller number than a notice may have missed
     /// the work of that notice, and a poll with a larger number has seen it.
     pub(super) fn announce_poll(&self, kind: WorkKind) -> PollSeq {
-        let poll = self.next_poll();
+        let poll = self.next_poll(kind);
         self.looking[kind as usize].store(true, Ordering::SeqCst);
         self.unfilled[kind as usize].store(true, Ordering::Relaxed);
         poll
     }
 
-    fn next_poll(&self) -> PollSeq {
-        PollSeq(self.polls.fetch_add(1, Ordering::SeqCst) + 1)
+    fn next_poll(&self, kind: WorkKind) -> PollSeq {
+        let poll = self.polls.fetch_add(1, Ordering::SeqCst) + 1;
+        self.latest[kind as usize].fetch_max(poll, Ordering::Relaxed);
+        PollSeq(poll)
+    }
+
+    /// Records that a poll has found work that only other streams may take.
+    pub(super) fn note_refusal(&self, kind: WorkKind, poll: PollSeq, stream: &Arc<StreamState>) {
+        let (repetition, stream) = (
+            &mut self.repetitions.lock()[kind as usize],
+            Arc::downgrade(stream),
+        );
+        repetition.refusal = repetition.refusal.max(Some(poll));
+        repetition
+            .refused
+            .retain(|it| it.strong_count() > 0 && !it.ptr_eq(&stream));
+        repetition.refused.push(stream);
+    }
+
+    /// Sends a notice of work that stays queued, unless there has been a poll or a notice since the last call.
+    pub(crate) fn repeat_notice(&self, kind: WorkKind, work: &[WaitingWork]) {
+        let latest = PollSeq(self.latest[kind as usize].load(Ordering::Relaxed));
+        let repetition = &mut self.repetitions.lock()[kind as usize];
+        if std::mem::replace(&mut repetition.seen, latest) != latest {
+            return;
+        }
+        let is_news = |work: &WaitingWork| {
+            let mut refused = repetition.refused.iter().filter_map(Weak::upgrade);
+            repetition.refusal != Some(latest) || refused.any(|it| work.is_for(&it))
+        };
+        let news = work
+            .iter()
+            .filter(|it| it.suits(&self.profile) && is_news(it));
+        if let Some(priority) = news.map(|it| it.class.priority).min() {
+            self.set_priority(kind, priority);
+            self.looking[kind as usize].store(false, Ordering::SeqCst);
+            // Never a push, because the credit may be that of a refused stream.
+            self.send_ready(kind);
+        }
     }
 }

@@ -385,3 +385,37 @@ fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
     wait(&mut fixture, 40);
     assert_eq!(fixture.claim_turns(&frozen).len(), 1);
 }
+
+#[test]
+fn the_late_answer_of_a_slow_worker_ends_its_stall() {
+    let answer = crate::TokenlessAnswer {
+        digest: 1,
+        is_repeated: false,
+    };
+    for has_token in [true, false] {
+        let mut fixture = Fixture::new();
+        fixture.create("a", "A");
+        fixture.create("b", "A");
+        let (slow, idle) = (fixture.stream(5, None), fixture.stream(5, None));
+        let lost = fixture.claim_turns(&slow);
+        fixture.now = fixture.now + Duration::from_secs(11);
+        fixture.dispatcher.time_is(fixture.now);
+        fixture.dispatcher.offer_slow_turns(Duration::from_secs(10));
+        for (lease, _) in fixture.claim_turns(&idle) {
+            fixture.answer(lease, Vec::new());
+        }
+        fixture.create("c", "A");
+        assert!(fixture.claim_turns(&slow).is_empty());
+
+        // The answer to any one of its turns is enough.
+        if has_token {
+            fixture.dispatcher.note_token(lost[1].0);
+        } else {
+            let found = fixture
+                .dispatcher
+                .attribute(&Fixture::key("b"), fixture.now, answer);
+            assert_eq!(found, crate::Attribution::Late);
+        }
+        assert_eq!(fixture.claim_turns(&slow).len(), 1);
+    }
+}

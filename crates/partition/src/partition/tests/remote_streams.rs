@@ -42,6 +42,7 @@ struct Recorder {
     claims: Mutex<Vec<(Claim, oneshot::Sender<Given>)>>,
     others: Mutex<Vec<Ask>>,
     fails_to_encode: AtomicBool,
+    has_older_nodes: AtomicBool,
 }
 
 impl ClaimTransport for Recorder {
@@ -77,6 +78,10 @@ impl ClaimTransport for Recorder {
 
     fn all_nodes_have(&self, _: Feature) -> bool {
         true
+    }
+
+    fn has_older_nodes(&self) -> bool {
+        self.has_older_nodes.load(Ordering::Relaxed)
     }
 }
 
@@ -474,4 +479,30 @@ async fn a_stream_that_drains_gets_items_on_their_way_and_polls_no_more() {
     assert!(matches!(stream.next().now_or_never(), Some(None)));
     exchange().await;
     assert!(peers.recorder.claims.lock().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_stream_claims_again_by_itself_only_behind_leaders_that_repeat_no_notices() {
+    for has_older_nodes in [true, false] {
+        let (node, peers) = linked().await;
+        peers
+            .recorder
+            .has_older_nodes
+            .store(has_older_nodes, Ordering::Relaxed);
+        let mut stream = node.stream(1);
+        let running = tokio::spawn(async move { stream.next().await });
+        let (_, respond) = peers.open_claim().await;
+        let mut refusal = given(Vec::new());
+        refusal.kinds[TURN as usize]
+            .as_mut()
+            .expect("requested")
+            .refused = true;
+        respond.send(refusal).expect("awaited");
+        for (millis, claims) in [(500, 0), (1_500, usize::from(has_older_nodes))] {
+            // tidy: the clock is paused.
+            tokio::time::sleep(Duration::from_millis(millis)).await;
+            assert_eq!(peers.recorder.claims.lock().len(), claims);
+        }
+        running.abort();
+    }
 }
