@@ -489,11 +489,12 @@ const TESTS: &[Rule] = &[
             "longhaul-partition",
             "longhaul-peer",
             "longhaul-routing",
+            "longhaul-frontend",
             "longhaul-cluster",
             "longhaul-config",
             "longhaul-node",
         ],
-        &["tonic", "rocksdb", "openraft", "rand", "getrandom"],
+        &["rocksdb", "openraft", "rand", "getrandom"],
     ),
     rule(
         "longhaul-chaos",
