@@ -14,12 +14,12 @@ use utoipa::IntoParams;
 
 use super::instance::{self, download, key};
 use super::{Answer, answer};
+use crate::cursor;
 use crate::history::{self, Context};
 use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render::Cut;
 use crate::state::{Dashboard, Hub};
-use crate::{cursor, render};
 
 const LIMIT_DEFAULT: usize = 500;
 const LIMIT_MAX: usize = 2_000;
