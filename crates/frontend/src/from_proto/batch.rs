@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use longhaul_engine::batch::{BatchAnswer, EntityAction, OperationResult};
 use longhaul_engine::history::event;
+use longhaul_engine::history::failure::{PAYLOAD_TOO_LARGE, with_cause};
 use longhaul_proto::sidecar::operation_action::OperationActionType;
 use longhaul_proto::sidecar::{EntityBatchResult, OperationAction, operation_result};
 
@@ -19,7 +20,7 @@ use crate::validation::fields::{
     BATCH_START_AT, BATCH_START_INPUT, BATCH_START_NAME, BATCH_START_TAGS, BATCH_START_VERSION,
     BATCH_STATE,
 };
-use crate::validation::rules::{ACTION_UNKNOWN, RESULT_UNKNOWN};
+use crate::validation::rules::{ACTION_UNKNOWN, PAYLOAD_SIZE, RESULT_UNKNOWN};
 
 pub(crate) fn batch_answer(
     result: EntityBatchResult,
@@ -88,9 +89,19 @@ fn entity_action(action: OperationAction, limits: &Limits) -> Result<EntityActio
     }
 }
 
-/// Returns encoded failure details that say why a completion cannot be committed.
+/// Returns encoded failure details that say why a completion cannot be committed. If a payload is too large, they have a cause
+/// of the type [`PAYLOAD_TOO_LARGE`].
 pub(crate) fn failure(refusal: &Refusal) -> Bytes {
-    event::failure_details("InvalidEntityAnswer", &refusal.to_string())
+    let message = refusal.to_string();
+    let details = event::failure_details("InvalidEntityAnswer", &message);
+    if refusal.breaks(&PAYLOAD_SIZE) {
+        with_cause(
+            &details,
+            &event::failure_details(PAYLOAD_TOO_LARGE, &message),
+        )
+    } else {
+        details
+    }
 }
 
 #[cfg(test)]

@@ -96,6 +96,11 @@ impl Row {
 }
 
 impl Refusal {
+    /// Returns whether this rule is the broken one.
+    pub(crate) fn breaks(&self, rule: &'static Rule) -> bool {
+        self.rule == rule
+    }
+
     /// Returns whether the field of `row` breaks `rule`.
     #[cfg(test)]
     pub(crate) fn is(&self, row: &'static Row, rule: &'static Rule) -> bool {

@@ -3,7 +3,7 @@
 //! All of these reasons have the kind `failing`, because the command line of release 0.3 refuses kinds that it does not know.
 
 use longhaul_engine::entity::{DROPPED_WINDOW, FailureCount};
-use longhaul_engine::history::failure::{innermost, mentions};
+use longhaul_engine::history::failure::{PAYLOAD_TOO_LARGE, innermost};
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, StateSize, WorkKind, phrase};
 use longhaul_types::excerpt;
 
@@ -109,7 +109,7 @@ impl Facts<'_> {
     }
 }
 
-/// Returns whether the last failure is the server's refusal of a payload, which names its setting.
+/// Returns whether the last failure is the server's refusal of a payload.
 fn is_too_large(failures: &FailureCount) -> bool {
-    mentions(&failures.details, "limits.payload")
+    innermost(&failures.details).is_some_and(|(error_type, _)| error_type == PAYLOAD_TOO_LARGE)
 }

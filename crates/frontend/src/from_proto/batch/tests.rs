@@ -270,3 +270,20 @@ fn other_invalid_parts_refuse_the_completion() {
         assert!(text.contains(expected), "{text}");
     }
 }
+
+#[test]
+fn only_the_refusal_of_a_payload_has_the_cause_for_that() {
+    let cause = |entity_state: &str, actions| {
+        let result = EntityBatchResult {
+            actions: vec![OperationAction::default(); actions],
+            entity_state: Some(entity_state.into()),
+            ..Default::default()
+        };
+        let refusal = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
+        let details = decoded(&failure(&refusal));
+        assert_eq!(details.error_type, "InvalidEntityAnswer");
+        details.inner_failure.map(|it| it.error_type)
+    };
+    assert_eq!(cause("123456789", 0).as_deref(), Some(PAYLOAD_TOO_LARGE));
+    assert_eq!(cause("1", 10_001), None);
+}

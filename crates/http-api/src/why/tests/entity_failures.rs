@@ -2,6 +2,7 @@
 
 use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::history::event::failure_details;
+use longhaul_engine::history::failure::PAYLOAD_TOO_LARGE;
 
 use super::*;
 
@@ -16,42 +17,42 @@ fn entity(state_bytes: u64, failures: Failures) -> Inspection {
     inspection
 }
 
-fn twice(message: &str, seconds_ago: u64) -> Option<Box<FailureCount>> {
+fn twice(error_type: &str, message: &str, seconds_ago: u64) -> Option<Box<FailureCount>> {
     Some(Box::new(FailureCount {
         count: 2,
         at: earlier(seconds_ago),
         operation: "say".into(),
-        details: failure_details("Error", message),
+        details: failure_details(error_type, message),
     }))
 }
 
-fn dropped(message: &str, seconds_ago: u64) -> Inspection {
+fn dropped(error_type: &str, seconds_ago: u64) -> Inspection {
     let failures = Failures {
         failed: None,
-        dropped: twice(message, seconds_ago),
+        dropped: twice(error_type, "raise limits.payload", seconds_ago),
     };
     entity(0, failures)
 }
 
 #[test]
 fn dropped_signals_need_attention_for_a_day() {
-    let told = why(&dropped("raise limits.payload", 5), &[]);
+    let told = why(&dropped(PAYLOAD_TOO_LARGE, 5), &[]);
     assert_eq!(
         told.summary,
-        "2 signals were dropped without effect. The last was say, 5 s ago: Error: raise limits.payload."
+        "2 signals were dropped without effect. The last was say, 5 s ago: Longhaul.PayloadTooLarge: raise limits.payload."
     );
     assert_eq!((told.severity, told.waiting), (Attention, false));
     let advice = |why: &Why| why.reasons[0].advice.clone().expect("advised");
     assert!(advice(&told).contains("`longhaul hub set default --payload-limit SIZE`"));
-    assert!(!advice(&why(&dropped("cannot read the state", 5), &[])).contains("limit"));
-    let old = why(&dropped("raise limits.payload", 90_000), &[]);
+    assert!(!advice(&why(&dropped("Error", 5), &[])).contains("limit"));
+    let old = why(&dropped(PAYLOAD_TOO_LARGE, 90_000), &[]);
     assert_eq!((old.severity, old.reasons.len()), (Fine, 2));
 }
 
 #[test]
 fn a_failed_operation_is_shown_and_needs_no_attention() {
     let failures = Failures {
-        failed: twice("no such user", 5),
+        failed: twice("Error", "no such user", 5),
         dropped: None,
     };
     let told = why(&entity(0, failures), &[]);
@@ -76,7 +77,7 @@ fn a_state_is_a_warning_from_80_percent_of_its_limit() {
 
 #[test]
 fn earlier_failures_of_an_entity_are_no_cause_for_those_that_wait_for_it() {
-    let inspection = dropped("raise limits.payload", 5);
+    let inspection = dropped(PAYLOAD_TOO_LARGE, 5);
     let cause = explain(&Facts {
         state_limit: None,
         ..facts(&inspection, &[])
