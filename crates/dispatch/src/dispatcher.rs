@@ -510,6 +510,7 @@ impl Dispatcher {
             task_id: *task_id,
         };
         lease.committing += 1;
+        lease.owes_answer = false;
         self.task_queues.end_lease(id.number);
         Some(found)
     }
@@ -522,6 +523,7 @@ impl Dispatcher {
         };
         let context = context.clone();
         lease.committing += 1;
+        lease.owes_answer = false;
         self.task_queues.end_lease(id.number);
         Some(context)
     }
@@ -588,6 +590,13 @@ impl Dispatcher {
                 stream
                     .answered_at
                     .store(self.now.seconds, Ordering::Relaxed);
+                if lease.is_of_fan_out {
+                    let took = self.now.since(lease.since);
+                    stream
+                        .short_activities
+                        .lock()
+                        .record(&lease.class.name, took);
+                }
             }
             let item = &lease.item;
             let work = self.stats.work(item.key().hub, item.kind());
@@ -674,7 +683,7 @@ impl Dispatcher {
         if let Some(stream) = &lease.stream {
             self.release_suspect(stream, &lease);
             self.forget_stream(stream.id, number);
-            stream.end_lease(lease.item.kind(), number);
+            stream.end_lease(lease.item.kind(), number, !lease.owes_answer);
         }
         Some(lease)
     }

@@ -177,10 +177,12 @@ pub struct Lease {
     /// Whether other streams may take the item, too, because its worker is slow. The queue entry has the lease's number as its
     /// ticket.
     pub(crate) is_offered: bool,
-    /// Whether the worker of a turn may still send an answer without a token.
+    /// Whether its worker has neither answered nor abandoned it, and so may still do that.
     pub(crate) owes_answer: bool,
     /// Whether the worker of an activity is known to have got [`Lease::task_alias`] instead of the task id.
     pub(crate) has_alias: bool,
+    /// Whether it is an activity of a [fan-out](crate::fan_out) that streams of other nodes could have got.
+    pub(crate) is_of_fan_out: bool,
     pub parts: Parts<Answer>,
     /// Parts of a completion in encoded form, from a client that computes turns.
     pub encoded_parts: Parts<Bytes>,
@@ -212,6 +214,7 @@ impl Lease {
             is_offered: false,
             owes_answer: true,
             has_alias: false,
+            is_of_fan_out: false,
             since,
             parts: Parts::default(),
             encoded_parts: Parts::default(),

@@ -17,6 +17,7 @@ mod command_target;
 pub mod deadlocks;
 mod dispatcher;
 mod fair_queue;
+mod fan_out;
 mod filters;
 mod fingerprint;
 mod history_fetch;
@@ -24,6 +25,7 @@ mod late_answers;
 mod lease;
 mod load;
 mod name_stats;
+mod pacing;
 mod patience;
 mod profile;
 mod queue_age;
@@ -59,6 +61,7 @@ pub use load::Load;
 use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;
 pub use name_stats::{DurationHistogram, NameStats};
+pub use pacing::ThreadPool;
 pub use patience::Patience;
 pub use profile::Profile;
 pub use ready_counts::ReadyCounts;
@@ -75,7 +78,7 @@ pub use token::Tokens;
 pub use token_mac::{TAG_BYTES, TokenMac};
 use waits::{Urgency, Wait};
 pub use worker_streams::{
-    HostedPartition, Reminder, StreamView, WeakWorkerStreams, WorkerStream, WorkerStreams,
+    HostedPartition, Probe, Reminder, StreamView, WeakWorkerStreams, WorkerStream, WorkerStreams,
 };
 
 /// Identifies a work item.

@@ -10,9 +10,12 @@ use futures::task::AtomicWaker;
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
 use longhaul_types::{HubId, NodeId, Timestamp};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::time::Instant;
 
 use super::fair_queue::Class;
+use super::fan_out::ShortActivities;
+use super::pacing::{Ends, Pace};
 use super::waits::Waits;
 use super::{Filters, WorkKind};
 
@@ -65,6 +68,8 @@ pub struct Share {
     pub(crate) free: u32,
     /// Number of streams that share the ready items, including this one.
     pub(crate) takers: u32,
+    /// Number of streams of other nodes that share the long activities of a [fan-out](crate::fan_out), too.
+    pub(crate) streams_elsewhere: u32,
     /// Whether the claim ends when only a backlog is left, because running instances may wait in other partitions.
     pub(crate) defers_backlog: bool,
     /// Items with a later priority are left, because other partitions may have some with an earlier one.
@@ -76,6 +81,7 @@ impl Share {
         Self {
             free,
             takers,
+            streams_elsewhere: 0,
             defers_backlog: false,
             last_priority: Priority::LAST,
         }
@@ -85,6 +91,11 @@ impl Share {
     pub(crate) fn of(self, ready: usize) -> u32 {
         let share = ready.div_ceil(self.takers as usize);
         self.free.min(u32::try_from(share).unwrap_or(u32::MAX))
+    }
+
+    /// Returns how many of them it may take if they are long activities of a fan-out.
+    pub(crate) fn of_fan_out(self, ready: usize) -> u32 {
+        Self::new(u32::MAX, self.takers.saturating_add(self.streams_elsewhere)).of(ready)
     }
 }
 
@@ -97,9 +108,18 @@ pub enum WorkerName {
     Connection(u64),
 }
 
-/// Called when a slot is free again, instead of waking the stream. Gets the number of the lease that has ended, if one
-/// has.
-type Freed = Box<dyn Fn(WorkKind, Option<u64>) + Send + Sync>;
+/// A slot that is free again.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FreedSlot {
+    pub(crate) kind: WorkKind,
+    /// Number of the lease that has ended; `None` if another leader may take it over.
+    pub(crate) ended: Option<u64>,
+    /// Whether the worker has answered. If not, it may still be busy with the item.
+    pub(crate) is_answered: bool,
+}
+
+/// Called when a slot is free again, instead of waking the stream.
+type Freed = Box<dyn Fn(FreedSlot) + Send + Sync>;
 
 /// The origin of a stream that is open on another node.
 pub(crate) struct Foreign {
@@ -120,6 +140,9 @@ pub struct StreamState {
     /// a new stream.
     late: AtomicBool,
     out: [AtomicU32; 3],
+    /// Number of items that it may have now, by kind: its limits, unless it is [paced](crate::pacing).
+    windows: [AtomicU32; 3],
+    pub(crate) pace: OnceLock<Mutex<Pace>>,
     /// Weight of its leased items that are suspected of ending workers, by kind: see [`super::suspicion`].
     pub(super) suspects: [AtomicU32; 3],
     /// The second in which its worker has last answered on this node: with a completion that was committed, or too late.
@@ -134,6 +157,7 @@ pub struct StreamState {
     /// Whether its worker has closed it, and may still complete its items.
     pub(crate) is_closed: AtomicBool,
     pub(crate) waits: Mutex<Waits>,
+    pub(crate) short_activities: Mutex<ShortActivities>,
     /// Items that arrive from other nodes.
     pub(crate) inbox: Inbox,
     pub(crate) introduction: OnceLock<Introduction>,
@@ -170,6 +194,8 @@ impl StreamState {
             looking: AtomicBool::new(false),
             late: AtomicBool::new(true),
             out: Default::default(),
+            windows: spec.limits.map(AtomicU32::new),
+            pace: OnceLock::new(),
             suspects: Default::default(),
             answered_at: AtomicI64::new(0),
             stalls: AtomicU32::new(0),
@@ -177,6 +203,7 @@ impl StreamState {
             echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
             is_closed: AtomicBool::new(false),
             waits: Mutex::default(),
+            short_activities: Mutex::default(),
             inbox: Inbox::default(),
             has_pushed: AtomicBool::new(false),
             introduction: OnceLock::new(),
@@ -196,27 +223,43 @@ impl StreamState {
         WorkKind::ALL.map(|kind| self.out[kind as usize].load(Ordering::Relaxed))
     }
 
+    /// Returns the number of items that it may have now, by [`WorkKind`].
+    pub(crate) fn windows(&self) -> [u32; 3] {
+        WorkKind::ALL.map(|kind| self.windows[kind as usize].load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_windows(&self, pace: &Pace, now: Instant) {
+        for (kind, window) in WorkKind::ALL.into_iter().zip(&self.windows) {
+            window.store(pace.window(kind, now), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the used slots and the window of a kind. They are read in this order, because a window shrinks before a slot is freed.
+    fn usage(&self, kind: WorkKind) -> (u32, u32) {
+        let used = self.out[kind as usize].load(Ordering::Acquire);
+        (used, self.windows[kind as usize].load(Ordering::Relaxed))
+    }
+
     /// Returns the number of free slots. There are none while the stream drains, its worker does not answer pings, or the
     /// worker's credential has expired.
     pub(crate) fn free(&self, kind: WorkKind) -> u32 {
         if self.is_held() {
             return 0;
         }
-        let index = kind as usize;
-        self.spec.limits[index].saturating_sub(self.out[index].load(Ordering::Acquire))
+        let (used, window) = self.usage(kind);
+        window.saturating_sub(used)
     }
 
-    /// Returns by how many slots the stream exceeds its limit; `u32::MAX` while it takes no new items.
+    /// Returns by how many slots the stream exceeds its window; `u32::MAX` while it takes no new items.
     pub(crate) fn excess(&self, kind: WorkKind) -> u32 {
         if self.is_held() {
             return u32::MAX;
         }
-        let index = kind as usize;
-        let out = self.out[index].load(Ordering::Acquire);
-        out.saturating_sub(self.spec.limits[index])
+        let (used, window) = self.usage(kind);
+        used.saturating_sub(window)
     }
 
-    fn is_held(&self) -> bool {
+    pub(crate) fn is_held(&self) -> bool {
         self.is_draining()
             || self.is_stalled()
             || self.unresponsive.load(Ordering::Relaxed)
@@ -291,22 +334,44 @@ impl StreamState {
 
     /// Frees a slot, and lets the stream poll for more work. The worker may still be busy with its item.
     pub(crate) fn free_slot(&self, kind: WorkKind) {
-        self.free_one(kind, None);
+        self.free_one(FreedSlot {
+            kind,
+            ended: None,
+            is_answered: false,
+        });
     }
 
     /// Frees a slot like [`StreamState::free_slot`], because a lease has ended.
-    pub(crate) fn end_lease(&self, kind: WorkKind, number: u64) {
-        self.free_one(kind, Some(number));
+    pub(crate) fn end_lease(&self, kind: WorkKind, number: u64, is_answered: bool) {
+        self.free_one(FreedSlot {
+            kind,
+            ended: Some(number),
+            is_answered,
+        });
     }
 
-    pub(crate) fn free_one(&self, kind: WorkKind, ended: Option<u64>) {
-        match &self.freed {
-            None => self.free_slots(kind, 1),
-            Some(freed) => {
-                self.out[kind as usize].fetch_sub(1, Ordering::AcqRel);
-                freed(kind, ended);
-            }
+    fn free_one(&self, slot: FreedSlot) {
+        if let Some(freed) = &self.freed {
+            self.out[slot.kind as usize].fetch_sub(1, Ordering::AcqRel);
+            freed(slot);
+        } else {
+            self.end_items(slot.kind, Ends::of(1, (!slot.is_answered).into()));
         }
+    }
+
+    /// Frees the slots of items that a stream of this node has had.
+    pub(crate) fn end_items(&self, kind: WorkKind, ends: Ends) {
+        // Locked until the slots are free, so that no round of probes begins in between and counts the items as running.
+        let pace = self.note_ends(kind, ends);
+        self.free_slots(kind, ends.all());
+        drop(pace);
+    }
+
+    fn note_ends(&self, kind: WorkKind, ends: Ends) -> Option<MutexGuard<'_, Pace>> {
+        let (mut pace, now) = (self.pace.get()?.lock(), Instant::now());
+        pace.note_ends(kind, ends, now);
+        self.set_windows(&pace, now);
+        Some(pace)
     }
 
     /// Frees slots of a stream of this node.
@@ -409,8 +474,12 @@ impl Inbox {
         self.any.store(!waiting.is_empty(), Ordering::SeqCst);
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        !self.any.load(Ordering::SeqCst)
+    }
+
     pub(crate) fn take(&self) -> Option<EncodedItem> {
-        if !self.any.load(Ordering::SeqCst) {
+        if self.is_empty() {
             return None;
         }
         let mut waiting = self.items.lock();

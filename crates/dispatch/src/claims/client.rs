@@ -296,6 +296,12 @@ impl RemotePoller {
         }
     }
 
+    /// Calls `visit` with the number of slots that are taken for items on their way. None arrives or ends during the call.
+    pub(crate) fn visit_unsent(&self, visit: impl FnOnce(ByKind<u32>)) {
+        let registry = self.client.0.registry.lock();
+        visit(registry.unsent(self.stream));
+    }
+
     /// Hands the stream the items that other nodes have pushed, as far as it has slots. Returns whether items are left.
     pub(crate) fn take_pushed(&self) -> bool {
         self.client.0.registry.lock().take_pushed(self.stream)

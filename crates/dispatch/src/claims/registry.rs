@@ -21,6 +21,7 @@ pub(super) use self::pushes::Return;
 use super::availability::Availability;
 use super::messages::{ByKind, Claim, Freed, Given, Gone, LeasedByStream, PollSeq};
 use super::transport::LinkId;
+use crate::pacing::Ends;
 use crate::{
     LeaseHolder, Profile, Reminder, StreamLease, StreamLeases, StreamState, Urgency, WorkKind,
 };
@@ -77,7 +78,7 @@ struct ProfileEntry {
 }
 
 /// The slots that a stream uses for one node; see the [module](self).
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct SlotReservations {
     /// Slots for the open claim, if there is one.
     reserved: Option<ByKind<u32>>,
@@ -324,15 +325,12 @@ impl Registry {
         if let Some(availability) = node.availabilities.get_mut(&ticket.profile) {
             availability.pause();
         }
-        let slots = node
-            .reservations
-            .get(&ticket.stream)
-            .map(SlotReservations::slots);
+        let reservation = node.reservations.get(&ticket.stream).copied();
         let message = node.unsubscribe(ticket, &self.profiles);
         self.pushes
             .forget(|stream, node| (stream, node) == (ticket.stream, ticket.link.node));
-        if let (Some(slots), Some(stream)) = (slots, self.streams.get(&ticket.stream)) {
-            release(&stream.state, slots);
+        if let (Some(reservation), Some(stream)) = (reservation, self.streams.get(&ticket.stream)) {
+            reservation.lose(&stream.state);
         }
         Some(message)
     }
@@ -376,7 +374,7 @@ impl Registry {
         self.settle_all();
         for (id, reservation) in lost.reservations {
             if let Some(stream) = self.streams.get(&id) {
-                release(&stream.state, reservation.slots());
+                reservation.lose(&stream.state);
             }
         }
     }
@@ -416,9 +414,28 @@ impl Registry {
         for (id, freed) in streams {
             let reservation = node.reservations.get_mut(id);
             if let (Some(reservation), Some(stream)) = (reservation, self.streams.get(id)) {
-                release(&stream.state, reservation.freed(freed.slots));
+                let (slots, unanswered) =
+                    (reservation.freed(freed.slots), [0, freed.unanswered, 0]);
+                for kind in WorkKind::ALL {
+                    let ends = Ends::of(slots[kind as usize], unanswered[kind as usize]);
+                    stream.state.end_items(kind, ends);
+                }
             }
         }
+    }
+
+    /// Returns the number of a stream's slots that are taken for items which it has not been handed: by open claims, and by pushed
+    /// items.
+    pub(super) fn unsent(&self, id: u64) -> ByKind<u32> {
+        let reservations = || {
+            self.nodes
+                .values()
+                .filter_map(|it| it.reservations.get(&id)?.reserved)
+        };
+        WorkKind::ALL.map(|kind| {
+            let reserved: u32 = reservations().map(|it| it[kind as usize]).sum();
+            reserved + self.pushes.count(id, kind)
+        })
     }
 
     /// Returns the links with all nodes.
@@ -664,6 +681,15 @@ impl SlotReservations {
         state.hand(given.items);
         let unused = WorkKind::ALL.map(|kind| before[kind as usize] - after[kind as usize]);
         release(state, unused);
+    }
+
+    /// Frees all slots, because the node ends the leases. The worker may still run their items.
+    fn lose(&self, state: &StreamState) {
+        for (kind, slots) in WorkKind::ALL.into_iter().zip(self.slots()) {
+            let held = u32::try_from(self.held[kind as usize]).unwrap_or(0);
+            state.end_items(kind, Ends::of(held, held));
+            state.free_slots(kind, slots - held);
+        }
     }
 
     /// Removes the slots of leases that have ended. Returns how many slots are free again.

@@ -12,6 +12,7 @@ use longhaul_types::{Feature, HubId, Timestamp};
 use super::load_item::{overlong, take};
 use super::{Dispatcher, Queued, Waiting, instant};
 use crate::fair_queue::Taken;
+use crate::fan_out::FAN_OUT_MIN;
 use crate::history_fetch::HistoryFetch;
 use crate::lease::{Charge, Lease};
 use crate::tracker::ItemState;
@@ -42,6 +43,8 @@ pub struct Served {
     pub(crate) has_deferred_backlog: bool,
     /// Whether it has ended because it has spent its [`ReadBudget`].
     pub(crate) has_spent_budget: bool,
+    /// Whether it has ended because the stream has its share of a long [fan-out](crate::fan_out).
+    pub(crate) has_left_fan_out: bool,
 }
 
 impl Waiting {
@@ -208,6 +211,7 @@ impl Dispatcher {
                 && (class.is_spoken_by(capabilities) || !has_native(class))
         };
         let (mut left, mut served) = (limit, Served::default());
+        let mut left_of_fan_out = share.of_fan_out(ready);
         let budget = ReadBudget::begin(tables);
         while left > 0 && !stream.is_stalled() {
             if budget.is_spent(tables) {
@@ -309,8 +313,19 @@ impl Dispatcher {
                 }
                 _ => HistoryFetch::NotNeeded,
             };
+            let is_of_fan_out = share.streams_elsewhere > 0
+                && self
+                    .tracker
+                    .activities(item.key())
+                    .nth(FAN_OUT_MIN - 1)
+                    .is_some();
+            if is_of_fan_out && !stream.short_activities.lock().contains(&class.name) {
+                left_of_fan_out = left_of_fan_out.saturating_sub(1);
+                served.has_left_fan_out = left_of_fan_out == 0;
+            }
             self.add_lease(Lease {
                 stream: Some(stream.clone()),
+                is_of_fan_out,
                 waited: ready_for,
                 charge,
                 history,
@@ -320,6 +335,9 @@ impl Dispatcher {
             out.push_back(claimed);
             served.waited = waited;
             left -= 1;
+            if served.has_left_fan_out {
+                break;
+            }
             if is_ahead_of_turn && share.defers_backlog && left > 0 {
                 served.has_deferred_backlog = true;
                 break;

@@ -18,6 +18,7 @@ mod failures;
 mod fairness;
 mod memory;
 mod overlong;
+mod pacing;
 mod places;
 mod takeover;
 mod tokenless;

@@ -7,15 +7,28 @@ use std::sync::Arc;
 use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
-use super::{HostedPartition, WorkerStreams};
+use super::{HostedPartition, HubStreams, WorkerStreams};
+use crate::fan_out::FAN_OUT_MIN;
 use crate::{Claimed, Served, Share, StreamState, WorkKind};
 
+impl HubStreams {
+    fn unfilled_streams(&self, kind: WorkKind) -> u32 {
+        let streams = self
+            .subscriptions
+            .iter()
+            .map(|it| it.unfilled_streams(kind));
+        streams.fold(0, u32::saturating_add)
+    }
+}
+
 impl WorkerStreams {
-    /// Leases up to `slots` items to a stream. Reports the longest wait that it has seen.
+    /// Leases up to `slots` items to a stream. Reports the longest wait that it has seen. With `shares_fan_outs`, leaves a part of a long
+    /// [fan-out](crate::fan_out) to the streams of other nodes.
     pub(crate) fn claim(
         &self,
         stream: &Arc<StreamState>,
         (kind, slots): (WorkKind, u32),
+        shares_fan_outs: bool,
         partitions: &[Arc<dyn HostedPartition>],
         out: &mut VecDeque<Claimed>,
     ) -> Served {
@@ -41,10 +54,17 @@ impl WorkerStreams {
                     if free == 0 {
                         return false;
                     }
-                    let streams = self.sharing_streams(stream, kind, partition.ready().count(kind));
+                    let items = partition.ready().count(kind);
+                    let streams = self.sharing_streams(stream, kind, items);
+                    let streams_elsewhere = if shares_fan_outs && items >= FAN_OUT_MIN {
+                        self.unfilled_streams(stream, kind)
+                    } else {
+                        0
+                    };
                     let share = Share {
                         free,
                         takers: streams,
+                        streams_elsewhere,
                         defers_backlog,
                         last_priority: priority,
                     };
@@ -53,6 +73,7 @@ impl WorkerStreams {
                     waits.set_partition(partition.id(), kind, here.waited);
                     served.left_to_others |= here.left_to_others;
                     served.has_spent_budget |= here.has_spent_budget;
+                    served.has_left_fan_out |= here.has_left_fan_out;
                     served.waited = served.waited.max(here.waited);
                     waits.set_node(kind, served.waited);
                     here.has_deferred_backlog
@@ -62,8 +83,20 @@ impl WorkerStreams {
                     return served;
                 }
             }
+            // The claims for later priorities would take the rest.
+            if served.has_left_fan_out {
+                break;
+            }
         }
         served
+    }
+
+    /// Returns the number of streams of other nodes whose last claim was not filled.
+    fn unfilled_streams(&self, stream: &StreamState, kind: WorkKind) -> u32 {
+        let by_hub = self.0.by_hub.read();
+        by_hub
+            .get(&stream.spec.hub)
+            .map_or(0, |it| it.unfilled_streams(kind))
     }
 
     /// Returns among how many streams a stream shares `ready` items: those of this node that have a free slot, and for a
@@ -81,11 +114,7 @@ impl WorkerStreams {
         let here = of_hub.streams.iter().filter(|it| it.free(kind) > 0);
         let mut count = u32::try_from(here.take(ready.max(2)).count()).unwrap_or(u32::MAX);
         if stream.origin.is_some() {
-            let elsewhere = of_hub
-                .subscriptions
-                .iter()
-                .map(|it| it.unfilled_streams(kind));
-            count = elsewhere.fold(count, u32::saturating_add);
+            count = count.saturating_add(of_hub.unfilled_streams(kind));
         }
         count.max(1)
     }

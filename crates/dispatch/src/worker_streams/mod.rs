@@ -6,6 +6,7 @@
 //!   wake.rs     wakes one stream for each work item that becomes ready
 //!   repeat.rs   wakes them again while work stays queued
 //!   claim.rs    takes a stream's share of the ready items, the oldest first
+//!   pacer.rs    gives a stream no more items than its worker has threads for
 //!   hosted_partition.rs  the partitions of this node, as streams see them
 //!   remote.rs   the subscriptions of other nodes
 //!   arrivals.rs callers that wait for work without taking it, such as autoscalers
@@ -16,6 +17,7 @@ mod arrivals;
 mod claim;
 mod departures;
 mod hosted_partition;
+mod pacer;
 mod remote;
 mod repeat;
 mod stream;
@@ -34,6 +36,7 @@ use self::arrivals::AwaitedWork;
 pub(crate) use self::claim::first_priority;
 use self::departures::Departures;
 pub use self::hosted_partition::HostedPartition;
+pub use self::pacer::Probe;
 pub(crate) use self::repeat::WaitingWork;
 pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
@@ -120,6 +123,8 @@ pub struct StreamView {
     pub introduction: Option<Introduction>,
     /// Numbers of leased items, by [`WorkKind`].
     pub out: [u32; 3],
+    /// Numbers of items that it may have now. They are below its limits while its worker has too few threads.
+    pub windows: [u32; 3],
     /// Whether it gets no new items, because its worker is about to disconnect or has an expired credential.
     pub draining: bool,
     /// Whether its worker does not answer pings.
@@ -133,6 +138,7 @@ impl StreamView {
             spec: state.spec.clone(),
             introduction: state.introduction.get().cloned(),
             out: state.leased(),
+            windows: state.windows(),
             draining: state.is_draining() || state.expired.load(Ordering::Relaxed),
             unresponsive: state.unresponsive.load(Ordering::Relaxed),
         }
@@ -174,6 +180,8 @@ impl WorkerStreams {
             worker_streams: self.clone(),
             claimed: VecDeque::new(),
             pause: None,
+            fan_out_pause: None,
+            pacer: None,
         }
     }
 

@@ -12,8 +12,10 @@ use futures::Stream;
 use tokio::time::Sleep;
 
 use super::claim::first_priority;
+use super::pacer::Pacer;
 use super::{HostedPartition, WorkerStreams};
 use crate::claims::RemotePoller;
+use crate::fan_out::FAN_OUT_PAUSE;
 use crate::{Claimed, EncodedItem, Introduction, StreamSpec, StreamState, Urgency, WorkKind};
 
 /// How long a stream pauses after it has left items to other streams. That is long enough for each of them to poll, and
@@ -32,6 +34,10 @@ pub struct WorkerStream {
     pub(super) claimed: VecDeque<Claimed>,
     /// Runs after items were left to other streams.
     pub(super) pause: Option<Pin<Box<Sleep>>>,
+    /// Runs after a part of a [fan-out](crate::fan_out) was left to streams of other nodes.
+    pub(super) fan_out_pause: Option<Pin<Box<Sleep>>>,
+    /// Set if the stream is paced.
+    pub(super) pacer: Option<Pacer>,
 }
 
 impl std::fmt::Debug for WorkerStream {
@@ -118,7 +124,7 @@ impl WorkerStream {
         self.claim_older_elsewhere(&partitions);
         let mut left_for_others = false;
         for kind in WorkKind::ALL {
-            left_for_others |= self.claim(kind, &partitions);
+            left_for_others |= self.claim(kind, &partitions, cx);
         }
         if let Some(poller) = &self.remote_poller
             && WorkKind::ALL.iter().any(|kind| self.state.free(*kind) > 0)
@@ -147,15 +153,35 @@ impl WorkerStream {
 
     /// Claims this stream's share of the ready items in every partition. Returns whether it left items to other
     /// streams.
-    fn claim(&mut self, kind: WorkKind, partitions: &[Arc<dyn HostedPartition>]) -> bool {
+    fn claim(
+        &mut self,
+        kind: WorkKind,
+        partitions: &[Arc<dyn HostedPartition>],
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let mut shares_fan_outs = kind == WorkKind::Activity && self.remote_poller.is_some();
+        if shares_fan_outs && let Some(pause) = &mut self.fan_out_pause {
+            if pause.as_mut().poll(cx).is_pending() {
+                return false;
+            }
+            (self.fan_out_pause, shares_fan_outs) = (None, false);
+        }
         if self.state.free(kind) == 0 {
             return false;
         }
         let slots = (kind, self.state.free(kind));
-        let served = self
-            .worker_streams
-            .claim(&self.state, slots, partitions, &mut self.claimed);
-        if self.state.free(kind) == 0 {
+        let served = self.worker_streams.claim(
+            &self.state,
+            slots,
+            shares_fan_outs,
+            partitions,
+            &mut self.claimed,
+        );
+        if served.has_left_fan_out {
+            // The stream has got items, so it polls again, and the pause with it.
+            self.fan_out_pause = Some(Box::pin(tokio::time::sleep(FAN_OUT_PAUSE)));
+        }
+        if self.state.free(kind) == 0 || served.has_left_fan_out {
             // Other nodes were not told about the remaining items, because this stream was expected to take them.
             self.worker_streams
                 .offer_elsewhere(self.state.spec.hub, kind);

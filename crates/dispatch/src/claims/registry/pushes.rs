@@ -39,6 +39,12 @@ impl Pushes {
         self.paused_until.is_none_or(|until| until <= now)
     }
 
+    /// Returns the number of items of a kind that wait for a stream.
+    pub(super) fn count(&self, stream: u64, kind: WorkKind) -> u32 {
+        let items = self.waiting.get(&stream).into_iter().flatten();
+        items.map(|it| u32::from(it.item.kind == kind)).sum()
+    }
+
     /// Drops the items of these streams and nodes, whose leases end anyway.
     pub(super) fn forget(&mut self, has_ended: impl Fn(u64, NodeId) -> bool) {
         self.remove(|stream, it| has_ended(stream, it.node));

@@ -10,6 +10,7 @@ use super::subscription::Subscription;
 use crate::WorkKind;
 use crate::claims::messages::{Freed, Notice};
 use crate::claims::transport::{ClaimTransport, LinkId};
+use crate::stream_state::FreedSlot;
 
 /// Notices that wait for [`Notices::send`]. One task sends both kinds, so that the end of a lease never overtakes its item.
 pub(super) struct Notices {
@@ -35,21 +36,16 @@ impl Notices {
         }
     }
 
-    pub(super) fn add_freed(
-        &self,
-        caller: LinkId,
-        stream: u64,
-        kind: WorkKind,
-        ended: Option<u64>,
-    ) {
+    pub(super) fn add_freed(&self, caller: LinkId, stream: u64, slot: FreedSlot) {
         let mut waiting = self.waiting.lock();
         let streams = waiting.freed.entry(caller).or_default();
         let freed = streams.entry(stream).or_default();
-        freed.slots[kind as usize] += 1;
+        freed.slots[slot.kind as usize] += 1;
         // Nodes only track the leases of activities.
-        freed
-            .ended
-            .extend(ended.filter(|_| kind == WorkKind::Activity));
+        if slot.kind == WorkKind::Activity {
+            freed.ended.extend(slot.ended);
+            freed.unanswered += u32::from(!slot.is_answered);
+        }
         drop(waiting);
         self.more.notify_one();
     }

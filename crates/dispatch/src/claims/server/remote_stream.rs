@@ -44,7 +44,7 @@ impl RemoteStream {
         };
         let foreign = Foreign {
             of: (caller.node, number),
-            tell: Box::new(move |kind, ended| notices.add_freed(caller, number, kind, ended)),
+            tell: Box::new(move |slot| notices.add_freed(caller, number, slot)),
         };
         Self {
             state: worker_streams.new_state(spec, Some(foreign)),
@@ -73,9 +73,9 @@ impl RemoteStream {
     ) -> (VecDeque<Claimed>, Polled) {
         let (poll, mut items) = (subscription.announce_poll(kind), VecDeque::new());
         let partitions = self.worker_streams.partitions();
-        let served = self
-            .worker_streams
-            .claim(&self.state, (kind, slots), &partitions, &mut items);
+        let served =
+            self.worker_streams
+                .claim(&self.state, (kind, slots), false, &partitions, &mut items);
         let priority = first_priority(&self.state, kind, &partitions).unwrap_or_default();
         subscription.set_priority(kind, priority);
         let is_filled = items.len() >= slots as usize;

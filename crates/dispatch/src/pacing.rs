@@ -1,0 +1,263 @@
+//! Gives a worker no more items than it can begin, if its SDK would put the others into a queue of its own.
+//!
+//! Python's SDK asks for 100 activities per core and has a few threads, and Java's runs one at a time. Timeouts, pauses, priorities
+//! and other workers cannot reach an item that waits inside the SDK. So such a stream has a *window*, which replaces its limit:
+//!
+//! ```text
+//!   window = the worker's threads + spare items, while its work is short
+//! ```
+//!
+//! No SDK says how many threads it has, and results do not show it before the first long activity has ended. So the stream's node
+//! counts them with [probes](probing). Only that node paces: leaders just see claims for fewer items.
+
+mod probing;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use longhaul_limiter::HubQueues;
+use tokio::time::Instant;
+
+use self::probing::{PROBES_MAX, Probing};
+use crate::WorkKind;
+
+/// Spare items are those that the worker would begin within this time, at its recent rate.
+const SPARE_TIME: Duration = Duration::from_millis(100);
+
+/// Maximum number of spare items in a task hub with task queues. They go before urgent work and other tenants.
+const FEW_SPARE: u32 = 16;
+
+/// The threads on which an SDK runs its activities, in the order of their arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ThreadPool {
+    /// Number of threads with the SDK's defaults.
+    pub assumed: u32,
+    /// Whether they also run the batches of entities.
+    pub runs_batches: bool,
+}
+
+/// How many items of a task hub may wait inside a worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Spare {
+    /// None, because the wait would count towards a timeout. Even short work can be followed by long work.
+    None,
+    /// Up to [`FEW_SPARE`].
+    Few,
+    /// Any number.
+    Any,
+}
+
+impl Spare {
+    pub(crate) fn of(queues: &HubQueues) -> Self {
+        if queues.all().any(|it| it.definition.timeout.is_some()) {
+            Self::None
+        } else if queues.all().len() > 0 {
+            Self::Few
+        } else {
+            Self::Any
+        }
+    }
+
+    fn items_max(self) -> u32 {
+        match self {
+            Self::None => 0,
+            Self::Few => FEW_SPARE,
+            Self::Any => u32::MAX,
+        }
+    }
+}
+
+/// Numbers of a stream's leases that have ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Ends {
+    /// Those whose worker has answered.
+    pub(crate) answered: u32,
+    /// Those whose worker may still run the item: after a timeout, a termination, or the loss of a leader.
+    pub(crate) unanswered: u32,
+}
+
+impl Ends {
+    /// Divides `all` leases, of which up to `unanswered` have had no answer.
+    pub(crate) fn of(all: u32, unanswered: u32) -> Self {
+        Self {
+            answered: all.saturating_sub(unanswered),
+            unanswered: all.min(unanswered),
+        }
+    }
+
+    pub(crate) fn all(self) -> u32 {
+        self.answered + self.unanswered
+    }
+}
+
+/// Decides the windows of one stream, and when it gets probes.
+#[derive(Debug)]
+pub(crate) struct Pace {
+    pool: ThreadPool,
+    limits: [u32; 3],
+    spare: Spare,
+    /// Number of leased items that the worker is known to run at once, by kind.
+    threads: [u32; 3],
+    answers: [RecentAnswers; 3],
+    probing: Probing,
+}
+
+impl Pace {
+    /// Creates the pace of a new stream. Its rounds of probes have the numbers after `last_round`.
+    pub(crate) fn new(pool: ThreadPool, limits: [u32; 3], last_round: u64, now: Instant) -> Self {
+        Self {
+            pool,
+            limits,
+            spare: Spare::None,
+            threads: [0; 3],
+            answers: [RecentAnswers::new(now); 3],
+            probing: Probing::new(last_round, now),
+        }
+    }
+
+    /// Follows the task queues of the stream's hub.
+    pub(crate) fn set_spare(&mut self, spare: Spare, now: Instant) {
+        if std::mem::replace(&mut self.spare, spare) != spare {
+            self.probing.hurry(now);
+        }
+    }
+
+    /// Returns whether items of this kind wait for the pool. Turns do, but they are short and have no effects.
+    fn paces(&self, kind: WorkKind) -> bool {
+        match kind {
+            WorkKind::Orchestration => false,
+            WorkKind::Activity => true,
+            WorkKind::Entity => self.pool.runs_batches,
+        }
+    }
+
+    /// Returns how many items of a kind the stream may have: at least one, and at most its limit.
+    pub(crate) fn window(&self, kind: WorkKind, now: Instant) -> u32 {
+        let limit = self.limits[kind as usize];
+        if !self.paces(kind) || self.probing.is_ignored() {
+            return limit;
+        }
+        let threads = self.usable_threads(kind);
+        // Long items may end together, too. Only short ones end more often than there are threads.
+        let spare = self.answers[kind as usize]
+            .count(now)
+            .saturating_sub(threads);
+        limit.min(threads.saturating_add(spare.min(self.spare.items_max())))
+    }
+
+    /// A program may have fewer threads than the default, so timeouts rely only on those that were counted.
+    fn usable_threads(&self, kind: WorkKind) -> u32 {
+        let least = match self.spare {
+            Spare::None => 1,
+            Spare::Few | Spare::Any => self.pool.assumed,
+        };
+        self.threads[kind as usize].max(least)
+    }
+
+    /// Records that leases have ended. A thread whose item has got no answer is not used again until a probe has found it free.
+    pub(crate) fn note_ends(&mut self, kind: WorkKind, ends: Ends, now: Instant) {
+        self.answers[kind as usize].add(ends.answered, now);
+        self.probing.note_ends(kind, ends);
+        if ends.unanswered > 0 && self.paces(kind) {
+            let threads = &mut self.threads[kind as usize];
+            *threads = threads.saturating_sub(ends.unanswered);
+            self.probing.hurry(now);
+        }
+    }
+
+    /// Records that the call with a probe's result is open. Returns until when it has to stay so; `None` if it may end. Has to be
+    /// called again at that time.
+    pub(crate) fn hold(&mut self, round: u64, index: u32, now: Instant) -> Option<Instant> {
+        self.probing.hold(round, index, now)
+    }
+
+    /// Lets time pass, and takes the result of a round that is over.
+    pub(crate) fn advance(&mut self, now: Instant) {
+        let Some(counted) = self.probing.finish(now) else {
+            return;
+        };
+        for kind in WorkKind::ALL {
+            if self.paces(kind) && counted[kind as usize] > self.usable_threads(kind) {
+                self.probing.hurry(now);
+            }
+            self.threads[kind as usize] = self.threads[kind as usize].max(counted[kind as usize]);
+        }
+    }
+
+    /// Returns when [`Pace::advance`] or [`Pace::begin_round`] has something to do, while the stream has `leased` items.
+    pub(crate) fn next_step(&self, leased: [u32; 3], now: Instant) -> Option<Instant> {
+        self.probing
+            .next_step(self.probes_wanted(leased, now) > 0, now)
+    }
+
+    /// Begins a round of probes if one is due. `sent` has the numbers of the leased items that the worker has been sent. Returns the
+    /// number of the round and the indexes of its probes.
+    pub(crate) fn begin_round(
+        &mut self,
+        sent: [u32; 3],
+        now: Instant,
+    ) -> Option<(u64, Range<u32>)> {
+        let probes = self.probes_wanted(sent, now);
+        let round = (probes > 0).then(|| self.probing.begin(sent, now))??;
+        Some((round, 0..probes))
+    }
+
+    /// Only a stream that a window holds back needs probes. They keep within its limit for activities.
+    fn probes_wanted(&self, leased: [u32; 3], now: Instant) -> u32 {
+        let is_held_back = |kind: &WorkKind| {
+            (self.window(*kind, now)..self.limits[*kind as usize]).contains(&leased[*kind as usize])
+        };
+        let threads = WorkKind::ALL.into_iter().filter(is_held_back);
+        let threads = threads.map(|kind| self.threads[kind as usize].max(self.pool.assumed));
+        let activity = WorkKind::Activity as usize;
+        let room = self.limits[activity].saturating_sub(leased[activity]);
+        threads
+            .max()
+            .map_or(0, |it| it.saturating_mul(2).min(PROBES_MAX).min(room))
+    }
+}
+
+/// Counts answers in periods of [`SPARE_TIME`].
+#[derive(Clone, Copy, Debug)]
+struct RecentAnswers {
+    since: Instant,
+    present: u32,
+    previous: u32,
+}
+
+impl RecentAnswers {
+    fn new(since: Instant) -> Self {
+        Self {
+            since,
+            present: 0,
+            previous: 0,
+        }
+    }
+
+    fn at(self, now: Instant) -> Self {
+        let age = now.saturating_duration_since(self.since);
+        if age < SPARE_TIME {
+            self
+        } else if age < 2 * SPARE_TIME {
+            Self {
+                previous: self.present,
+                ..Self::new(self.since + SPARE_TIME)
+            }
+        } else {
+            Self::new(now)
+        }
+    }
+
+    fn add(&mut self, answers: u32, now: Instant) {
+        *self = self.at(now);
+        self.present = self.present.saturating_add(answers);
+    }
+
+    /// Returns the larger number of the present and the previous period.
+    fn count(self, now: Instant) -> u32 {
+        let recent = self.at(now);
+        recent.present.max(recent.previous)
+    }
+}
