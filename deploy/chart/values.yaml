@@ -25,8 +25,8 @@ config: {}
 
 # Task queues by task hub and name, with the settings of docs/operate/task-queues.md, such as
 # {orders: {payments: {activities: [ChargeCard], concurrency: 20}}}. The nodes create these task hubs. After each installation,
-# upgrade and rollback, a Job gives them exactly these task queues, and deletes their others. Task hubs that are not named here
-# keep theirs, so write `orders: {}` to delete the last one.
+# upgrade and rollback, a Job gives them exactly these task queues, and deletes their others unless they are paused. Task hubs
+# that are not named here keep theirs, so write `orders: {}` to delete the last one.
 queues: {}
 
 auth:

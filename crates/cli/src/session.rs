@@ -194,9 +194,7 @@ impl Session<'_> {
         hub: &str,
         output: Output,
     ) -> Result<(), Failure> {
-        let answers = self.answers;
-        let answers = answers.filter(|_| matches!(output, Output::Table | Output::Wide));
-        if let Some(answers) = answers {
+        if let Some(answers) = self.answers.filter(|_| self.can_ask(output)) {
             self.clear_bar();
             write!(self.progress, "To {what}, type the name of the task hub: ")?;
             // Read on another thread, so that Ctrl-C is handled meanwhile.
@@ -213,14 +211,17 @@ impl Session<'_> {
 }
 
 impl Session<'_> {
+    /// Returns whether there is a user at a terminal to ask.
+    pub(crate) fn can_ask(&self, output: Output) -> bool {
+        self.answers.is_some() && matches!(output, Output::Table | Output::Wide)
+    }
+
     /// Says what an action does, and asks a user at a terminal whether to continue. Scripts are only told.
     ///
     /// # Errors
     /// [`FailureKind::Refused`] if the user does not agree.
     pub(crate) async fn agree(&mut self, what: &str, output: Output) -> Result<(), Failure> {
-        let answers = self.answers;
-        let Some(answers) = answers.filter(|_| matches!(output, Output::Table | Output::Wide))
-        else {
+        let Some(answers) = self.answers.filter(|_| self.can_ask(output)) else {
             self.tell(what);
             return Ok(());
         };

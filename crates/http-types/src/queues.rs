@@ -124,15 +124,21 @@ pub struct Queues {
     pub unreachable_partitions: Vec<u32>,
 }
 
+/// The parameter of a change of task queues with which it is refused if it lets paused work go. That refusal has it as its `field`.
+pub const KEEP_PAUSES: &str = "keepPauses";
+
 /// A request to give several task queues exactly these settings. Pauses stay as they are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct QueuesRequest {
     /// The settings by name.
     pub queues: BTreeMap<String, QueueSettings>,
-    /// Whether all other task queues are deleted.
+    /// Whether all other task queues are deleted, except for those that are paused. These also keep their names.
     #[serde(default)]
     pub prune: bool,
+    /// Whether `prune` deletes paused task queues, too. Unknown before release 0.4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub prune_paused: bool,
     /// Whether the changes are only checked and listed.
     #[serde(default)]
     pub dry_run: bool,

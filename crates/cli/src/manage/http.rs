@@ -110,13 +110,37 @@ impl Api {
         Ok(())
     }
 
-    /// Sends `DELETE path`, and reads the JSON of the answer.
-    pub(crate) async fn delete_and_read<T: DeserializeOwned>(
+    /// Sends a change with JSON, and reads the JSON of the answer.
+    pub(crate) async fn change<T: DeserializeOwned>(
         &self,
+        method: Method,
         path: &str,
+        body: &impl Serialize,
     ) -> Result<T, Failure> {
-        self.call(Method::DELETE, path, Some(Bytes::from_static(b"{}")))
-            .await
+        self.call(method, path, Some(json(body))).await
+    }
+
+    /// Does the same with the parameter `condition=true`. The inner error is the server's reason if that condition does not hold.
+    pub(crate) async fn change_if<T: DeserializeOwned>(
+        &self,
+        condition: &str,
+        method: Method,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<Result<T, String>, Failure> {
+        let conditional = format!("{path}?{condition}=true");
+        let (status, answer) = self
+            .exchange(method, &conditional, Some(json(body)))
+            .await?;
+        if status.is_success() {
+            return self.read(path, &answer).map(Ok);
+        }
+        match serde_json::from_slice(&answer) {
+            Ok(ErrorBody { error }) if error.field.as_deref() == Some(condition) => {
+                Ok(Err(error.message))
+            }
+            _ => Err(self.refused(path, status, &answer)),
+        }
     }
 
     async fn call<T: DeserializeOwned>(
@@ -126,7 +150,11 @@ impl Api {
         body: Option<Bytes>,
     ) -> Result<T, Failure> {
         let answer = self.send(method, path, body).await?;
-        serde_json::from_slice(&answer).map_err(|error| {
+        self.read(path, &answer)
+    }
+
+    fn read<T: DeserializeOwned>(&self, path: &str, answer: &[u8]) -> Result<T, Failure> {
+        serde_json::from_slice(answer).map_err(|error| {
             let url = &self.url;
             Failure::failed(format!("unexpected response from {url}{path}: {error}"))
         })
@@ -138,6 +166,21 @@ impl Api {
         path: &str,
         body: Option<Bytes>,
     ) -> Result<Bytes, Failure> {
+        let (status, answer) = self.exchange(method, path, body).await?;
+        if status.is_success() {
+            Ok(answer)
+        } else {
+            Err(self.refused(path, status, &answer))
+        }
+    }
+
+    /// Sends a request, again if there were too many requests, and returns status and body.
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Bytes>,
+    ) -> Result<(StatusCode, Bytes), Failure> {
         let mut tries = 0;
         loop {
             let sent = self.send_once(&method, path, body.clone());
@@ -151,10 +194,7 @@ impl Api {
                 tokio::time::sleep(wait.min(WAIT_MAX)).await;
                 continue;
             }
-            return match status.is_success() {
-                true => Ok(answer),
-                false => Err(self.refused(path, status, &answer)),
-            };
+            return Ok((status, answer));
         }
     }
 

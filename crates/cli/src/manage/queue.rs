@@ -6,7 +6,10 @@ pub(super) mod tables;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use longhaul_http_types::{PauseRequest, Queue, Queues, QueuesChanged, QueuesRequest, Tenants};
+use http::Method;
+use longhaul_http_types::{
+    KEEP_PAUSES, PauseRequest, Queue, Queues, QueuesChanged, QueuesRequest, Tenants,
+};
 use serde_json::{Map, Value, json};
 
 use super::{Api, shown};
@@ -75,9 +78,12 @@ pub enum QueueCommand {
         /// The file, with a table `[queues.NAME]` for each; `-` for standard input
         #[arg(short, long, value_name = "FILE")]
         file: PathBuf,
-        /// Delete the task queues that the file does not have
+        /// Delete the task queues that the file does not have, unless they are paused
         #[arg(long)]
         prune: bool,
+        /// With --prune: delete paused ones, too, which lets their work go
+        #[arg(long, requires = "prune")]
+        prune_paused: bool,
         /// Only check the file, and list what would change
         #[arg(long)]
         dry_run: bool,
@@ -212,6 +218,43 @@ impl NamedQueue {
         let (api, path) = self.open(parts)?;
         api.post(&path, body).await
     }
+
+    async fn change(
+        &self,
+        method: Method,
+        body: &(impl serde::Serialize + Sync),
+        session: &mut Session<'_>,
+    ) -> Result<QueuesChanged, Failure> {
+        let (api, path) = self.open(&[])?;
+        change(
+            &api,
+            (method, &path),
+            body,
+            session,
+            self.target.target.output,
+        )
+        .await
+    }
+}
+
+/// Sends a change. If it lets paused work go, asks a user at a terminal first. Scripts get a note with the outcome.
+async fn change(
+    api: &Api,
+    (method, path): (Method, &str),
+    body: &(impl serde::Serialize + Sync),
+    session: &mut Session<'_>,
+    output: Output,
+) -> Result<QueuesChanged, Failure> {
+    if session.can_ask(output) {
+        match api
+            .change_if(KEEP_PAUSES, method.clone(), path, body)
+            .await?
+        {
+            Ok(changed) => return Ok(changed),
+            Err(reason) => session.agree(&format!("warning: {reason}"), output).await?,
+        }
+    }
+    api.change(method, path, body).await
 }
 
 pub(super) async fn execute(
@@ -225,25 +268,32 @@ pub(super) async fn execute(
         QueueCommand::Apply {
             file,
             prune,
+            prune_paused,
             dry_run,
             target,
         } => {
             let request = QueuesRequest {
                 queues: file::read(&file)?,
                 prune,
+                prune_paused,
                 dry_run,
             };
             let api = Api::open_hub(&target)?;
-            let changed = api.post(&api.in_hub(&["queues"]), &request).await?;
+            let (path, output) = (api.in_hub(&["queues"]), target.target.output);
+            let changed = if prune_paused {
+                api.post(&path, &request).await?
+            } else {
+                change(&api, (Method::POST, &path), &request, session, output).await?
+            };
             return report(
                 session,
-                target.target.output,
+                output,
                 &changed,
                 tables::changes(&changed, dry_run),
             );
         }
         QueueCommand::Set { queue, settings } => {
-            let changed = queue.post(&[], &settings).await?;
+            let changed = queue.change(Method::POST, &settings, session).await?;
             (queue, changed, None)
         }
         QueueCommand::Tenant {
@@ -281,8 +331,7 @@ pub(super) async fn execute(
             (queue, changed, Some("active"))
         }
         QueueCommand::Delete(queue) => {
-            let (api, path) = queue.open(&[])?;
-            let changed = api.delete_and_read(&path).await?;
+            let changed = queue.change(Method::DELETE, &json!({}), session).await?;
             (queue, changed, Some("deleted"))
         }
     };

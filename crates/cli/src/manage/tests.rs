@@ -3,6 +3,7 @@
 mod batches;
 mod every;
 mod hubs;
+mod queues;
 mod selecting;
 mod server;
 mod tail;
@@ -35,6 +36,8 @@ enum Typed {
     #[command(subcommand)]
     Hub(HubCommand),
     #[command(subcommand)]
+    Queue(QueueCommand),
+    #[command(subcommand)]
     Batch(BatchCommand),
     #[command(subcommand)]
     Worker(WorkerCommand),
@@ -57,6 +60,7 @@ impl From<Typed> for Command {
             Typed::Entity(it) => Self::Entity(it),
             Typed::Schedule(it) => Self::Schedule(it),
             Typed::Hub(it) => Self::Hub(it),
+            Typed::Queue(it) => Self::Queue(it),
             Typed::Batch(it) => Self::Batch(it),
             Typed::Worker(it) => Self::Worker(it),
             Typed::Backlog(it) => Self::Backlog(it),

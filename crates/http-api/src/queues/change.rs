@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use longhaul_http_types::{ErrorCode, Phrase, QueuesChanged};
+use longhaul_http_types::{ErrorCode, KEEP_PAUSES, Phrase, QueuesChanged};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_types::{HubId, HubName};
 
+use super::pauses::{self, Transition};
 use super::{notes, size};
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, Hub};
@@ -21,26 +22,52 @@ const ATTEMPTS_MAX: usize = 50;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
     Store,
+    /// It is refused if it lets work of a paused task queue go.
+    KeepPauses,
     DryRun,
 }
 
+/// A change, and notes about the ways in which it differs from its request.
+pub(crate) struct Decision {
+    pub(crate) change: Change,
+    pub(crate) notes: Vec<Phrase>,
+}
+
+impl From<Change> for Decision {
+    fn from(change: Change) -> Self {
+        Self {
+            change,
+            notes: Vec::new(),
+        }
+    }
+}
+
 /// Changes the task queues of a hub. `decide` computes the change from the present ones.
-pub(crate) async fn change(
+pub(crate) async fn change<D: Into<Decision>>(
     dashboard: &Dashboard,
     hub: &Hub,
     mode: Mode,
-    decide: impl Fn(&HubQueues) -> Result<Change, Refusal>,
+    decide: impl Fn(&HubQueues) -> Result<D, Refusal>,
 ) -> Result<QueuesChanged, Refusal> {
     let name =
         HubName::parse(&hub.name).map_err(|invalid| Refusal::invalid(invalid.to_string()))?;
     for _ in 0..ATTEMPTS_MAX {
         let before = dashboard.hubs().newest_queues(name.clone()).await?;
-        let change = decide(&before)?;
+        let Decision { change, mut notes } = decide(&before)?.into();
         before.check(&change)?;
         let after = before.changed(change.clone());
         size::check(&before, &after)?;
         let (mut outcome, revision) = (differences(&before, &change), after.revision());
-        outcome.note_parts = notes::of(&hub.name, &before, &change);
+        if pauses::are_concerned(&before, &change) {
+            let releases = releases(dashboard, hub.id, &before, &after).await;
+            if mode == Mode::KeepPauses && !releases.is_empty() {
+                let message = Phrase::join(releases, "; ").plain();
+                return Err(Refusal::new(ErrorCode::FailedPrecondition, message).about(KEEP_PAUSES));
+            }
+            notes.extend(releases);
+        }
+        notes.extend(notes::of(&hub.name, &before, &change));
+        outcome.note_parts = notes;
         outcome.notes = outcome.note_parts.iter().map(Phrase::plain).collect();
         if mode == Mode::DryRun {
             return Ok(outcome);
@@ -60,6 +87,26 @@ pub(crate) async fn change(
         "other changes of the task queues have kept coming first; nothing was changed",
     )
     .hint("try again"))
+}
+
+/// Returns the notes about paused work that a change lets go. They have no numbers if a part of the cluster does not respond.
+async fn releases(
+    dashboard: &Dashboard,
+    hub: HubId,
+    before: &HubQueues,
+    after: &HubQueues,
+) -> Vec<Phrase> {
+    let work = dashboard.work(Some(hub)).await.ok();
+    let partitions = usize::from(dashboard.partition_count());
+    let work = work
+        .as_deref()
+        .filter(|it| it.partitions.len() >= partitions);
+    Transition {
+        before,
+        after,
+        work,
+    }
+    .releases()
 }
 
 fn differences(before: &HubQueues, change: &Change) -> QueuesChanged {

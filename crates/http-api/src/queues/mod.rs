@@ -2,6 +2,7 @@
 
 mod change;
 mod notes;
+pub(crate) mod pauses;
 pub(crate) mod settings;
 mod size;
 
@@ -12,7 +13,7 @@ use longhaul_limiter::{HubQueues, Need, Pause, Queue, Tenant};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::HubId;
 
-pub(crate) use self::change::{Mode, change};
+pub(crate) use self::change::{Decision, Mode, change};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::state::Dashboard;

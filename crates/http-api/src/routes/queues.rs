@@ -8,11 +8,13 @@ use longhaul_http_types::{
     self as api, PauseRequest, QueueSettings, Queues, QueuesChanged, QueuesRequest, Tenants,
 };
 use longhaul_limiter::{Change, Definition, HubQueues, Pause, Queue, QueueName, queue_name};
+use serde::Deserialize;
 use serde_json::{Map, Value};
+use utoipa::IntoParams;
 
 use super::{Answer, answer};
-use crate::json::Body;
-use crate::queues::{self, Mode, QueueFacts, settings};
+use crate::json::{Body, Query};
+use crate::queues::{self, Decision, Mode, QueueFacts, pauses, settings};
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, Hub};
 
@@ -21,6 +23,24 @@ const TENANTS_MAX: usize = 100;
 
 /// Maximum length of the reason for a pause, in characters.
 const REASON_MAX: usize = 500;
+
+#[derive(Clone, Copy, Deserialize, IntoParams)]
+#[serde(rename_all = "camelCase")]
+#[into_params(parameter_in = Query)]
+pub(super) struct ChangeParameters {
+    /// Refuses the change if it lets work of a paused task queue go. Otherwise the response has a note about that.
+    keep_pauses: Option<bool>,
+}
+
+impl ChangeParameters {
+    fn mode(self) -> Mode {
+        if self.keep_pauses == Some(true) {
+            Mode::KeepPauses
+        } else {
+            Mode::Store
+        }
+    }
+}
 
 /// Lists the task queues of a task hub.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path)),
@@ -51,18 +71,19 @@ pub(super) async fn list(
 }
 
 /// Gives several task queues exactly these settings: all of them, or none if one is wrong.
-#[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path)),
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path), ChangeParameters),
     request_body = QueuesRequest, responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn apply(
     State(dashboard): State<Dashboard>,
     Path(hub): Path<String>,
+    Query(parameters): Query<ChangeParameters>,
     Body(request): Body<QueuesRequest>,
 ) -> Answer<QueuesChanged> {
     let hub = dashboard.hub(&hub)?;
     let (mode, action) = if request.dry_run {
         (Mode::DryRun, "check")
     } else {
-        (Mode::Store, "apply")
+        (parameters.mode(), "apply")
     };
     crate::audit::notes().object(
         action,
@@ -93,7 +114,12 @@ pub(super) async fn apply(
         for queue in before.all().filter(|_| request.prune) {
             change.queues.entry(queue.name.clone()).or_insert(None);
         }
-        if mode == Mode::Store {
+        let notes = if request.prune_paused {
+            Vec::new()
+        } else {
+            pauses::spare(before, &mut change)
+        };
+        if mode != Mode::DryRun {
             // Noted before the change is stored, so that the names are logged even if the caller leaves.
             let pruned = change.queues.iter().filter(|(_, after)| after.is_none());
             crate::audit::notes().objects(
@@ -101,7 +127,7 @@ pub(super) async fn apply(
                 pruned.map(|(name, _)| format!("task queue {name}")),
             );
         }
-        Ok(change)
+        Ok(Decision { change, notes })
     };
     answer(queues::change(&dashboard, &hub, mode, decide).await?)
 }
@@ -130,11 +156,12 @@ pub(super) async fn get(
 
 /// Creates a task queue, or changes the settings that the request has.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues/{name}", tag = "queues",
-    params(("hub" = String, Path), ("name" = String, Path)), request_body = QueueSettings,
+    params(("hub" = String, Path), ("name" = String, Path), ChangeParameters), request_body = QueueSettings,
     responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn set(
     State(dashboard): State<Dashboard>,
     Path((hub, name)): Path<(String, String)>,
+    Query(parameters): Query<ChangeParameters>,
     Body(patch): Body<Map<String, Value>>,
 ) -> Answer<QueuesChanged> {
     let (hub, name, patch) = (dashboard.hub(&hub)?, name_of(&name)?, Value::Object(patch));
@@ -149,17 +176,21 @@ pub(super) async fn set(
             Some(settings::patched(&definition, &patch)?),
         ))
     };
-    answer(queues::change(&dashboard, &hub, Mode::Store, decide).await?)
+    answer(queues::change(&dashboard, &hub, parameters.mode(), decide).await?)
 }
 
 /// Deletes a task queue. Its work is handed out without its limits from then on.
 #[utoipa::path(delete, path = "/api/v1/hubs/{hub}/queues/{name}", tag = "queues",
-    params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = QueuesChanged)))]
+    params(("hub" = String, Path), ("name" = String, Path), ChangeParameters), responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn delete(
     State(dashboard): State<Dashboard>,
     Path(path): Path<(String, String)>,
+    Query(parameters): Query<ChangeParameters>,
 ) -> Answer<QueuesChanged> {
-    change_existing(&dashboard, path, ("delete", ""), |_| None).await
+    change_existing(&dashboard, path, parameters.mode(), ("delete", ""), |_| {
+        None
+    })
+    .await
 }
 
 /// Hands out no further work of a task queue. Work that is at workers continues.
@@ -178,7 +209,14 @@ pub(super) async fn pause(
             ..it
         })
     };
-    change_existing(&dashboard, path, ("pause", &because(&pause)), action).await
+    change_existing(
+        &dashboard,
+        path,
+        Mode::Store,
+        ("pause", &because(&pause)),
+        action,
+    )
+    .await
 }
 
 /// Ends the pause of a task queue.
@@ -188,7 +226,7 @@ pub(super) async fn resume(
     State(dashboard): State<Dashboard>,
     Path(path): Path<(String, String)>,
 ) -> Answer<QueuesChanged> {
-    change_existing(&dashboard, path, ("resume", ""), |it| {
+    change_existing(&dashboard, path, Mode::Store, ("resume", ""), |it| {
         Some(Definition { pause: None, ..it })
     })
     .await
@@ -265,6 +303,7 @@ pub(super) async fn resume_hub(
 async fn change_existing(
     dashboard: &Dashboard,
     (hub, name): (String, String),
+    mode: Mode,
     (action, reason): (&'static str, &str),
     change: impl Fn(Definition) -> Option<Definition>,
 ) -> Answer<QueuesChanged> {
@@ -274,7 +313,7 @@ async fn change_existing(
         let queue = find(before, &hub, &name)?;
         Ok(change_of(&queue.name, change(queue.definition.clone())))
     };
-    answer(queues::change(dashboard, &hub, Mode::Store, decide).await?)
+    answer(queues::change(dashboard, &hub, mode, decide).await?)
 }
 
 fn change_of(name: &QueueName, definition: Option<Definition>) -> Change {

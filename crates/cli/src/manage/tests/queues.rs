@@ -1,0 +1,44 @@
+//! Tests the changes of task queues that let paused work go.
+
+use super::*;
+
+const RELEASE: &str = "deleting task queue stop ends its pause, and lets 1 waiting work item go";
+const REQUEST: &str = "DELETE /api/v1/hubs/default/queues/stop";
+
+fn deleted() -> Value {
+    json!({ "created": [], "changed": [], "deleted": ["stop"], "unconfirmedPartitions": [], "notes": [RELEASE] })
+}
+
+#[tokio::test]
+async fn a_user_is_asked_before_paused_work_goes() {
+    let (yes, no): (Answers, Answers) = (|| Ok("y".to_owned()), || Ok(String::new()));
+    let requests = [
+        format!("{REQUEST}?keepPauses=true {{}}"),
+        format!("{REQUEST} {{}}"),
+    ];
+    for (answers, code, sent) in [(yes, 0, 2), (no, 5, 1)] {
+        let api = FakeApi::start().await;
+        let error =
+            json!({ "code": "failed_precondition", "message": RELEASE, "field": "keepPauses" });
+        api.answer(409, json!({ "error": error }));
+        api.answer(200, deleted());
+        let ended = answered(&api, &["queue", "delete", "stop"], Some(answers)).await;
+        assert!(
+            ended.progress.contains(&format!("{RELEASE}. Continue?")),
+            "{ended:?}"
+        );
+        assert_eq!((ended.code, &api.asked()[..]), (code, &requests[..sent]));
+    }
+}
+
+#[tokio::test]
+async fn a_script_only_gets_the_note() {
+    let api = FakeApi::start().await;
+    api.answer(200, deleted());
+    let ended = typed(&api, &["queue", "delete", "stop"]).await;
+    assert_eq!(
+        (ended.code, ended.progress),
+        (0, format!("note: {RELEASE}\n"))
+    );
+    assert_eq!(api.asked(), [format!("{REQUEST} {{}}")]);
+}
