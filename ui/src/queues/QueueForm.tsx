@@ -1,6 +1,6 @@
 /** The dialog that creates a task queue or changes its settings. */
 import { useState } from "react";
-import { ApiError, change, path } from "../api/client";
+import { ApiError, change, path, withQuery } from "../api/client";
 import type { Queue, QueuesChanged } from "../api/types";
 import { command } from "../logic/cli";
 import { optionsOf, patchOf, type Setting, textsOf } from "../logic/queues";
@@ -48,7 +48,9 @@ export function QueueForm({ hub, queue, taken = [], onClose }: Props) {
       verb={queue ? "Save" : "Create"}
       reason={name === "" ? "Enter a name." : (exists ?? unchanged)}
       command={command("queue set", [name || "NAME"], { ...optionsOf(patch), hub })}
-      send={() => change<QueuesChanged>("POST", path("hubs", hub, "queues", name), patch)}
+      send={(keepPauses) =>
+        change<QueuesChanged>("POST", withQuery(path("hubs", hub, "queues", name), { keepPauses }), patch)
+      }
       onClose={onClose}
     >
       {(error) => {

@@ -64,11 +64,16 @@ export class TaskQueues {
     return { items, hasMore: false };
   }
 
-  set(hub: string, name: string, patch: Record<string, any>): QueuesChanged {
+  set(hub: string, name: string, patch: Record<string, any>, keepPauses: boolean): QueuesChanged {
     if (patch.rate && !/^\d+\/[smh]$/.test(patch.rate))
       throw new Refused(400, "invalid_argument", `"${patch.rate}" is not a rate; use one such as 100/s`, {
         field: "rate",
       });
+    const paused = this.byHub[hub]?.find((it) => it.name === name && it.pause);
+    if (keepPauses && paused && "activities" in patch) {
+      const message = `this change ends the pause of task queue ${name} for ${paused.settings.activities}`;
+      throw new Refused(409, "failed_precondition", message, { field: "keepPauses" });
+    }
     this.lastPatch = patch;
     const all = (this.byHub[hub] ??= []);
     const isNew = !all.some((it) => it.name === name);

@@ -152,7 +152,11 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
   ["GET", "hubs/[^/]+/schedules", ({ shop }) => ({ items: [...shop.schedules.values()] })],
   ["POST", "hubs/[^/]+/schedules/([^/]+)/(pause|resume|delete)", schedule],
   ["GET", "hubs/([^/]+)/queues", ({ shop }, hub) => shop.queues.list(hub)],
-  ["POST", QUEUE, ({ shop, body }, hub, name) => shop.queues.set(hub, name, body)],
+  [
+    "POST",
+    QUEUE,
+    ({ shop, body, query }, hub, name) => shop.queues.set(hub, name, body, query.get("keepPauses") === "true"),
+  ],
   ["DELETE", QUEUE, ({ shop }, hub, name) => shop.queues.delete(hub, name)],
   [
     "POST",

@@ -18,7 +18,7 @@ beforeEach(() => {
 });
 afterEach(async () => {
   // The browser itself logs refused requests.
-  expect(here.complaints.filter((it) => !it.includes("status of 400"))).toEqual([]);
+  expect(here.complaints.filter((it) => !/status of 40[09]/.test(it))).toEqual([]);
   await here.close();
 });
 afterAll(() => world?.close());
@@ -46,6 +46,20 @@ test("an edit sends only the changes, and a refusal is shown in the form", async
   await submit(page);
   await row(page, /payments Active 20 of 40/);
   expect(queues.lastPatch).toEqual({ concurrency: 40, timeout: null });
+});
+
+test("an edit that lets paused work go is saved only after a warning", async () => {
+  const page = await open(`${HUB}/queues`);
+  await button(page, "Edit mail").click();
+  await field(page, "Activities").fill("SendBill");
+  await submit(page);
+  await page.getByRole("alert").getByText("ends the pause of task queue mail for SendWelcome").waitFor();
+  await field(page, "Activities").fill("SendInvoice");
+  await button(page, "Save").click();
+  await button(page, "Save anyway").waitFor();
+  expect(queues.lastPatch).toBeUndefined();
+  await submit(page);
+  await expect.poll(() => queues.lastPatch).toEqual({ activities: ["SendInvoice"] });
 });
 
 test("the first task queue is created and deleted on a phone", async () => {
