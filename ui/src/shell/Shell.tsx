@@ -129,7 +129,7 @@ function HubPick({ hub }: { hub: string }) {
   return (
     <label className="hub-pick">
       <span className="faint small">Task hub</span>
-      <select value={hub} onChange={(event) => pick(event.target.value)}>
+      <select aria-label="Task hub" value={hub} onChange={(event) => pick(event.target.value)}>
         {names.map((name) => (
           <option key={name}>{name}</option>
         ))}

@@ -56,3 +56,9 @@ test("the check notices cut texts and hidden buttons", async () => {
   expect(found.some((line) => line.startsWith("out of reach") && line.endsWith("far"))).toBe(true);
   await close();
 });
+
+test("the choice of the task hub keeps its name on a phone, where its label is hidden", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, "/hubs/default/queues", { width: 390 });
+  expect(await page.getByRole("combobox", { name: "Task hub", exact: true }).inputValue()).toBe("default");
+  await close();
+});
