@@ -5,7 +5,7 @@
 //! durable.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::{
     fmt::Debug,
     future, io,
@@ -53,6 +53,7 @@ pub(crate) struct LogStore {
     matched: MatchIndexes,
     faults: Faults,
     sync_time: SyncTime,
+    is_saving_vote: Arc<AtomicBool>,
 }
 
 /// The shortest of the recent times from an append until it was durable, in microseconds. It follows a shorter time at once
@@ -82,12 +83,19 @@ impl LogStore {
             matched,
             faults,
             sync_time: SyncTime::default(),
+            is_saving_vote: Arc::default(),
         }
     }
 
     /// Estimates how long a sync of the log takes.
     pub(crate) fn sync_time(&self) -> Duration {
         Duration::from_micros(self.sync_time.0.load(Ordering::Relaxed))
+    }
+
+    /// Returns whether openraft waits until a vote is durable. Meanwhile it reports the state from before, and each campaign
+    /// that is triggered waits to replace that vote. On a slow disk, no election would ever end.
+    pub(crate) fn is_saving_vote(&self) -> bool {
+        self.is_saving_vote.load(Ordering::Relaxed)
     }
 
     /// Waits until everything enqueued so far is durable.
@@ -292,7 +300,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.solo.note_vote(*vote);
         let (done, durable) = durable();
         self.log.save_vote(codec::encode_vote(vote), done);
-        self.wait(durable).await
+        self.is_saving_vote.store(true, Ordering::Relaxed);
+        let saved = self.wait(durable).await;
+        self.is_saving_vote.store(false, Ordering::Relaxed);
+        saved
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {

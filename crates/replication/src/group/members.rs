@@ -149,7 +149,10 @@ impl Group {
     /// election has begun, or after that timeout.
     pub async fn campaign_first(&self) {
         let (mut leadership, mut pause) = (self.leadership(), FIRST_CAMPAIGN_PAUSE);
-        while leadership.borrow().term == 0 && pause < self.0.election_timeout_max / 4 {
+        while leadership.borrow().term == 0
+            && !self.0.log.is_saving_vote()
+            && pause < self.0.election_timeout_max / 4
+        {
             // With a pre-vote, which changes nothing if it fails. An error means that the replica has stopped.
             drop(self.0.raft.trigger().elect(true).await);
             drop(tokio::time::timeout(pause, leadership.wait_for(|it| it.term > 0)).await);

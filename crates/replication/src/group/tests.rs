@@ -118,6 +118,25 @@ async fn propose_all(group: &Group, term: u64, range: std::ops::Range<usize>) ->
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_campaign_replaces_a_vote_that_a_slow_disk_is_saving() {
+    let (_, usual_term) = single().start_single().await;
+    let node = single();
+    let group = node.start().await.expect("starts");
+    node.disk.set_hanging(true);
+    let campaigns = async {
+        // tidy: the clock is paused.
+        time::sleep(Duration::from_millis(10)).await;
+        group.campaign_first().await;
+        node.disk.set_hanging(false);
+    };
+    let (initialized, ()) = tokio::join!(group.initialize_single(), campaigns);
+    initialized.expect("running");
+
+    let leadership = group.wait_for_leadership().await.expect("running");
+    assert_eq!(leadership.term, usual_term);
+}
+
+#[tokio::test(start_paused = true)]
 async fn entries_are_applied_in_the_order_of_the_proposals() {
     let node = single();
     let (group, term) = node.start_single().await;

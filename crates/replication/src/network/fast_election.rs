@@ -114,7 +114,9 @@ impl Attached {
             && self.guard.may_campaign(last.as_ref())
         {
             time::sleep(pause).await;
-            drop(self.raft.trigger().elect(true).await);
+            if !self.log.is_saving_vote() {
+                drop(self.raft.trigger().elect(true).await);
+            }
         }
     }
 
