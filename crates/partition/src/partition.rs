@@ -106,13 +106,20 @@ impl Partition {
             })
     }
 
-    /// Confirms that this replica leads. If it does, a lease that it does not know has ended. After a change of leaders
-    /// leases of activities are taken over, and turns and batches are leased again.
+    /// Confirms that this replica leads, and did so when this was called. Then a lease that it did not know has ended.
+    /// After a change of leaders, leases of activities are taken over, and turns and batches are leased again.
     ///
     /// # Errors
     /// [`ProposeError::NotLeader`] or [`ProposeError::NotApplied`]: the current leader may know the lease.
     pub async fn confirm(&self) -> Result<(), ProposeError> {
-        Ok(self.barrier().await?)
+        let term = || self.shared.with_leader(|leader, _, _| Ok(leader.term));
+        let before = term();
+        self.barrier().await?;
+        // The barrier may have waited for an election. Before that, this replica knew no leases at all.
+        if before.is_none() || before != term() {
+            return Err(ProposeError::NotApplied("the leader has just changed"));
+        }
+        Ok(())
     }
 
     /// Returns whether this replica leads and hears from enough others to serve calls.

@@ -389,6 +389,21 @@ async fn messages_between_instances_are_always_accepted_and_results_do_not_count
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replica_that_is_about_to_lead_takes_no_completion_for_stale() {
+    let node = Node::start(Config::default()).await;
+    let partition = node.partition();
+    node.create("a").await;
+    // Its group has elected it, and it has not begun its leadership yet.
+    let leader = partition.shared.core.lock().leader.take();
+    let refused = partition.refuse_stale(HUB, WorkKind::Activity).await;
+    assert!(matches!(refused, Err(ProposeError::NotApplied(_))));
+
+    partition.shared.core.lock().leader = leader;
+    let refused = partition.refuse_stale(HUB, WorkKind::Activity).await;
+    refused.expect("this replica leads");
+}
+
+#[tokio::test(start_paused = true)]
 async fn late_timers_and_late_answers_are_counted() {
     let node = Node::start(Config::default()).await;
     let partition = node.partition();
