@@ -164,6 +164,12 @@ impl HubQueues {
         separators.collect()
     }
 
+    /// Returns the id for a copy of an instance, by which it keeps its tenants: see [`id_with_tenants`].
+    #[must_use]
+    pub fn id_of_copy(&self, original: &str, random: &str) -> String {
+        id_with_tenants(original, &self.id_separators(), random)
+    }
+
     fn tagged(&self, tags: Option<&Tags>) -> Option<&Arc<Queue>> {
         self.get(tags?.get(QUEUE_TAG)?)
     }

@@ -66,7 +66,8 @@ async fn copy(service: &TaskHubService, key: &InstanceKey) -> Result<InstanceId,
         .ok_or_else(|| status::no_instance(&key.id))?;
     let kept = router.keep_blob(key, view.input.as_deref()).await;
     kept.map_err(|error| status::of_propose_error(&error, Repeat::Harmless))?;
-    let id = InstanceId::trusted(service.fresh_id().as_str());
+    let queues = router.partitions().task_queues().of(key.hub);
+    let id = InstanceId::trusted(queues.id_of_copy(key.id.as_str(), service.fresh_id().as_str()));
     let key = InstanceKey::new(key.hub, id.clone());
     let create = CreateInstance {
         key: key.clone(),

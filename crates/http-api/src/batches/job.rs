@@ -1,5 +1,7 @@
 //! State of a batch job. It is the input of the job's orchestration.
 
+use std::collections::BTreeSet;
+
 use longhaul_auth::Identity;
 use longhaul_engine::{InstanceView, Status};
 use longhaul_http_types::{
@@ -101,6 +103,10 @@ pub(crate) struct Job {
     /// Whether a step may have run twice. The changes of its first run are not counted as such.
     #[serde(default)]
     pub(crate) has_repeated: bool,
+    /// The separators of the tenants that the ids of copies keep. They are stored, so that a repeated step derives the same ids after
+    /// a change of the task queues.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) id_separators: BTreeSet<String>,
 }
 
 /// The instances that are still to be processed.
@@ -164,6 +170,7 @@ impl Job {
             failures: Vec::new(),
             changed: Vec::new(),
             has_repeated: false,
+            id_separators: BTreeSet::new(),
         }
     }
 

@@ -1,11 +1,13 @@
 //! One step of a batch job: changes instances for [`STEP_TIME`].
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt;
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{ErrorCode, Time};
+use longhaul_limiter::id_with_tenants;
 use longhaul_partition::Awaited;
 use longhaul_types::InstanceId;
 use tokio::time::Instant;
@@ -110,6 +112,7 @@ pub(super) async fn take(
                 reason: job.reason.clone(),
                 recursive: job.recursive,
                 as_of: job.target.as_of(),
+                id_separators: &job.id_separators,
             };
             async move {
                 let outcome = match view {
@@ -243,6 +246,7 @@ struct Change<'a> {
     reason: Option<String>,
     recursive: Option<bool>,
     as_of: Option<Time>,
+    id_separators: &'a BTreeSet<String>,
 }
 
 impl Change<'_> {
@@ -295,6 +299,7 @@ impl Change<'_> {
             job,
             as_of,
             wanted,
+            id_separators,
         } = self;
         // Suspending and resuming succeed without effect in the wrong state, so the state must be fresh.
         let fresh = match operation {
@@ -324,7 +329,7 @@ impl Change<'_> {
                 dashboard.restart(hub, id, with_new_id).await?;
             }
             Operation::Copy => {
-                let copy = id_of_copy(job.id.as_str(), &id);
+                let copy = id_with_tenants(&id, id_separators, &id_of_copy(job.id.as_str(), &id));
                 return dashboard.copy(hub, &view.key, copy).await;
             }
             Operation::Purge => {
@@ -336,7 +341,7 @@ impl Change<'_> {
     }
 }
 
-/// Returns the id of the instance that a job starts with the input of another one. It is always the same, so that a
+/// Returns the end of the id of the instance that a job starts with the input of another one. It is always the same, so that a
 /// repeated step starts no second copy.
 fn id_of_copy(job: &str, original: &str) -> String {
     let mut hash = Xxh3::new();

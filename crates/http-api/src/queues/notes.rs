@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_limiter::{Change, DEFAULT_QUEUE, Definition, HubQueues, QUEUE_TAG, Rate};
+use longhaul_limiter::{
+    Change, DEFAULT_QUEUE, Definition, HubQueues, Limits, QUEUE_TAG, Rate, TenantKey,
+};
 use longhaul_types::WorkKind;
 
 /// A first item that may wait for longer than this is worth a note.
@@ -47,7 +49,7 @@ fn of_queue(name: &str, definition: &Definition) -> Vec<Phrase> {
         ..
     } = definition;
     let mut notes = Vec::new();
-    let counts_instances = limits.instances.or(tenant_limits.instances).is_some();
+    let counts_instances = has_limit(definition, |it| it.instances);
     if name != DEFAULT_QUEUE {
         let tag = Phrase::from(QUEUE_TAG) + "=" + Phrase::name(name);
         if names.iter().all(Vec::is_empty) {
@@ -62,6 +64,8 @@ fn of_queue(name: &str, definition: &Definition) -> Vec<Phrase> {
             ));
         }
     }
+    notes.extend(without_effect(definition));
+    notes.extend(definition.max_deliveries.and_then(of_deliveries));
     let with_comma = names.iter().flatten().filter(|it| it.contains(','));
     notes.extend(with_comma.map(Phrase::name).map(|name| {
         phrase!(
@@ -84,6 +88,72 @@ fn of_queue(name: &str, definition: &Definition) -> Vec<Phrase> {
         ));
     }
     notes
+}
+
+/// Returns whether the task queue or any of its tenants has this limit.
+fn has_limit(definition: &Definition, limit: impl Fn(&Limits) -> Option<u32>) -> bool {
+    let own = definition.tenants.values().map(|it| &it.limits);
+    let mut all = [&definition.limits, &definition.tenant_limits]
+        .into_iter()
+        .chain(own);
+    all.any(|it| limit(it).is_some())
+}
+
+/// Returns the notes about settings that have no effect on a kind of work that the task queue lists.
+fn without_effect(definition: &Definition) -> Vec<Phrase> {
+    let [orchestrations, activities, entities] =
+        definition.names.each_ref().map(|it| !it.is_empty());
+    // With activities in its lists, these settings are likely meant for those.
+    let only_instances = orchestrations && !activities;
+    let counts_instances = has_limit(definition, |it| it.instances);
+    let limits_fan_outs = definition.tenant == Some(TenantKey::Instance);
+    let may_mean_instances =
+        has_limit(definition, |it| it.concurrency) && !counts_instances && !limits_fan_outs;
+    let (times_out, counts_deliveries) = (
+        definition.timeout.is_some(),
+        definition.max_deliveries.is_some(),
+    );
+    let by_tag = matches!(definition.tenant, Some(TenantKey::Tag(_)));
+    let notes = [
+        (
+            only_instances && may_mean_instances,
+            "limits how many activities of its orchestrations run at a time; the setting instances limits the orchestrations themselves",
+        ),
+        (
+            only_instances && times_out,
+            "times out the activities of its orchestrations, and not their instances",
+        ),
+        (
+            only_instances && counts_deliveries,
+            "fails only activities that are delivered too often; a turn of an orchestration is parked instead",
+        ),
+        (
+            entities && orchestrations && counts_instances,
+            "does not count entities as instances; its concurrency limits how many of them run at a time",
+        ),
+        (
+            entities && by_tag,
+            "has all its entities in one tenant, because entities have no tags; a tenant by id-prefix comes from their keys",
+        ),
+        (
+            entities && times_out,
+            "does not time out operations of entities; the setting work_items.entity_lease_max offers them to another worker after a time",
+        ),
+        (
+            entities && counts_deliveries,
+            "does not fail operations of entities that are delivered too often; they are offered again one by one, and then parked",
+        ),
+    ];
+    let notes = notes.into_iter().filter(|(applies, _)| *applies);
+    notes.map(|(_, note)| Phrase::from(note)).collect()
+}
+
+fn of_deliveries(max: u32) -> Option<Phrase> {
+    match max {
+        1 => Some("fails all activities of a worker that is lost, also those that have not caused the loss".into()),
+        2 => Some("runs the activities of a lost worker one at a time on each worker, because their second delivery is their last".into()),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -125,6 +195,26 @@ mod tests {
                 None,
             ),
             (
+                "bank",
+                json!({"activities": ["Pay"], "maxDeliveries": 1}),
+                Some("have not caused the loss"),
+            ),
+            (
+                "bank",
+                json!({"activities": ["Pay"], "maxDeliveries": 2}),
+                Some("one at a time"),
+            ),
+            (
+                "bank",
+                json!({"orchestrations": ["Pay"], "activities": ["Fee"], "timeout": "2m"}),
+                None,
+            ),
+            (
+                "bank",
+                json!({"orchestrations": ["Pay"], "entities": ["account"], "instances": 1}),
+                Some("does not count entities"),
+            ),
+            (
                 "bnak",
                 json!({"concurrency": 1}),
                 Some("only work with the tag DTS_TaskQueue=bnak"),
@@ -160,6 +250,62 @@ mod tests {
                 "{notes:?}"
             );
             assert_eq!(of("shop", &empty.changed(change.clone()), &change), [""; 0]);
+        }
+    }
+
+    /// The dispatcher's tests have the same table for the effects.
+    #[test]
+    fn a_setting_without_an_effect_on_a_kind_of_work_gets_a_note() {
+        const NO_INSTANCES: &str = "lists no orchestrations";
+        let by_id = |name: &str, value: Value| json!({"tenant": "id-prefix::", name: value});
+        for (settings, expected) in [
+            (json!({"concurrency": 1}), ["the setting instances", "", ""]),
+            (json!({"rate": "1/s"}), [""; 3]),
+            (json!({"rate": "1/s", "burst": 3}), [""; 3]),
+            (json!({"instances": 1}), ["", NO_INSTANCES, NO_INSTANCES]),
+            (by_id("tenantRate", json!("1/s")), [""; 3]),
+            (json!({"tenant": "tag:customer"}), ["", "", "have no tags"]),
+            (
+                json!({"tenant": "instance", "tenantConcurrency": 1}),
+                [""; 3],
+            ),
+            (
+                by_id("tenantConcurrency", json!(1)),
+                ["the setting instances", "", ""],
+            ),
+            (
+                by_id("tenantInstances", json!(1)),
+                ["", NO_INSTANCES, NO_INSTANCES],
+            ),
+            (
+                by_id("tenants", json!({"acme": {"instances": 1}})),
+                ["", NO_INSTANCES, NO_INSTANCES],
+            ),
+            (json!({"priority": 1}), [""; 3]),
+            (
+                json!({"timeout": "2m"}),
+                ["not their instances", "", "entity_lease_max"],
+            ),
+            (
+                json!({"maxDeliveries": 3}),
+                ["parked instead", "", "one by one"],
+            ),
+        ] {
+            for (list, part) in ["orchestrations", "activities", "entities"]
+                .into_iter()
+                .zip(expected)
+            {
+                let mut settings = settings.clone();
+                settings[list] = json!(["job"]);
+                let notes = of(
+                    "shop",
+                    &HubQueues::default(),
+                    &setting("jobs", &settings, None),
+                );
+                let is_right = notes.len() == usize::from(!part.is_empty())
+                    && notes.iter().all(|it| it.contains(part));
+                assert!(is_right, "{settings}: {notes:?}");
+            }
         }
     }
 

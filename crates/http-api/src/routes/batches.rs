@@ -15,7 +15,7 @@ use longhaul_http_types::{
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, SkipGracefulOrchestrationTerminationsRequest,
 };
-use longhaul_types::{HubId, InstanceId};
+use longhaul_types::{Feature, HubId, InstanceId};
 
 use super::hubs::confirm;
 use super::{Answer, answer, orchestrations};
@@ -78,7 +78,12 @@ pub(super) async fn create(
     }
     let operation = Operation::of(&request);
     audit::notes().object(operation.verb(), format!("a batch job for {selection}"));
+    // Until the upgrade is finished, a node of release 0.3 may repeat a step. It would derive other ids, and start second copies.
+    let keeps_tenants =
+        operation == Operation::Copy && dashboard.router().has(Feature::DataFormat4);
+    let id_separators = keeps_tenants.then(|| dashboard.queues(hub.id).id_separators());
     let job = Job {
+        id_separators: id_separators.unwrap_or_default(),
         by: Some(caller.caller().identity().clone()),
         reason: request.reason,
         recursive: request.recursive,

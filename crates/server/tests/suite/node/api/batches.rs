@@ -248,3 +248,21 @@ async fn a_retry_is_waited_for_and_its_outcome_is_listed() {
     );
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_under_a_new_id_keeps_the_tenant_in_the_id() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    begin(&node, "A", "acme:17").await;
+    change(&node, "acme:17", "terminate").await;
+    let settings = json!({ "orchestrations": ["A"], "tenant": "id-prefix::" });
+    done(&node, &format!("{HUB}/queues/jobs"), settings).await;
+    let one = json!({ "newInstanceId": true });
+    done(&node, &format!("{HUB}/orchestrations/acme:17/restart"), one).await;
+    let job = json!({ "action": "restart", "instanceIds": ["acme:17"] });
+    assert_eq!(run(&node, job).await, json!([1, 1, 0]));
+    let tenants = get(&node, &format!("{HUB}/queues/jobs/tenants")).await;
+    assert_eq!(tenants["items"][0]["name"], "acme", "{tenants}");
+    assert_eq!(tenants["items"][0]["waiting"], 2, "{tenants}");
+    node.stop().await;
+}
