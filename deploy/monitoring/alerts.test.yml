@@ -214,6 +214,28 @@ tests:
                 Workers crash on them or abandon them, so they are retried only every `work_items.park_retry`. `longhaul
                 backlog` lists their names, and the log their instances.
 
+  - name: an activity waits beside an idle worker once
+    interval: 10s
+    input_series:
+      - series: longhaul_work_missed_total{kind="activity", instance="n1:9090"}
+        values: 0x29 1x90
+      - series: longhaul_work_missed_total{kind="entity", instance="n1:9090"}
+        values: 0x120
+    alert_rule_test:
+      - alertname: LonghaulWorkMissed
+        eval_time: 4m50s
+      - alertname: LonghaulWorkMissed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, kind: activity }
+            exp_annotations:
+              summary: Work items (activity) have waited beside an idle worker that accepts them
+              description: >-
+                The server has offered them again. `longhaul cluster health` names the work and the worker, and says whether
+                that has helped. Please report this as a bug.
+      - alertname: LonghaulWorkMissed
+        eval_time: 16m
+
   # The alert compares what happened in five minutes, and that for ten minutes: it has seen enough after 15.
   - name: of 100 work items a second, 1.2 come back
     interval: 10s

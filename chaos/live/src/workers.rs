@@ -12,6 +12,7 @@ use longhaul_process::Child;
 
 use crate::{
     command,
+    lab::network::NodeIndex,
     service::{Front, Service},
     worker::{Way, WorkerArgs},
 };
@@ -70,10 +71,17 @@ impl Workers {
     /// # Errors
     /// If it cannot be started.
     pub async fn start(&mut self, kind: Kind) -> Result<()> {
+        self.start_at(kind, self.running.len()).await
+    }
+
+    /// Starts one more worker, which prefers this node.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub async fn start_at(&mut self, kind: Kind, preferred: NodeIndex) -> Result<()> {
         let way = self.ways[self.started % self.ways.len()];
         self.started += 1;
         let name = format!("w{}", self.started);
-        let preferred = self.running.len();
         let front = Front::open(Arc::clone(&self.service), preferred).await?;
         let address = front.address().to_string();
         let repeat = kind == Kind::Repeating;

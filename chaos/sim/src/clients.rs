@@ -1,24 +1,20 @@
 //! Simulated clients. Each follows one script across all processes of the node, and records which of its calls were
 //! acknowledged.
 
+mod calls;
 mod management;
 mod queries;
 mod reads;
 mod signals;
 
-use std::time::Duration;
+use longhaul_engine::{InstanceKey, Status};
+use longhaul_partition::Clock;
+use longhaul_types::{InstanceId, Timestamp};
 
-use longhaul_engine::command::{CreateInstance, PurgeTarget, ReusePolicy, Undo};
-use longhaul_engine::history::entity_event::{OperationText, operation_signaled};
-use longhaul_engine::history::event::{INBOUND, event_raised};
-use longhaul_engine::message::Creation;
-use longhaul_engine::{Command, InstanceKey, Reply, Status};
-use longhaul_partition::{Clock, WaitFor};
-use longhaul_routing::{ProposeError, Router};
-use longhaul_types::{ExecutionId, InstanceId, Timestamp};
-
+use self::calls::Reuse;
+use crate::frontend::Frontend;
 use crate::orchestrations::LAST;
-use crate::plan::{ClientOp, ClientScript, Numbered};
+use crate::plan::{ClientOp, ClientScript, Numbered, Quirk};
 use crate::rng::Rng;
 use crate::sabotage::{self, Sabotage};
 use crate::script_progress::{Progress, Stories};
@@ -32,7 +28,7 @@ pub(crate) use reads::{look, look_at_entity};
 /// A client, for as long as one process of the node lives.
 pub(crate) struct Client {
     pub(crate) world: World,
-    pub(crate) router: Router,
+    pub(crate) frontend: Frontend,
     pub(crate) rng: Rng,
     pub(crate) story: ClientScript,
     /// Index of the client's script in the plan.
@@ -63,6 +59,13 @@ impl Client {
                 }
                 self.start_until_done(&input, &mut progress).await;
             }
+            ClientOp::Launch { input } => {
+                self.start_until_done(&input, &mut progress).await;
+                if self.world.plan().quirks.get(&self.story.instance) == Some(&Quirk::Suspended) {
+                    self.suspend_first_turn(&mut progress).await;
+                }
+                return self.done(&mut progress);
+            }
             ClientOp::Pester { input } => {
                 self.start_until_done(&input, &mut progress).await;
                 self.pester(&mut progress).await;
@@ -78,7 +81,7 @@ impl Client {
             ClientOp::Replace { input, times } => self.replace(&input, times, &mut progress).await,
             ClientOp::Rewind { input } => {
                 self.start_until_done(&input, &mut progress).await;
-                self.rewind(&input, &mut progress).await;
+                self.rewind(&input).await;
             }
             ClientOp::Revive { input, times } => {
                 self.start_until_done(&input, &mut progress).await;
@@ -123,7 +126,7 @@ impl Client {
             self.save(progress);
             self.pause(0, 3_000).await;
             let wanted = queries::wanted(&mut self.rng);
-            queries::read(&self.world, &self.router, wanted, &mut self.rng).await;
+            queries::read(&self.world, &self.frontend, wanted, &mut self.rng).await;
         }
     }
 
@@ -153,11 +156,11 @@ impl Client {
         self.save(progress);
         while !progress.started {
             let request = self.start_request(input, 0, progress.not_before);
-            match self.call(request, ReusePolicy::Default).await {
+            match self.call(request).await {
                 Answer::Done => progress.started = true,
                 Answer::NotDone | Answer::Unknown => self.pause(1, 300).await,
                 // The invariants judge this response.
-                Answer::Exists(_) | Answer::NotFound => self.pause(100, 1_000).await,
+                Answer::Exists | Answer::NotFound => self.pause(100, 1_000).await,
             }
             self.save(progress);
         }
@@ -174,12 +177,34 @@ impl Client {
                 true => Request::Suspend { instance },
                 false => Request::Resume { instance },
             };
-            self.call(request, ReusePolicy::Default).await;
+            self.call(request).await;
             self.look().await;
         }
         let instance = self.story.instance.clone();
         self.until_done(Request::Resume { instance }, progress)
             .await;
+    }
+
+    /// Suspends and resumes the instance as soon as its first turn is at a worker.
+    async fn suspend_first_turn(&mut self, progress: &mut Progress) {
+        let instance = self.story.instance.clone();
+        while !self.world.deliveries().has_begun(&instance) {
+            self.pause(100, 300).await;
+        }
+        let resume = Request::Resume {
+            instance: instance.clone(),
+        };
+        if !progress.tried {
+            progress.tried = true;
+            self.save(progress);
+            self.world.count("first turn suspended");
+            self.call(Request::Suspend { instance }).await;
+        }
+        self.until_done(resume.clone(), progress).await;
+        // A suspension without a response may be applied later.
+        while !self.world.healed() || self.call(resume.clone()).await != Answer::Done {
+            self.pause(1_000, 1_000).await;
+        }
     }
 
     async fn end(&mut self, force: bool, progress: &mut Progress) {
@@ -206,7 +231,7 @@ impl Client {
             let retry = progress.clone();
             progress.steps += 1;
             self.save(progress);
-            match self.call(request, ReusePolicy::Default).await {
+            match self.call(request).await {
                 Answer::NotFound => {
                     *progress = retry;
                     self.pause(100, 500).await;
@@ -227,11 +252,11 @@ impl Client {
             progress.steps += 1;
             self.save(progress);
             let request = self.start_request(&input.at(progress.steps), progress.steps, None);
-            let reuse = match self.rng.below(4) {
-                0 => ReusePolicy::Default,
-                1 => ReusePolicy::Replace(vec![]),
-                2 => ReusePolicy::Replace(vec![Status::Completed, Status::Terminated]),
-                _ => ReusePolicy::Replace(vec![
+            let reuse: Reuse = match self.rng.below(4) {
+                0 => None,
+                1 => Some(&[]),
+                2 => Some(&[Status::Completed, Status::Terminated]),
+                _ => Some(&[
                     Status::Pending,
                     Status::Running,
                     Status::Completed,
@@ -239,14 +264,14 @@ impl Client {
                     Status::Terminated,
                 ]),
             };
-            self.call(request, reuse).await;
+            self.call_with(request, reuse).await;
             self.look().await;
             self.pause(0, 1_500).await;
         }
         let request = self.start_request(&input.at(times + 1), 0, None);
         while !progress.closed {
-            match self.call(request.clone(), ReusePolicy::Default).await {
-                Answer::Done | Answer::Exists(_) => progress.closed = true,
+            match self.call(request.clone()).await {
+                Answer::Done | Answer::Exists => progress.closed = true,
                 _ => self.pause(50, 500).await,
             }
             self.save(progress);
@@ -255,8 +280,7 @@ impl Client {
 
     async fn until_done(&mut self, request: Request, progress: &mut Progress) {
         while !progress.closed {
-            progress.closed =
-                self.call(request.clone(), ReusePolicy::Default).await == Answer::Done;
+            progress.closed = self.call(request.clone()).await == Answer::Done;
             self.save(progress);
             if !progress.closed {
                 self.pause(50, 500).await;
@@ -278,42 +302,33 @@ impl Client {
 
     /// Starts the instance and waits for its end, without the reads of a script. Returns whether it has completed.
     pub(crate) async fn run_once(mut self, input: &str) -> bool {
-        self.call_plainly(self.start_request(input, 0, None)).await;
-        let key = self.key();
-        let ended = self.router.client(&key).wait(&key, WaitFor::Ended).await;
-        ended.is_ok_and(|view| view.status == Status::Completed)
+        self.call(self.start_request(input, 0, None)).await;
+        let ended = reads::wait_for_end(&self.frontend, &self.story.instance).await;
+        ended == Some(Status::Completed)
     }
 
-    async fn call_plainly(&mut self, request: Request) -> Answer {
-        self.call(request, ReusePolicy::Default).await
+    async fn call(&mut self, request: Request) -> Answer {
+        self.call_with(request, None).await
     }
 
-    async fn call(&mut self, request: Request, reuse: ReusePolicy) -> Answer {
+    async fn call_with(&mut self, request: Request, reuse: Reuse) -> Answer {
         let call = self.world.number();
         self.world.note(TraceEvent::Asked {
             call,
             request: request.clone(),
         });
-        let command = command(&request, reuse, self.world.clock().now());
-        let client = self.router.client(&self.key());
+        let sabotage = self.world.sabotage();
+        let sent = sabotage::altered(sabotage, request.clone(), call);
+        let sending = calls::send(self.frontend.stub(), sent, reuse);
         let is_signal = matches!(request, Request::Signal { due: None, .. });
-        let outcome = match self.world.sabotage() {
+        let answer = match sabotage {
             Sabotage::EarlyAnswer => {
-                tokio::spawn(async move { client.propose(command).await });
-                Ok(Reply::Done)
+                tokio::spawn(sending);
+                Answer::Done
             }
-            Sabotage::LostSignal if is_signal && self.rng.percent(30) => Ok(Reply::Done),
-            Sabotage::ForgottenRequest if is_signal => {
-                let command = sabotage::as_another_request(command, call);
-                client.propose(command).await
-            }
-            Sabotage::HastySignal => {
-                let command = sabotage::due_at_once(command);
-                client.propose(command).await
-            }
-            _ => client.propose(command).await,
+            Sabotage::LostSignal if is_signal && self.rng.percent(30) => Answer::Done,
+            _ => sending.await,
         };
-        let answer = answer(outcome);
         self.world.note(TraceEvent::Answered {
             call,
             request,
@@ -324,7 +339,7 @@ impl Client {
 
     /// Reads the instance and its history.
     async fn look(&self) {
-        look(&self.world, &self.router, &self.story.instance).await;
+        look(&self.world, &self.frontend, &self.story.instance).await;
     }
 
     /// Resumes the instance again if the script suspends it. In a cluster, a Suspend call that got no response may have
@@ -334,21 +349,19 @@ impl Client {
             return;
         }
         let instance = self.story.instance.clone();
-        self.call_plainly(Request::Resume { instance }).await;
+        self.call(Request::Resume { instance }).await;
     }
 
     /// Waits for the instance's end. Returns its final status.
     async fn await_end(&mut self) -> Status {
         loop {
-            let key = self.key();
-            let client = self.router.client(&key);
-            let waiting = client.wait(&key, WaitFor::Ended);
             let timeout = self.rng.millis(200, 5_000);
+            let waiting = reads::wait_for_end(&self.frontend, &self.story.instance);
             let waited = tokio::time::timeout(timeout, waiting).await;
             self.look().await;
             match waited {
-                Ok(Ok(view)) => return view.status,
-                Ok(Err(_)) => self.pause(10, 100).await,
+                Ok(Some(status)) => return status,
+                Ok(None) => self.pause(10, 100).await,
                 Err(_) => self.resume_again().await,
             }
         }
@@ -358,111 +371,4 @@ impl Client {
 /// Returns the key of an instance.
 pub(crate) fn key_of(instance: &str) -> InstanceKey {
     InstanceKey::new(HUB, InstanceId::trusted(instance))
-}
-
-fn command(request: &Request, reuse: ReusePolicy, now: Timestamp) -> Command {
-    let key = key_of(request.instance());
-    match request {
-        Request::Start {
-            execution,
-            input,
-            not_before,
-            ..
-        } => Command::CreateInstance(Box::new(CreateInstance {
-            key,
-            creation: Creation {
-                execution: ExecutionId::new(execution.as_str()),
-                name: "simulated".into(),
-                version: None,
-                input: Some(input.clone().into()),
-                scheduled_start: *not_before,
-                tags: None,
-                parent: None,
-                parent_trace: None,
-                request_fingerprint: xxhash_rust::xxh3::xxh3_64(execution.as_bytes()),
-            },
-            reuse,
-            retry_window: Duration::from_secs(24 * 3600),
-        })),
-        Request::Raise { payload, .. } => Command::RaiseEvent {
-            key,
-            event: event_raised(now, "said", Some(payload.as_bytes())),
-        },
-        Request::Suspend { .. } => Command::Suspend { key, reason: None },
-        Request::Resume { .. } => Command::Resume { key, reason: None },
-        Request::Terminate { recurse, .. } => Command::Terminate {
-            key,
-            output: Some("ended".into()),
-            recurse: *recurse,
-        },
-        Request::Force { .. } => Command::ForceTerminate {
-            key,
-            reason: Some("ended".into()),
-        },
-        Request::Purge { .. } => Command::Purge {
-            targets: vec![PurgeTarget {
-                key,
-                completed_at: None,
-            }],
-        },
-        Request::Restart { execution, .. } => Command::Restart {
-            key,
-            execution: ExecutionId::new(execution.as_str()),
-        },
-        Request::Rewind { execution, .. } => Command::Rewind {
-            key,
-            execution: ExecutionId::new(execution.as_str()),
-            reason: None,
-            undo: Undo::UnhandledFailures,
-        },
-        Request::Signal {
-            entity,
-            request,
-            said,
-            due,
-            ..
-        } => Command::SignalEntity {
-            key,
-            request_id: request.as_str().into(),
-            event: operation_signaled(
-                INBOUND,
-                now,
-                OperationText {
-                    request_id: request,
-                    operation: said.name,
-                    scheduled: *due,
-                    input: Some(said.input().as_bytes()),
-                    target: entity,
-                },
-            ),
-            due: *due,
-        },
-    }
-}
-
-fn answer(outcome: Result<Reply, ProposeError>) -> Answer {
-    match outcome {
-        Ok(Reply::Done | Reply::Replaced | Reply::Stale | Reply::Received { .. }) => Answer::Done,
-        Ok(Reply::Purged { count: 1.., .. }) => Answer::Done,
-        Ok(Reply::NotFound | Reply::Purged { count: 0, live: 0 }) => Answer::NotFound,
-        Ok(Reply::AlreadyExists(status)) => Answer::Exists(status),
-        Ok(
-            Reply::ContradictoryReuse
-            | Reply::NotEnded(_)
-            | Reply::NotFailed(_)
-            | Reply::Refused
-            | Reply::Moved
-            | Reply::Purged { .. },
-        )
-        | Err(
-            ProposeError::NotApplied(_)
-            | ProposeError::Overloaded
-            | ProposeError::Full { .. }
-            | ProposeError::DiskFull { waits: false, .. }
-            | ProposeError::Lost,
-        ) => Answer::NotDone,
-        Err(ProposeError::Unknown(_) | ProposeError::DiskFull { waits: true, .. }) => {
-            Answer::Unknown
-        }
-    }
 }

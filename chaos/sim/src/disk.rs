@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use longhaul_engine::TableFault;
@@ -19,6 +20,9 @@ use crate::sabotage::{DeafFiles, Sabotage};
 use crate::trace_event::Ending;
 use crate::world::{ProcessId, World};
 
+/// With syncs of this many milliseconds, a node counts its log as stalled, and the others treat it as lost.
+pub(crate) const STALLED_MILLIS: u64 = 2_000;
+
 /// Storage that a machine keeps when its processes end.
 #[derive(Clone, Default)]
 pub struct Disk {
@@ -26,6 +30,8 @@ pub struct Disk {
     pub files: SimFiles,
     /// Rows of the tables.
     pub store: MemStore,
+    /// Milliseconds that each sync takes while the disk is slow; else 0.
+    slow_millis: Arc<AtomicU64>,
 }
 
 impl Disk {
@@ -37,6 +43,22 @@ impl Disk {
         }
         // The store keeps rows in the process's memory until they are flushed.
         self.store.crash();
+    }
+
+    /// Lets each sync take this many milliseconds; 0 ends that.
+    pub(crate) fn slow_down(&self, millis: u64) {
+        self.slow_millis.store(millis, Ordering::Relaxed);
+    }
+
+    /// Waits for as long as a sync takes while the disk is slow. Returns whether it is.
+    async fn sync_slowly(&self) -> bool {
+        const STEP_MILLIS: u64 = 100;
+        let mut waited = 0;
+        while waited < self.slow_millis.load(Ordering::Relaxed) {
+            tokio::time::sleep(Duration::from_millis(STEP_MILLIS)).await;
+            waited += STEP_MILLIS;
+        }
+        waited > 0
     }
 
     /// Returns a digest of all files.
@@ -106,7 +128,13 @@ impl longhaul_node::Disk for ProcessDisk {
         // A full disk has room again after a number of attempts, not after a time.
         config.hooks.pause = Arc::new(|_| {});
         let (wal, writer) = Wal::open_unthreaded(config, identity, self.files())?;
-        let writing = write(writer, work, self.rng.clone(), plan.sync_millis);
+        let writing = write(
+            writer,
+            work,
+            self.disk.clone(),
+            self.rng.clone(),
+            plan.sync_millis,
+        );
         *self.writer.lock() = Some(tokio::spawn(writing));
         Ok(wal)
     }
@@ -124,12 +152,15 @@ impl longhaul_node::Disk for ProcessDisk {
     }
 }
 
-/// Runs the log's writer. Each sync is delayed by less than `sync_millis`, and one in a hundred by 300 ms.
-async fn write(mut writer: Writer, work: Arc<Notify>, mut rng: Rng, sync_millis: u64) {
+/// Runs the log's writer. Unless the disk is slow, each sync is delayed by less than `sync_millis`, and one in a hundred by
+/// 300 ms.
+async fn write(mut writer: Writer, work: Arc<Notify>, disk: Disk, mut rng: Rng, sync_millis: u64) {
     loop {
-        let stalled = rng.percent(1);
-        let sync = if stalled { 300 } else { rng.below(sync_millis) };
-        tokio::time::sleep(Duration::from_millis(sync)).await;
+        if !disk.sync_slowly().await {
+            let stalled = rng.percent(1);
+            let sync = if stalled { 300 } else { rng.below(sync_millis) };
+            tokio::time::sleep(Duration::from_millis(sync)).await;
+        }
         match writer.run_once() {
             Progress::Worked => {}
             Progress::Idle => {

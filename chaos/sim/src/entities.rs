@@ -12,9 +12,11 @@
 //!
 //! A tag is `SENDER/NUMBER`; the numbers of a sender increase.
 
-use longhaul_engine::batch::EntityAction;
+use longhaul_proto::sidecar::operation_action::OperationActionType;
+use longhaul_proto::sidecar::{OperationAction, SendSignalAction, StartNewOrchestrationAction};
 
 use crate::history::Operation;
+use crate::orchestrations;
 
 /// Input of an orchestration that an entity starts.
 pub const BORN: &str = "seq:1";
@@ -72,7 +74,7 @@ pub struct Outcome {
     /// Their results; `None` for those that failed.
     pub results: Vec<Option<String>>,
     /// The signals and starts that they sent.
-    pub actions: Vec<EntityAction>,
+    pub actions: Vec<OperationAction>,
 }
 
 /// Runs operations. `fails` decides for each flaky one whether it fails.
@@ -108,29 +110,30 @@ pub fn run(
     outcome
 }
 
-fn action(entity: &str, operation: &Operation, delivery: u64) -> Option<EntityAction> {
+fn action(entity: &str, operation: &Operation, delivery: u64) -> Option<OperationAction> {
     let (tag, whom) = operation.input.split_once('|')?;
     let delivery = delivery.to_string();
     let applied = Applied {
         tag,
         delivery: &delivery,
     };
-    Some(match operation.name.as_str() {
-        "pass" => EntityAction::Signal {
-            target: whom.to_owned(),
-            operation: "add".to_owned(),
-            input: derived(entity, applied).map(Into::into),
-            scheduled: None,
-        },
-        "start" => EntityAction::Start {
-            instance: whom.to_owned(),
-            name: "simulated".to_owned(),
-            version: None,
-            input: Some(BORN.into()),
-            scheduled: None,
-            tags: Default::default(),
-            trace: None,
-        },
+    let action = match operation.name.as_str() {
+        "pass" => OperationActionType::SendSignal(SendSignalAction {
+            instance_id: whom.to_owned(),
+            name: "add".to_owned(),
+            input: derived(entity, applied),
+            ..Default::default()
+        }),
+        "start" => OperationActionType::StartNewOrchestration(StartNewOrchestrationAction {
+            instance_id: whom.to_owned(),
+            name: orchestrations::name(BORN).to_owned(),
+            input: Some(BORN.to_owned()),
+            ..Default::default()
+        }),
         _ => return None,
+    };
+    Some(OperationAction {
+        id: 0,
+        operation_action_type: Some(action),
     })
 }

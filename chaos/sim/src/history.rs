@@ -1,4 +1,4 @@
-//! Decodes history events with the generated types of the public contract, as a worker does. The engine, which encodes
+//! Reads history events from the generated types of the public contract, as a worker does. The engine, which encodes
 //! them by hand, has no part in it.
 
 use bytes::Bytes;
@@ -168,40 +168,21 @@ impl Operation {
     }
 }
 
-/// Decodes one event.
-///
-/// # Errors
-/// If the event cannot be decoded.
-pub fn decode(raw: Bytes) -> Result<Entry, String> {
-    let event = HistoryEvent::decode(raw.clone()).map_err(|error| format!("an event: {error}"))?;
-    let at = timestamp(event.timestamp.as_ref());
-    Ok(Entry {
-        id: event.event_id,
-        at,
-        what: event.event_type.map_or(What::Unexpected, what),
-        raw,
-    })
-}
-
-/// Decodes framed events. Each is field 3 of a message, as in a work item.
-///
-/// # Errors
-/// If an event cannot be decoded.
-pub fn decode_framed(framed: &[Bytes]) -> Result<Vec<Entry>, String> {
-    /// The part of `OrchestratorRequest` that holds the history.
-    #[derive(Message)]
-    struct Past {
-        #[prost(bytes = "bytes", repeated, tag = "3")]
-        events: Vec<Bytes>,
-    }
-    let mut entries = Vec::new();
-    for run in framed {
-        let past = Past::decode(run.clone()).map_err(|error| format!("a history run: {error}"))?;
-        for event in past.events {
-            entries.push(decode(event)?);
+impl From<HistoryEvent> for Entry {
+    fn from(event: HistoryEvent) -> Self {
+        Self {
+            id: event.event_id,
+            at: timestamp(event.timestamp.as_ref()),
+            raw: event.encode_to_vec().into(),
+            what: event.event_type.map_or(What::Unexpected, what),
         }
     }
-    Ok(entries)
+}
+
+/// Returns the input of an activity without the padding, which follows a space.
+pub(crate) fn unpadded(input: Option<String>) -> String {
+    let input = input.unwrap_or_default();
+    input.split(' ').next().unwrap_or_default().to_owned()
 }
 
 fn what(event: EventType) -> What {
@@ -225,7 +206,7 @@ fn what(event: EventType) -> What {
         EventType::ExecutionSuspended(_) => What::Suspended,
         EventType::ExecutionResumed(_) => What::Resumed,
         EventType::TaskScheduled(it) => What::TaskScheduled {
-            input: it.input.unwrap_or_default(),
+            input: unpadded(it.input),
         },
         EventType::TaskCompleted(it) => What::TaskEnded {
             task: it.task_scheduled_id,
@@ -298,7 +279,14 @@ fn what(event: EventType) -> What {
     }
 }
 
-fn timestamp(wire: Option<&prost_types::Timestamp>) -> Timestamp {
+pub(crate) fn to_wire(at: Timestamp) -> prost_types::Timestamp {
+    prost_types::Timestamp {
+        seconds: at.seconds,
+        nanos: i32::try_from(at.nanos).expect("less than a second"),
+    }
+}
+
+pub(crate) fn timestamp(wire: Option<&prost_types::Timestamp>) -> Timestamp {
     wire.map_or(Timestamp::EPOCH, |it| Timestamp {
         seconds: it.seconds,
         nanos: u32::try_from(it.nanos).expect("nanoseconds count forwards"),

@@ -13,10 +13,11 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// a fraction of this time.
 const LOOKS_MAX: u32 = 20;
 
-/// Returns whether an item is delayed because a worker gave it back.
+/// Returns whether an item is delayed because a worker gave it back, or is held by its task queue.
 pub(crate) fn puts_something_off(partition: &Partition) -> bool {
     let backlog = partition.backlog(None).unwrap_or_default();
-    backlog.iter().any(|work| work.delayed > 0)
+    let mut rows = backlog.iter();
+    rows.any(|work| work.delayed > 0 || work.held.iter().any(|it| it.items > 0))
 }
 
 /// Checks the queues for as long as the process lives. Only for times without faults: then no worker is busy for long,

@@ -12,13 +12,14 @@
 //! Several nodes: see [`cluster`]. Clients, workers, events and invariants are the same.
 //!
 //! The seed determines everything: settings, work, faults and the order in which tasks run. Two runs of one seed leave
-//! the same trace and the same bytes on disk. The invariants see only what clients and workers see.
+//! the same trace and the same bytes on disk. Clients and workers call the node's gRPC service.
 
 mod clients;
 pub mod clock;
 pub mod cluster;
 pub mod disk;
 pub mod entities;
+mod frontend;
 pub mod history;
 mod idleness;
 pub mod invariants;
@@ -31,7 +32,6 @@ mod replay;
 pub mod rng;
 pub mod sabotage;
 mod script_progress;
-mod searches;
 pub mod simulation;
 pub mod trace_event;
 mod workers;

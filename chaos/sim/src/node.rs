@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_config::{ByteCount, Config, MemorySize};
-use longhaul_node::component_configs::WorkerProtocol;
+use longhaul_frontend::CompletionContext;
+use longhaul_node::component_configs::{WorkerProtocol, content_limits};
 use longhaul_node::data_dir::DataDir;
 use longhaul_node::fault::FaultHandler;
 use longhaul_node::peer_port::PeerPort;
@@ -14,37 +15,37 @@ use longhaul_node::readiness::Readiness;
 use longhaul_node::{Components, Endpoints, Machine, NodeSetup, memory};
 use longhaul_partition::Partitions;
 use longhaul_replication::{BlockingThread, HeartbeatClock, RemoteConfig};
-use longhaul_routing::Router;
 use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use crate::disk::ProcessDisk;
+use crate::frontend::Frontend;
 use crate::plan::Plan;
 use crate::randomness::SimRandomness;
 use crate::rng::Rng;
 use crate::sabotage::{self, HastyClock, Sabotage, StuckRandomness};
-use crate::workers::WorkerTransport;
+use crate::workers::{Recorder, WithinPromise};
 use crate::world::{ProcessId, World};
 
 /// The data directory of every node.
 pub(crate) const DATA: &str = "/data";
-
-/// How often a process checks whether it has got a replica.
-const HOSTED_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A process before its start.
 pub(crate) struct Boot {
     pub(crate) config: Config,
     pub(crate) machine: Machine,
     pub(crate) components: Components,
+    world: World,
+    id: ProcessId,
     disk: Arc<ProcessDisk>,
 }
 
 /// A running process.
 pub(crate) struct Node {
     pub(crate) node: longhaul_node::Node,
+    pub(crate) frontend: Frontend,
     disk: Arc<ProcessDisk>,
 }
 
@@ -127,11 +128,13 @@ impl Boot {
             memory: memory::Plan::of_process(&config),
             removed: Default::default(),
         };
-        let components = components(world, id, Components::of(&config, &machine));
+        let components = components(world, id, &config, &machine);
         Self {
             config,
             machine,
             components,
+            world: world.clone(),
+            id,
             disk,
         }
     }
@@ -145,6 +148,8 @@ impl Boot {
             config,
             machine,
             components,
+            world,
+            id,
             disk,
         } = self;
         let data = DataDir::simulated(disk.files(), Path::new(DATA), machine.fresh_directory());
@@ -161,12 +166,19 @@ impl Boot {
         };
         let node = longhaul_node::Node::start(setup, &mut data, endpoints).await;
         let node = node.map_err(|error| format!("{error:#}"))?;
-        Ok(Node { node, disk })
+        let frontend = Frontend::new(&world, id, &node);
+        Ok(Node {
+            node,
+            frontend,
+            disk,
+        })
     }
 }
 
-/// Changes the components of a server as the plan says, and lets them speak with the simulated workers.
-fn components(world: &World, process: ProcessId, usual: Components) -> Components {
+/// Changes the components of a server as the plan says, and lets them record what they do with work items.
+fn components(world: &World, process: ProcessId, config: &Config, machine: &Machine) -> Components {
+    let usual = Components::of(config, machine);
+    let (clock, limits) = (machine.clock.clone(), content_limits(config));
     let (world, plan, sabotage) = (world.clone(), world.plan(), world.sabotage());
     Components {
         partition: longhaul_partition::Config {
@@ -176,13 +188,6 @@ fn components(world: &World, process: ProcessId, usual: Components) -> Component
             rebuild_page: plan.rebuild_page,
             queue_bytes_max: plan.queue_bytes_max,
             durable_checkpoint_bytes: plan.durable_checkpoint_bytes,
-            // With one node, a caller that waits for a search blocks the simulation's only thread meanwhile (see
-            // `searches.rs`).
-            search_thread: if plan.alone {
-                BlockingThread::Pool
-            } else {
-                BlockingThread::Caller
-            },
             // Workers may fail any number of times without an operation being given up.
             batch_failures_max: u32::MAX,
             ..usual.partition
@@ -191,14 +196,21 @@ fn components(world: &World, process: ProcessId, usual: Components) -> Component
             beat_clock: HeartbeatClock::Own,
             ..usual.remote
         },
-        worker_protocol: Box::new(move |partitions, _| {
-            let transport = Arc::new(WorkerTransport::new(&world, process, partitions));
+        worker_protocol: Box::new(move |partitions, payload_limits| {
+            let recorder = Arc::new(Recorder::new(&world, process, partitions));
             if !world.plan().alone {
                 tokio::spawn(watch_replicas(world.clone(), process, partitions.clone()));
             }
+            let completions = CompletionContext {
+                partitions: partitions.clone(),
+                clock: clock.clone(),
+                limits: limits.clone(),
+                payload_limits: payload_limits.clone(),
+                interceptor: Some(recorder.clone()),
+            };
             WorkerProtocol {
-                encoder: transport.clone(),
-                completions: transport,
+                encoder: recorder,
+                completions: Arc::new(WithinPromise(world.clone(), completions)),
             }
         }),
         outbox_transport: Box::new(move |router| {
@@ -229,21 +241,18 @@ async fn watch_replicas(world: World, process: ProcessId, partitions: Partitions
                 })
             });
         }
-        tokio::time::sleep(HOSTED_INTERVAL).await;
+        tokio::time::sleep(world.plan().hosted_interval).await;
     }
 }
 
 impl Node {
-    pub(crate) fn router(&self) -> &Router {
-        &self.node.router
-    }
-
     pub(crate) fn partitions(&self) -> &Partitions {
         &self.node.partitions
     }
 
     /// Stops the process gracefully, as a server does.
     pub(crate) async fn stop(self) {
+        drop(self.frontend);
         self.node.hand_over().await;
         self.node.stop().await;
         self.disk.until_log_is_closed().await;

@@ -4,6 +4,9 @@
 //!   input               what it does                                               output
 //!   seq:N               N activities one after another, each until it succeeds     their results
 //!   fan:N               N activities at once                                       their results
+//!   job:N               as seq, with activities of seconds                         their results
+//!   pay:N               as fan, with activities of up to 20 s                      their results
+//!   mail:N              as fan, with large inputs                                  their results
 //!   timers:N:MS         N timers of MS milliseconds one after another              N
 //!   mix:N               N activities, a timer and a child at once                  all their results
 //!   family:N            N children of two activities each, in any partition        their outputs
@@ -25,15 +28,32 @@ mod with_entities;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
-use longhaul_engine::Status;
-use longhaul_engine::history::event::failure_details;
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType as Action;
+use longhaul_proto::sidecar::{
+    CompleteOrchestrationAction, HistoryEvent, OrchestrationStatus as Status, OrchestratorAction,
+    TaskFailureDetails,
+};
 
 use crate::history::{Entry, What};
 use crate::replay::Replay;
 
 pub use with_entities::operations;
+
+/// The name of most orchestrations.
+pub(crate) const SIMULATED: &str = "simulated";
+/// The name of the orchestration `job:N`.
+pub(crate) const JOB: &str = "job";
+pub(crate) const ORCHESTRATIONS: [&str; 2] = [SIMULATED, JOB];
+
+/// The name of most activities.
+pub(crate) const WORK: &str = "work";
+/// The activity of `job:N`.
+pub(crate) const STEP: &str = "step";
+/// The activity of `pay:N`.
+pub(crate) const CHARGE: &str = "charge";
+/// The activity of `mail:N`.
+pub(crate) const MAIL: &str = "mail";
+pub(crate) const ACTIVITIES: [&str; 4] = [WORK, STEP, CHARGE, MAIL];
 
 /// The number of a sender's last event.
 pub const LAST: &str = "last";
@@ -50,7 +70,7 @@ enum End {
     Failed,
     NewGeneration {
         input: String,
-        carryover: Vec<Bytes>,
+        carryover: Vec<HistoryEvent>,
     },
 }
 
@@ -58,7 +78,7 @@ enum End {
 ///
 /// # Errors
 /// If the history does not belong to this orchestration.
-pub fn answer(history: &[Entry]) -> Result<Answer, String> {
+pub fn answer(history: &[Entry]) -> Result<Vec<OrchestratorAction>, String> {
     let mut replay = Replay::of(history);
     let (instance, input) = history
         .iter()
@@ -74,7 +94,7 @@ pub fn answer(history: &[Entry]) -> Result<Answer, String> {
         return Ok(ending(vec![], id, complete(Status::Terminated, output)));
     }
     if replay.suspended {
-        return Ok(Answer::default());
+        return Ok(vec![]);
     }
     let end = run(&mut replay, &instance, &input);
     if let Some(problem) = replay.problem {
@@ -82,40 +102,55 @@ pub fn answer(history: &[Entry]) -> Result<Answer, String> {
     }
     let (actions, next) = (replay.actions, replay.next);
     let action = match end {
-        None => {
-            return Ok(Answer {
-                actions,
-                ..Answer::default()
-            });
-        }
+        None => return Ok(actions),
         Some(End::Completed(output)) => complete(Status::Completed, output),
-        Some(End::Failed) => Action::Complete {
-            status: Status::Failed,
-            result: None,
-            failure: Some(failure_details("Simulated", "planned failure")),
+        Some(End::Failed) => CompleteOrchestrationAction {
+            orchestration_status: Status::Failed.into(),
+            failure_details: Some(failure("planned failure")),
+            ..Default::default()
         },
-        Some(End::NewGeneration { input, carryover }) => Action::ContinueAsNew {
-            input: Some(input.into()),
-            version: None,
-            carryover,
+        Some(End::NewGeneration { input, carryover }) => CompleteOrchestrationAction {
+            carryover_events: carryover,
+            ..complete(Status::ContinuedAsNew, input)
         },
     };
     Ok(ending(actions, next, action))
 }
 
-fn ending(mut actions: Vec<Decided>, id: i32, action: Action) -> Answer {
-    actions.push(Decided { id, action });
-    Answer {
-        actions,
-        ..Answer::default()
+fn ending(
+    mut actions: Vec<OrchestratorAction>,
+    id: i32,
+    end: CompleteOrchestrationAction,
+) -> Vec<OrchestratorAction> {
+    actions.push(OrchestratorAction {
+        id,
+        orchestrator_action_type: Some(Action::CompleteOrchestration(end)),
+    });
+    actions
+}
+
+fn complete(status: Status, output: String) -> CompleteOrchestrationAction {
+    CompleteOrchestrationAction {
+        orchestration_status: status.into(),
+        result: Some(output),
+        ..Default::default()
     }
 }
 
-fn complete(status: Status, output: String) -> Action {
-    Action::Complete {
-        status,
-        result: Some(output.into()),
-        failure: None,
+pub(crate) fn failure(message: &str) -> TaskFailureDetails {
+    TaskFailureDetails {
+        error_type: "Simulated".to_owned(),
+        error_message: message.to_owned(),
+        ..Default::default()
+    }
+}
+
+/// Returns the name of the orchestration that takes this input.
+pub(crate) fn name(input: &str) -> &'static str {
+    if input.starts_with("job:") {
+        JOB
+    } else {
+        SIMULATED
     }
 }
 
@@ -128,7 +163,7 @@ pub fn expected(instance: &str, input: &str) -> Option<String> {
     let (kind, rest) = input.split_once(':')?;
     let number = |text: &str| text.parse::<u64>().ok();
     Some(match kind {
-        "seq" | "fan" => results(instance, number(rest)?).join(","),
+        "seq" | "fan" | "job" | "pay" | "mail" => results(instance, number(rest)?).join(","),
         "timers" => rest.split_once(':')?.0.to_owned(),
         "mix" => {
             let mut all = results(instance, number(rest)?);
@@ -174,15 +209,21 @@ pub fn activity_result(input: &str, delivery: u64, padding: usize) -> String {
 fn run(replay: &mut Replay, instance: &str, input: &str) -> Option<End> {
     let parts: Vec<&str> = input.splitn(3, ':').collect();
     let number = |at: usize| parts[at].parse::<u64>().expect("the workload's own input");
+    replay.activity = match parts[0] {
+        "job" => STEP,
+        "pay" => CHARGE,
+        "mail" => MAIL,
+        _ => WORK,
+    };
     let output = match parts[0] {
-        "seq" => {
+        "seq" | "job" => {
             let mut results = Vec::new();
             for step in 0..number(1) {
                 results.push(replay.activity_until_it_succeeds(&format!("{instance}/{step}"))?);
             }
             results.join(",")
         }
-        "fan" => {
+        "fan" | "pay" | "mail" => {
             let inputs: Vec<String> = (0..number(1))
                 .map(|it| format!("{instance}/{it}"))
                 .collect();

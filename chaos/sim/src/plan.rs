@@ -2,13 +2,17 @@
 
 mod entities;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use longhaul_dispatch::WorkKind;
+
+use crate::orchestrations::child_id;
 use crate::rng::Rng;
 use crate::trace_event::Said;
 
 /// Maximum number of children of one instance.
-pub const CHILDREN_MAX: u64 = 5;
+const CHILDREN_MAX: u64 = 5;
 
 /// Everything about a run that is decided before it begins.
 #[derive(Clone, Debug)]
@@ -53,8 +57,12 @@ pub struct Plan {
     pub entities: Vec<String>,
     /// Retention period of ended instances, which is applied at the end of the run.
     pub retention: Duration,
-    /// The limits of a task queue that the workers check.
-    pub counted_limits: Option<longhaul_limiter::Limits>,
+    /// Whether the promises about task queues and waiting work are checked. Workers must then lose no streams.
+    pub watches_workers: bool,
+    /// The instances that workers or clients treat in a special way.
+    pub quirks: BTreeMap<String, Quirk>,
+    /// How often a process of a cluster is checked for new replicas.
+    pub hosted_interval: Duration,
     /// Whether turns are handed out before their messages are committed.
     pub early_turns: bool,
     /// Whether that is done although their answers may become stale.
@@ -63,6 +71,17 @@ pub struct Plan {
     pub rebuild_page: usize,
     /// Whether most workers echo no tokens, are slow, and run their items one after the other.
     pub without_tokens: bool,
+}
+
+/// A special treatment of one instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quirk {
+    /// Its client suspends and resumes it during its first turn.
+    Suspended,
+    /// Some or all workers give back its items of this kind, every time.
+    Refused(WorkKind),
+    /// A worker may freeze when it gets its turn.
+    Freezes,
 }
 
 /// The script of one client. The client continues it whenever the node is up.
@@ -87,6 +106,11 @@ pub enum ClientOp {
         input: String,
         /// Delay of the first turn, counted from the start.
         delay: Option<Duration>,
+    },
+    /// Starts the instance, and makes no further calls unless its [`Quirk`] asks for them.
+    Launch {
+        /// Input of the orchestration.
+        input: String,
     },
     /// Like `Run`. Also suspends and resumes the instance several times.
     Pester {
@@ -188,6 +212,15 @@ impl ClientScript {
         )
     }
 
+    /// Returns the ids that children of its instance may have.
+    pub fn children(&self) -> impl Iterator<Item = String> {
+        let count = match self.deed {
+            ClientOp::Launch { .. } => 0,
+            _ => CHILDREN_MAX,
+        };
+        (0..count).map(|child| child_id(&self.instance, child))
+    }
+
     /// Returns the orchestrations that entities start because of the script.
     pub fn born(&self) -> impl Iterator<Item = &str> {
         let sayings = match &self.deed {
@@ -258,7 +291,9 @@ impl Plan {
             stories,
             entities,
             retention: rng.millis(0, 20_000),
-            counted_limits: None,
+            watches_workers: false,
+            quirks: BTreeMap::new(),
+            hosted_interval: Duration::from_millis(5),
             early_turns: rng.percent(80),
             risks_stale_early_turns: rng.percent(50),
             rebuild_page: rng.pick(&[1, 2, 512]),

@@ -7,10 +7,22 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_engine::turn::{Action, Decided};
+use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType as Action;
+use longhaul_proto::sidecar::{
+    CreateSubOrchestrationAction, CreateTimerAction, HistoryEvent, OrchestrationInstance,
+    OrchestratorAction, ScheduleTaskAction, SendEventAction,
+};
 use longhaul_types::Timestamp;
+use prost::Message;
 
-use crate::history::{Entry, What};
+use crate::history::{Entry, What, to_wire};
+use crate::orchestrations::{self, MAIL, WORK};
+
+/// The tag with the task id of an activity, whose work item may have an alias instead.
+pub(crate) const TASK_TAG: &str = "task";
+
+/// Bytes of padding in the input of [`MAIL`]. Leaders do not push items of this size.
+const MAIL_BYTES: usize = 70_000;
 
 /// The orchestrator's view of its history: its earlier requests, and their results.
 pub(crate) struct Replay {
@@ -23,7 +35,9 @@ pub(crate) struct Replay {
     events: VecDeque<(String, Bytes)>,
     pub(crate) suspended: bool,
     pub(crate) terminated: Option<String>,
-    pub(crate) actions: Vec<Decided>,
+    pub(crate) actions: Vec<OrchestratorAction>,
+    /// The name of the activities that it calls.
+    pub(crate) activity: &'static str,
     /// Differs from every other generation, and stays the same when this one is rewound.
     generation: String,
     instance: String,
@@ -42,6 +56,7 @@ impl Replay {
             suspended: false,
             terminated: None,
             actions: vec![],
+            activity: WORK,
             generation: String::new(),
             instance: String::new(),
             problem: None,
@@ -92,9 +107,9 @@ impl Replay {
         let id = self.next;
         self.next += 1;
         match self.asked.get(&id) {
-            None => self.actions.push(Decided {
+            None => self.actions.push(OrchestratorAction {
                 id,
-                action: action(self.now),
+                orchestrator_action_type: Some(action(self.now)),
             }),
             Some(asked) if is_same(asked, expected) => {}
             Some(asked) => {
@@ -109,12 +124,18 @@ impl Replay {
         let expected = What::TaskScheduled {
             input: input.to_owned(),
         };
-        let id = self.ask(&expected, |_| Action::ScheduleTask {
-            name: "work".to_owned(),
-            version: None,
-            input: Some(input.to_owned().into()),
-            tags: BTreeMap::new(),
-            trace: None,
+        let (name, task) = (self.activity, self.next);
+        let id = self.ask(&expected, |_| {
+            let input = match name {
+                MAIL => format!("{input} {}", ".".repeat(MAIL_BYTES)),
+                _ => input.to_owned(),
+            };
+            Action::ScheduleTask(ScheduleTaskAction {
+                name: name.to_owned(),
+                input: Some(input),
+                tags: [(TASK_TAG.to_owned(), task.to_string())].into(),
+                ..Default::default()
+            })
         });
         let result = self.results.get(&id)?.as_deref();
         Some(result.map(|it| it.split_once('#').map_or(it, |(input, _)| input).to_owned()))
@@ -153,8 +174,10 @@ impl Replay {
         let expected = What::TimerCreated {
             fire_at: Timestamp::EPOCH,
         };
-        let id = self.ask(&expected, |now| Action::CreateTimer {
-            fire_at: now + delay,
+        let id = self.ask(&expected, |now| {
+            Action::CreateTimer(CreateTimerAction {
+                fire_at: Some(to_wire(now + delay)),
+            })
         });
         self.results.get(&id).map(drop)
     }
@@ -164,13 +187,13 @@ impl Replay {
         let expected = What::ChildCreated {
             instance: instance.to_owned(),
         };
-        let id = self.ask(&expected, |_| Action::CreateChild {
-            instance: instance.to_owned(),
-            name: "simulated".to_owned(),
-            version: None,
-            input: Some(input.to_owned().into()),
-            tags: BTreeMap::new(),
-            trace: None,
+        let id = self.ask(&expected, |_| {
+            Action::CreateSubOrchestration(CreateSubOrchestrationAction {
+                instance_id: instance.to_owned(),
+                name: orchestrations::name(input).to_owned(),
+                input: Some(input.to_owned()),
+                ..Default::default()
+            })
         });
         self.results.get(&id).cloned()
     }
@@ -180,10 +203,15 @@ impl Replay {
             target: target.to_owned(),
             payload: payload.to_owned(),
         };
-        self.ask(&expected, |_| Action::SendEvent {
-            instance: target.to_owned(),
-            name: "said".to_owned(),
-            data: Some(payload.to_owned().into()),
+        self.ask(&expected, |_| {
+            Action::SendEvent(SendEventAction {
+                instance: Some(OrchestrationInstance {
+                    instance_id: target.to_owned(),
+                    execution_id: None,
+                }),
+                name: "said".to_owned(),
+                data: Some(payload.to_owned()),
+            })
         });
     }
 
@@ -192,8 +220,14 @@ impl Replay {
     }
 
     /// Returns the events that were not consumed, for the next generation.
-    pub(crate) fn unheard(&mut self) -> Vec<Bytes> {
-        self.events.drain(..).map(|(_, raw)| raw).collect()
+    pub(crate) fn unheard(&mut self) -> Vec<HistoryEvent> {
+        let events = self
+            .events
+            .drain(..)
+            .map(|(_, raw)| HistoryEvent::decode(raw));
+        events
+            .map(|it| it.expect("it was decoded before"))
+            .collect()
     }
 }
 

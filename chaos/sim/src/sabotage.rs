@@ -13,13 +13,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_engine::{Command, TableFault};
+use longhaul_engine::TableFault;
 use longhaul_partition::{Clock, Randomness};
 use longhaul_storage::keys;
 use longhaul_storage::rows::{Operation, RowBatch, Rows};
 use longhaul_storage::testing::{Alteration, Altered};
 use longhaul_types::Timestamp;
 use longhaul_wal::{File, Files, Lock};
+
+use crate::replay::entities::guid;
+use crate::trace_event::Request;
 
 /// A bug.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,7 +72,7 @@ pub enum Sabotage {
     NoTaskAliases,
     /// Reads use a replica that does not lead.
     LocalRead,
-    /// Only the last action of a turn is committed.
+    /// Only the first action of a turn is committed.
     TornTurn,
     /// The answer to an early turn is applied although the inbox begins with another message.
     UncheckedEarlyTurn,
@@ -89,6 +92,12 @@ pub enum Sabotage {
     SessionOpensEmpty,
     /// A leader gets each permit twice.
     PermitsTwice,
+    /// The permits that the limiter grants never reach a leader.
+    LostPermits,
+    /// Notices of work never reach the other node.
+    LostNotices,
+    /// A stream ignores its wake-ups for some seconds after each item.
+    SleepyStream,
     /// A node that has lost everything comes back under its old id.
     ReusedNodeId,
     /// Every replica is a Raft group of its own.
@@ -275,37 +284,16 @@ fn without(
     Ok(kept)
 }
 
-/// Changes a signal's request id, so that a repetition is treated as a new signal.
-pub(crate) fn as_another_request(command: Command, call: u64) -> Command {
-    match command {
-        Command::SignalEntity {
-            key, event, due, ..
-        } => Command::SignalEntity {
-            key,
-            request_id: call.to_string().into(),
-            event,
-            due,
-        },
-        other => other,
+/// Returns the request that is sent in place of a client's, if the bug is one of signals.
+pub(crate) fn altered(sabotage: Sabotage, mut sent: Request, call: u64) -> Request {
+    if let Request::Signal { request, due, .. } = &mut sent {
+        match sabotage {
+            Sabotage::ForgottenRequest if due.is_none() => *request = guid(call.into()),
+            Sabotage::HastySignal => *due = None,
+            _ => {}
+        }
     }
-}
-
-/// Removes the time at which a signal is due.
-pub(crate) fn due_at_once(command: Command) -> Command {
-    match command {
-        Command::SignalEntity {
-            key,
-            request_id,
-            event,
-            ..
-        } => Command::SignalEntity {
-            key,
-            request_id,
-            event,
-            due: None,
-        },
-        other => other,
-    }
+    sent
 }
 
 /// A clock that is ahead of the one it reads by 50 ms.

@@ -16,14 +16,13 @@ use tokio::time::{Instant, timeout};
 use crate::clients::{self, Client};
 use crate::idleness;
 use crate::node::{self, Boot, Faults, Node};
-use crate::orchestrations::child_id;
 use crate::panics;
-use crate::plan::{CHILDREN_MAX, ClientScript, Plan};
+use crate::plan::{ClientScript, Plan};
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 use crate::script_progress::Stories;
 use crate::trace_event::{Ending, TraceEvent};
-use crate::workers::{Worker, WorkerTransport};
+use crate::workers::{Worker, WorkerPlan};
 use crate::world::{ProcessId, Violation, World};
 
 /// Simulated time after the last fault in which everything must have ended.
@@ -312,12 +311,9 @@ impl Life {
     fn populate(&self, node: &Node) {
         let mut rng = self.rng.clone();
         for _ in 0..rng.between(1, 4) {
-            let worker = Worker {
-                world: self.world.clone(),
-                router: node.router().clone(),
-                transport: WorkerTransport::new(&self.world, self.id(), node.partitions()),
-                rng: Rng::new(rng.roll(), "worker"),
-            };
+            let (world, frontend) = (self.world.clone(), node.frontend.clone());
+            let rng = Rng::new(rng.roll(), "worker");
+            let worker = Worker::new(world, frontend, WorkerPlan::default(), rng);
             tokio::spawn(worker.live());
         }
         for (number, story) in self.world.plan().stories.iter().enumerate() {
@@ -326,7 +322,7 @@ impl Life {
             }
             let client = Client {
                 world: self.world.clone(),
-                router: node.router().clone(),
+                frontend: node.frontend.clone(),
                 rng: Rng::new(rng.roll(), "client"),
                 story: story.clone(),
                 number,
@@ -380,9 +376,9 @@ impl Life {
         let _ = timeout(TIMEOUT, rested).await;
         self.look_at_everything(&node).await;
         self.world.note(rest(&node));
-        clients::list(&self.world, node.router()).await;
-        clients::age(&self.world, node.router()).await;
-        clients::list(&self.world, node.router()).await;
+        clients::list(&self.world, &node.frontend).await;
+        clients::age(&self.world, &node.frontend.router).await;
+        clients::list(&self.world, &node.frontend).await;
         states(&node)
     }
 
@@ -398,19 +394,19 @@ impl Life {
     async fn look_at_everything(&self, node: &Node) {
         let plan = self.world.plan();
         let look = async |instance: &str| {
-            clients::look(&self.world, node.router(), instance).await;
+            clients::look(&self.world, &node.frontend, instance).await;
         };
         for story in plan.stories.iter().filter(|it| it.starts_its_instance()) {
             look(&story.instance).await;
-            for child in 0..CHILDREN_MAX {
-                look(&child_id(&story.instance, child)).await;
+            for child in story.children() {
+                look(&child).await;
             }
         }
         for born in plan.stories.iter().flat_map(ClientScript::born) {
             look(born).await;
         }
         for entity in &plan.entities {
-            clients::look_at_entity(&self.world, node.router(), entity).await;
+            clients::look_at_entity(&self.world, &node.frontend, entity).await;
         }
     }
 }

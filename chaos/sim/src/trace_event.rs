@@ -3,20 +3,68 @@
 use std::fmt;
 
 use longhaul_engine::Status;
+use longhaul_limiter::Definition;
 use longhaul_types::Timestamp;
 
 use crate::history::{Entry, Operation};
 use crate::world::ProcessId;
 
-/// An event that counts against a limit of a task queue.
+/// What a worker does, by its own account.
 #[derive(Clone, Debug)]
 pub enum AtWorker {
-    /// A work item arrives, this long after the start of the run.
-    ItemArrives(std::time::Duration),
-    /// An activity of this instance begins.
-    ActivityBegins(String),
-    /// An activity has ended, or its process.
-    ActivityEnds,
+    /// It opens a stream, which lasts as long as the process of its node.
+    Opens {
+        /// Number of the stream.
+        stream: u64,
+        /// The host of the node.
+        host: u64,
+        /// The orchestrations and activities in its filters; `None` if it has none.
+        names: Option<Vec<&'static str>>,
+    },
+    /// It gets a work item, and begins to run it.
+    Gets(Arrival),
+    /// It has run an item.
+    Finishes {
+        /// Number of the delivery.
+        delivery: u64,
+    },
+    /// Its last call about an item has returned.
+    Releases {
+        /// Number of the delivery.
+        delivery: u64,
+        /// Whether it has abandoned the item.
+        is_given_back: bool,
+    },
+}
+
+/// A turn or an activity that has reached a worker.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    /// Number of the stream.
+    pub stream: u64,
+    /// The host of the stream's node.
+    pub host: u64,
+    /// Number of the delivery.
+    pub delivery: u64,
+    /// Name of the orchestration or activity.
+    pub name: String,
+    /// The instance.
+    pub instance: String,
+    /// The task id of an activity; `None` for a turn.
+    pub task: Option<i32>,
+    /// Whether it is the first turn of its instance.
+    pub is_first_turn: bool,
+}
+
+/// Items of one name that wait at a leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Waiting {
+    /// The host of the leader.
+    pub host: u64,
+    /// Name of the orchestration or activity.
+    pub name: String,
+    /// Whether all of them wait for a permit, or for the end of a pause.
+    pub is_held: bool,
 }
 
 /// An event of a run.
@@ -157,14 +205,14 @@ pub enum TraceEvent {
         /// The filter.
         wanted: Wanted,
     },
-    /// A query has read all pages of a partition.
-    PartitionRead {
+    /// A query has read all pages.
+    PagesRead {
         /// Number of the query.
         query: u64,
         /// The results, in the order of the pages.
         found: Vec<Found>,
     },
-    /// A query has read all partitions, or has failed.
+    /// A query has ended.
     QueryAnswered {
         /// Number of the query.
         query: u64,
@@ -208,8 +256,22 @@ pub enum TraceEvent {
         /// Number of the delivery.
         delivery: u64,
     },
-    /// An event that a worker counts in a run with a task queue.
+    /// An event of a worker, if the plan watches them.
     AtWorker(AtWorker),
+    /// The work that waits has changed.
+    Waits {
+        /// The work.
+        work: Vec<Waiting>,
+        /// Whether all partitions have a leader.
+        has_leaders: bool,
+    },
+    /// The settings of a task queue change, or a change has reached all nodes.
+    TaskQueue {
+        /// Its name.
+        name: &'static str,
+        /// The settings that a leader may follow from now on, the newest last.
+        definitions: Vec<Definition>,
+    },
     /// A worker mishandles an item, or loses its stream.
     Setback(Setback),
     /// A process in a cluster leads a partition.
@@ -296,6 +358,8 @@ pub enum InjectedFault {
     LinksBroken,
     /// All frames to and from a node are delayed by this many milliseconds more.
     Slow(u64, u64),
+    /// Each sync of a node's disk takes this many milliseconds; 0 if it is as fast as usual again.
+    SlowDisk(u64, u64),
     /// A disk is set to fail.
     DiskBroken(u64),
     /// A clock was set by this many milliseconds.
@@ -338,6 +402,12 @@ pub enum Setback {
     StreamLost,
     /// It gives an item back.
     Abandoned,
+    /// It gives back an item that it never runs.
+    Refused,
+    /// It does nothing for longer than the patience for turns.
+    Frozen,
+    /// Its answer without a token does not count until another one confirms it.
+    Unconfirmed,
     /// It drops an item without a response.
     Forgotten,
     /// It sends a completion twice.
@@ -471,7 +541,7 @@ pub enum Answer {
     /// There is no such instance.
     NotFound,
     /// The instance exists already.
-    Exists(Status),
+    Exists,
     /// It was not applied, for certain.
     NotDone,
     /// It is not known whether it was applied.

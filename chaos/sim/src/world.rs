@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
-use bytes::Bytes;
 use longhaul_replication::Leadership;
 use longhaul_types::{HubId, PartitionId, Timestamp};
 use parking_lot::Mutex;
@@ -12,12 +12,13 @@ use tokio::sync::Notify;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::clock::SimClock;
-use crate::disk::Disk;
+use crate::disk::{Disk, STALLED_MILLIS};
 use crate::invariants::{self, Invariant};
+use crate::orchestrations::MAIL;
 use crate::plan::Plan;
 use crate::sabotage::Sabotage;
-use crate::trace_event::{Ending, InjectedFault, TraceEvent};
-use crate::workers::{Leases, Locked};
+use crate::trace_event::{AtWorker, Ending, InjectedFault, TraceEvent};
+use crate::workers::Deliveries;
 
 /// The task hub of all instances.
 pub const HUB: HubId = HubId(1);
@@ -43,9 +44,7 @@ struct Inner {
     numbers: AtomicU64,
     /// Whether there are no more faults.
     healed: AtomicBool,
-    /// Contents of messages between nodes.
-    lockers: Mutex<Vec<Locked>>,
-    leases: Leases,
+    deliveries: Deliveries,
     reigns: Mutex<BTreeMap<PartitionId, LeaderTerm>>,
 }
 
@@ -89,6 +88,8 @@ struct Witness {
     digest: Xxh3,
     echo: bool,
     moments: u64,
+    /// When the last event has happened.
+    last: Duration,
     /// Number of events that change histories or entities, which a read at the same time may or may not show.
     changes: u64,
     counts: BTreeMap<&'static str, u64>,
@@ -122,6 +123,7 @@ impl World {
             digest: Xxh3::new(),
             echo,
             moments: 0,
+            last: Duration::ZERO,
             changes: 0,
             counts: BTreeMap::new(),
             violation: None,
@@ -135,8 +137,7 @@ impl World {
             broken: Notify::new(),
             numbers: AtomicU64::new(0),
             healed: AtomicBool::new(false),
-            lockers: Mutex::default(),
-            leases: Leases::default(),
+            deliveries: Deliveries::default(),
             reigns: Mutex::default(),
         }))
     }
@@ -193,23 +194,9 @@ impl World {
         self.0.reigns.lock().get(&id).map(|it| it.process)
     }
 
-    /// Stores the contents of a message. Returns the message that refers to them.
-    pub(crate) fn fill_locker(&self, content: Locked) -> Bytes {
-        let mut lockers = self.0.lockers.lock();
-        lockers.push(content);
-        Bytes::copy_from_slice(&(lockers.len() as u64 - 1).to_le_bytes())
-    }
-
-    /// Returns the contents to which a message refers.
-    pub(crate) fn open_locker(&self, message: &[u8]) -> Option<Locked> {
-        let number = u64::from_le_bytes(message.try_into().ok()?);
-        let number = usize::try_from(number).ok()?;
-        self.0.lockers.lock().get(number).cloned()
-    }
-
-    /// Returns the leases that were given, if the plan has workers without tokens.
-    pub(crate) fn leases(&self) -> &Leases {
-        &self.0.leases
+    /// Returns the work items that were handed out.
+    pub(crate) fn deliveries(&self) -> &Deliveries {
+        &self.0.deliveries
     }
 
     /// Returns the latest time that any node can have reached by its clock.
@@ -270,6 +257,7 @@ impl World {
             return;
         }
         witness.moments += 1;
+        witness.last = elapsed;
         if matches!(
             moment,
             TraceEvent::TurnOut { .. }
@@ -288,17 +276,45 @@ impl World {
         if let Some(name) = coverage(&moment) {
             *witness.counts.entry(name).or_default() += 1;
         }
-        let broken = witness
-            .invariants
-            .iter_mut()
-            .find_map(|it| Some((it.name(), it.judge(&moment, high).err()?)));
-        if let Some((invariant, text)) = broken {
+        self.judge(&mut witness, |it| {
+            it.pass_time(elapsed)?;
+            it.judge(&moment, high)
+        });
+    }
+
+    /// Records an event of a worker, if the plan watches them.
+    pub(crate) fn note_at_worker(&self, event: impl FnOnce() -> AtWorker) {
+        if self.0.plan.watches_workers {
+            self.note(TraceEvent::AtWorker(event()));
+        }
+    }
+
+    /// Lets every invariant judge that nothing has happened until now.
+    pub(crate) fn pass_time(&self) {
+        let now = self.0.clock.elapsed();
+        self.judge(&mut self.0.witness.lock(), |it| it.pass_time(now));
+    }
+
+    fn judge(
+        &self,
+        witness: &mut Witness,
+        judge: impl Fn(&mut dyn Invariant) -> Result<(), String>,
+    ) {
+        let mut invariants = witness.invariants.iter_mut();
+        let broken = invariants.find_map(|it| Some((it.name(), judge(it.as_mut()).err()?)));
+        if let (Some((invariant, text)), None) = (broken, &witness.violation) {
             if witness.echo {
                 eprintln!("BROKEN {invariant}: {text}");
             }
             witness.violation = Some(Violation { invariant, text });
             self.0.broken.notify_one();
         }
+    }
+
+    /// Returns the time since the last event.
+    pub(crate) fn quiet_for(&self) -> Duration {
+        let now = self.0.clock.elapsed();
+        now.saturating_sub(self.0.witness.lock().last)
     }
 
     /// Reports a broken promise that no single event shows.
@@ -377,6 +393,9 @@ fn coverage_of_mishap(mishap: &InjectedFault) -> &'static str {
         InjectedFault::Mended(_) => "mended",
         InjectedFault::LinksBroken => "links broken",
         InjectedFault::Slow(..) => "node slow",
+        InjectedFault::SlowDisk(_, 0) => "disk fast again",
+        InjectedFault::SlowDisk(_, STALLED_MILLIS..) => "disk stalled",
+        InjectedFault::SlowDisk(..) => "disk slow",
         InjectedFault::DiskBroken(_) => "disk broken",
         InjectedFault::ClockSet(..) => "clock of a node set",
         InjectedFault::Transfer { .. } => "leadership transferred",
@@ -406,6 +425,16 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         TraceEvent::ClockSet(_) => "clock set forward",
         TraceEvent::Setback(Setback::StreamLost) => "stream lost",
         TraceEvent::Setback(Setback::Abandoned) => "item abandoned",
+        TraceEvent::Setback(Setback::Refused) => "item refused for good",
+        TraceEvent::Setback(Setback::Frozen) => "worker frozen",
+        TraceEvent::Setback(Setback::Unconfirmed) => "answer unconfirmed",
+        TraceEvent::TaskQueue { definitions, .. } => match &definitions[..] {
+            [.., old, new] if old.pause.is_some() && new.pause.is_none() => "task queue resumed",
+            [.., old, new] if old.limits != new.limits => "limit changed",
+            _ => return None,
+        },
+        TraceEvent::AtWorker(AtWorker::Opens { names: Some(_), .. }) => "worker with filters",
+        TraceEvent::AtWorker(AtWorker::Gets(it)) if it.name == MAIL => "large item",
         TraceEvent::Setback(Setback::Forgotten) => "item forgotten",
         TraceEvent::Setback(Setback::Repeated) => "answer repeated",
         TraceEvent::Setback(Setback::Stale) => "answer stale",
@@ -419,7 +448,7 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
             ..
         } => "call refused",
         TraceEvent::Answered {
-            answer: Answer::Exists(_),
+            answer: Answer::Exists,
             ..
         } => "start refused",
         TraceEvent::Survived { .. } => "survived",

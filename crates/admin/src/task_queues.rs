@@ -1,5 +1,7 @@
 //! The numbers of task queues: those of this node, merged from all nodes, and the findings about them.
 
+mod holders;
+
 use std::time::Duration;
 
 use longhaul_cluster::catalog::{Catalog, Hub};
@@ -34,8 +36,8 @@ pub(super) fn add_partition(work: &mut wire::Work, figures: TaskQueueFigures, ma
             instances: it.instances,
             holders: it.holders.iter().map(ToString::to_string).collect(),
             per_second: it.per_second,
-            orphans: None,
-            deadlocks: Vec::new(),
+            orphans: figures.orphans.get(&(hub, name)).map(holders::orphans),
+            deadlocks: holders::deadlocks(&it.deadlocks),
         });
     let unknown = figures
         .unknown
@@ -98,6 +100,9 @@ pub(super) fn merge(
                 known.per_second += queue.per_second;
                 known.holders.extend(queue.holders);
                 known.holders.truncate(HOLDERS_MAX);
+                let orphans = known.orphans.take().into_iter().chain(queue.orphans);
+                known.orphans = orphans.reduce(holders::both_orphans);
+                holders::add_deadlocks(&mut known.deadlocks, queue.deadlocks);
                 known.oldest_ms = [known.oldest_ms, queue.oldest_ms]
                     .into_iter()
                     .filter(|it| *it > 0)
@@ -144,6 +149,7 @@ pub(super) fn findings(catalog: &Catalog, work: &wire::Work, now_ms: u64) -> Vec
     let of_hub = catalog.hubs.list().flat_map(|hub| {
         let found = limiter_finding(hub, &catalog.map, work, now_ms).into_iter();
         let found = found
+            .chain(holders::findings(hub, work, now_ms))
             .chain(long_pauses(hub, now_ms))
             .chain(unknown_queue(hub, work));
         found.map(|finding| wire::Finding {
@@ -398,6 +404,60 @@ mod tests {
                 Vec::from_iter(expected),
                 "{found:?}"
             );
+        }
+    }
+
+    #[test]
+    fn deadlocks_and_orphans_of_all_nodes_are_reported_once() {
+        let orphans = |instance: &str, age_ms: u64, is_hanging| wire::Orphans {
+            count: 1,
+            name: "Charge".to_owned(),
+            instance: instance.to_owned(),
+            since_ms: NOW_MS - age_ms,
+            stream: None,
+            is_hanging,
+        };
+        let deadlock = wire::Deadlock {
+            tenant: None,
+            instance: "child".to_owned(),
+            queues: vec!["imports".to_owned(), "payments".to_owned()],
+        };
+        let orphaned = "(one of 2) has held a place of task queue payments in task hub orders for 11m, although its instance old has";
+        for (waiting, is_hanging, deadlock, expected) in [
+            (1, false, None, None),
+            (0, true, None, Some((Severity::Note, orphaned))),
+            (1, true, None, Some((Severity::Warning, orphaned))),
+            (
+                1,
+                false,
+                Some(deadlock),
+                Some((Severity::Warning, "need places in imports and payments")),
+            ),
+        ] {
+            let mut work = wire::Work {
+                limiters: vec![limiter(true, &[])],
+                ..wire::Work::default()
+            };
+            for orphans in [
+                orphans("young", 1_000, false),
+                orphans("old", 660_000, is_hanging),
+            ] {
+                let queue = wire::QueueWork {
+                    hub_id: 1,
+                    name: "payments".to_owned(),
+                    waiting,
+                    orphans: Some(orphans),
+                    deadlocks: Vec::from_iter(deadlock.clone()),
+                    ..Default::default()
+                };
+                merge(&mut work, vec![queue], Vec::new(), Vec::new());
+            }
+            let found = findings(&catalog(None), &work, NOW_MS);
+            assert_eq!(found.len(), usize::from(expected.is_some()), "{found:?}");
+            if let Some((severity, text)) = expected {
+                assert_eq!(found[0].severity(), severity);
+                assert!(found[0].what.contains(text), "{found:?}");
+            }
         }
     }
 

@@ -1,6 +1,8 @@
 //! Finds problems of the applications on the cluster: work that waits for workers, work that workers give back,
 //! activities that fail, signals that were dropped, and instances that need attention.
 
+mod idle_workers;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -92,7 +94,10 @@ pub(super) fn findings(
         .flatten()
         .chain(unaccepted(name, hub, now_ms))
     });
-    found.collect()
+    let beside_idle = names
+        .iter()
+        .flat_map(|(id, name)| idle_workers::findings(work, *id, name));
+    found.chain(beside_idle).collect()
 }
 
 fn accepts(stream: &wire::WorkerStream, work: &wire::WaitingWork) -> bool {

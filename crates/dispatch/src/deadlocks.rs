@@ -89,6 +89,24 @@ pub struct Deadlock {
 }
 
 impl Scope {
+    /// Returns the scope of an account's task queue.
+    #[must_use]
+    pub fn of_queue(account: &Account) -> Self {
+        Self {
+            queue: account.queue.clone(),
+            tenant: None,
+        }
+    }
+
+    /// Returns the scope of an account alone.
+    #[must_use]
+    pub fn of_tenant(account: &Account) -> Self {
+        Self {
+            queue: account.queue.clone(),
+            tenant: Some(account.tenant.clone()),
+        }
+    }
+
     /// Returns whether the work of an account counts here.
     #[must_use]
     pub fn covers(&self, account: &Account) -> bool {
@@ -183,11 +201,7 @@ impl Graph {
         if queues.pause().is_some() || definition.pause.is_some() {
             return None;
         }
-        let scope = |tenant: Option<&Tenant>| Scope {
-            queue: account.queue.clone(),
-            tenant: tenant.cloned(),
-        };
-        let (of_all, of_tenant) = (scope(None), scope(Some(&account.tenant)));
+        let (of_all, of_tenant) = (Scope::of_queue(account), Scope::of_tenant(account));
         let limit = definition.limits.instances.map(|it| it as usize);
         let limit = limit.filter(|it| *it <= HOLDERS_MAX);
         let total = match limit {

@@ -26,6 +26,7 @@ mod stuck;
 mod takeover;
 mod task_queues;
 mod tokenless;
+mod waiting;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,14 +39,14 @@ use longhaul_engine::batch::BatchContext;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::Answer;
 use longhaul_limiter::Priority;
-use longhaul_types::{HubId, PartitionId, Timestamp};
+use longhaul_types::{HashRange, HubId, PartitionId, Timestamp};
 
+use super::backlogs::{Backlogs, LedPartition};
 use super::batch_limits::BatchLimits;
-use super::fair_queue::{Class, FairQueue};
+use super::fair_queue::Class;
 use super::history_fetch::HistoryFetch;
 use super::late_answers::LateAnswers;
 use super::lease::{ActivityOut, Body, Lease};
-use super::queue_age::QueueAge;
 use super::recent_work::WorkerTimes;
 use super::redelivery_policy::RedeliveryPolicy;
 use super::tracker::{ItemState, ItemTracker};
@@ -65,6 +66,7 @@ pub use task_queues::{Failure, HubGate, ignored_priority, instant};
 pub use task_queues::{FailureCause, Holders, Orphans, QueueFigures, RunningItem, TenantFigures};
 use tokenless::Ballot;
 pub use tokenless::{Attribution, TokenlessAnswer};
+use waiting::Waiting;
 
 /// The work items of one partition, at its leader.
 #[derive(Debug)]
@@ -77,6 +79,7 @@ pub struct Dispatcher {
     tracker: ItemTracker,
     queues: HashMap<(HubId, WorkKind), Waiting>,
     ready: ReadyCounts,
+    led: LedPartition,
     leases: HashMap<u64, Lease>,
     by_stream: HashMap<u64, HashSet<u64>>,
     /// The last number that was given to a lease or a ticket.
@@ -110,15 +113,6 @@ pub struct Dispatcher {
     /// Streams from which a turn was taken over, and which get no new items for a while.
     stalled: Vec<Stalled>,
     task_queues: TaskQueues,
-}
-
-/// The queued items of one hub and kind.
-#[derive(Debug, Default)]
-struct Waiting {
-    queue: FairQueue<InstanceKey, Queued>,
-    ages: QueueAge,
-    /// Delayed items, which may be claimed by streams that have not abandoned them.
-    given_back: FairQueue<InstanceKey, Queued>,
 }
 
 /// A delayed item, as the dashboard and the CLI show it.
@@ -229,6 +223,7 @@ impl Dispatcher {
             tracker: ItemTracker::default(),
             queues: HashMap::default(),
             ready,
+            led: Backlogs::default().lead(HashRange::around(0, 0)),
             leases: HashMap::default(),
             by_stream: HashMap::default(),
             last_number: leader << LeaseId::COUNTER_BITS,
@@ -257,6 +252,11 @@ impl Dispatcher {
             first_partition,
             ..self
         }
+    }
+
+    /// Counts the partition's first work together with that of the others that its node leads.
+    pub fn among(self, led: LedPartition) -> Self {
+        Self { led, ..self }
     }
 
     /// Sets the time for the calls that follow. It never goes backwards.
@@ -325,6 +325,16 @@ impl Dispatcher {
             .filter(|class| stream.admits(kind, class))
             .map(|class| class.priority)
             .min()
+    }
+
+    /// Returns whether a stream may take an item whose permit passes.
+    pub(crate) fn has_passing(&self, kind: WorkKind, stream: &StreamState) -> bool {
+        let mut lanes = self
+            .task_queues
+            .gate(stream.spec.hub)
+            .into_iter()
+            .flat_map(HubGate::passing);
+        lanes.any(|(lane, _)| lane.class.0 == kind && stream.can_take(kind, &lane.class.1))
     }
 
     /// Returns whether there are items that other streams may claim but this one may not: it has abandoned them, has too many
@@ -399,27 +409,6 @@ impl Dispatcher {
         });
     }
 
-    /// Adds an entry to the ordinary queue, or to the one for items that were given back.
-    fn push(&mut self, entry: Entry) {
-        let (since, end, flow) = (entry.since, entry.end, entry.item.key().clone());
-        let (hub, kind) = (flow.hub, entry.item.kind());
-        let (class, queued) = entry.into_queued();
-        let waiting = self.queues.entry((hub, kind)).or_default();
-        let queue = match class.is_given_back() {
-            true => &mut waiting.given_back,
-            false => {
-                waiting.ages.add(since.seconds);
-                &mut waiting.queue
-            }
-        };
-        match end {
-            End::Front => queue.push_front(&class, &flow, queued, since),
-            End::Back => queue.push_back(&class, &flow, queued, since),
-        }
-        self.ready.add(kind, class.priority);
-        self.woken.push((hub, kind, class));
-    }
-
     fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
@@ -433,8 +422,7 @@ impl Dispatcher {
         if let Some(stream) = &lease.stream {
             let kind = lease.item.kind();
             stream.take_slot(kind);
-            stream.suspects[kind as usize]
-                .fetch_add(lease.class.suspicion.weight(), Ordering::Relaxed);
+            stream.suspects.add(kind, lease.class.suspicion);
             let numbers = self.by_stream.entry(stream.id).or_default();
             numbers.insert(number);
         }
@@ -628,30 +616,6 @@ impl Dispatcher {
         }
     }
 
-    /// Removes the queue entries of an instance whose ticket matches.
-    fn purge(&mut self, key: &InstanceKey, kind: WorkKind, matches: impl Fn(u64) -> bool) {
-        if let Some(waiting) = self.queues.get_mut(&(key.hub, kind)) {
-            let goes = |queued: &Queued| {
-                let goes = matches(queued.ticket);
-                if goes {
-                    self.ready.subtract(kind, queued.priority, 1);
-                }
-                goes
-            };
-            waiting.queue.purge(key, |queued| {
-                let goes = goes(queued);
-                if goes {
-                    waiting.ages.remove(queued.since);
-                }
-                goes
-            });
-            waiting.given_back.purge(key, goes);
-        }
-        if let Some(gate) = self.task_queues.gate_mut(key.hub) {
-            gate.remove(key, |(of, _), ticket| *of == kind && matches(ticket));
-        }
-    }
-
     /// Forgets that an item can still be completed under a lease whose stream was lost. The item stays queued or
     /// delayed.
     fn forget_lost(&mut self, over: &Lease) {
@@ -690,9 +654,8 @@ impl Dispatcher {
 
     /// Lets a stream take further suspects when one of them has ended.
     fn release_suspect(&mut self, stream: &StreamState, lease: &Lease) {
-        let (kind, weight) = (lease.item.kind(), lease.class.suspicion.weight());
-        if weight > 0 {
-            stream.suspects[kind as usize].fetch_sub(weight, Ordering::Relaxed);
+        let kind = lease.item.kind();
+        if stream.suspects.remove(kind, lease.class.suspicion) {
             self.woken
                 .push((stream.spec.hub, kind, lease.class.clone().for_all_streams()));
         }

@@ -13,9 +13,6 @@
 //! logarithm of the number of flows.
 //!
 //! Classes with an earlier priority go before all of this.
-//!
-//! A *backlog* is a class with the first work of many new instances. While other items wait, it gets one turn in ten, so
-//! that running instances end and new ones still begin.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -32,12 +29,6 @@ use longhaul_types::Timestamp;
 use super::Capabilities;
 use super::suspicion::Suspicion;
 
-/// The first work of up to this many new instances is no backlog. It waits in order with all other work.
-const BACKLOG_MIN: usize = 64;
-
-/// Number of other items that are taken before the next one of a backlog.
-const BEFORE_BACKLOG: u32 = 9;
-
 /// The properties of an item that decide which streams may take it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Class {
@@ -51,6 +42,8 @@ pub struct Class {
     pub(crate) suspicion: Suspicion,
     /// Whether it is the first turn of an instance, or an activity of that turn.
     is_first: bool,
+    /// Whether its permit passes those of larger tenants. Only set in the classes with which streams are woken.
+    pub(crate) passes: bool,
     pub(crate) priority: Priority,
     /// Its task queue.
     pub(crate) queue: Option<QueueName>,
@@ -66,6 +59,7 @@ impl Class {
             refused_by: None,
             suspicion: Suspicion::default(),
             is_first: false,
+            passes: false,
             priority: Priority::DEFAULT,
             queue: None,
         }
@@ -74,6 +68,10 @@ impl Class {
     /// Returns the class with the mark of an instance's first work, or without it.
     pub fn first(self, is_first: bool) -> Self {
         Self { is_first, ..self }
+    }
+
+    pub(crate) fn is_first(&self) -> bool {
+        self.is_first
     }
 
     /// Creates the class of an entity's batches.
@@ -128,10 +126,6 @@ pub(crate) struct FairQueue<F, T> {
     /// The number in the last rank that was given.
     last_number: u64,
     len: usize,
-    /// Number of items that have overtaken a backlog since its last turn.
-    overtaken: u32,
-    /// When a backlog had its last turn.
-    backlog_served: Timestamp,
 }
 
 /// The place of a flow among those of its priority.
@@ -148,10 +142,8 @@ pub enum Rank {
 pub(crate) struct Taken<T> {
     pub(crate) class: Class,
     pub(crate) item: T,
-    /// For how long its flow, or its backlog, had waited for this turn.
+    /// For how long its flow had waited for this turn.
     pub(crate) waited: Duration,
-    /// Whether it is part of a backlog, and was taken before its turn because nothing else waits.
-    pub(crate) is_ahead_of_turn: bool,
 }
 
 /// The flows of one class, at least one.
@@ -181,8 +173,6 @@ impl<F, T> Default for FairQueue<F, T> {
             heads: BTreeMap::new(),
             last_number: 0,
             len: 0,
-            overtaken: 0,
-            backlog_served: Timestamp::EPOCH,
         }
     }
 }
@@ -200,6 +190,13 @@ impl<F, T> Default for ClassQueue<F, T> {
 impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
     pub(crate) fn len(&self) -> usize {
         self.len
+    }
+
+    /// Returns the numbers of the flows and of the items in a class.
+    pub(crate) fn size(&self, class: &Class) -> (usize, usize) {
+        self.classes
+            .get(class)
+            .map_or((0, 0), |it| (it.flows.len(), it.len))
     }
 
     /// Adds an item that has been ready since this time.
@@ -246,27 +243,10 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         now: Timestamp,
         mut admit: impl FnMut(&Class) -> bool,
     ) -> Option<Taken<T>> {
-        let heads = self.heads.iter().map(|((_, rank), class)| (*rank, class));
-        let mut admitted = heads.filter(|(_, class)| admit(class));
-        let first = admitted.next()?;
-        let is_backlog = self.is_backlog(first);
-        let gives_way = is_backlog && self.overtaken < BEFORE_BACKLOG;
-        let overtaking = match gives_way {
-            true => admitted
-                .take_while(|(_, class)| class.priority == first.1.priority)
-                .find(|head| !self.is_backlog(*head)),
-            false => None,
-        };
-        let (overtakes, (rank, class)) = (overtaking.is_some(), overtaking.unwrap_or(first));
-        let class = class.clone();
+        let ((_, rank), class) = self.heads.iter().find(|(_, class)| admit(class))?;
+        let (rank, class) = (*rank, class.clone());
         let mut flow = self.remove(&class, rank).expect("a head is in its class");
-        let mut since = std::mem::replace(&mut flow.since, now);
-        if overtakes {
-            self.overtaken += 1;
-        } else if is_backlog {
-            self.overtaken = 0;
-            since = since.max(std::mem::replace(&mut self.backlog_served, now));
-        }
+        let since = std::mem::replace(&mut flow.since, now);
         let item = flow.items.pop_front().expect("a flow has items");
         flow.urgent = flow.urgent.saturating_sub(1);
         if !flow.items.is_empty() {
@@ -282,15 +262,7 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             class,
             item,
             waited: now.since(since),
-            is_ahead_of_turn: gives_way && !overtakes,
         })
-    }
-
-    /// Returns whether the first flow of a class is part of a backlog. One that was added at the front is not.
-    fn is_backlog(&self, (rank, class): (Rank, &Class)) -> bool {
-        class.is_first
-            && matches!(rank, Rank::Since(..))
-            && self.classes[class].flows.len() > BACKLOG_MIN
     }
 
     /// Removes the items of a flow for which `matches` returns true, in all classes. Returns how many there were.

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::fair_queue::Class;
 use super::history_fetch::HistoryFetch;
+use super::suspicion::Suspicion;
 use super::{EncodedItem, Item, StreamState, WorkKind, fingerprint};
 
 /// Identifies a lease of a work item within its partition.
@@ -93,6 +94,8 @@ pub enum Claimed {
         activity: Box<Activity>,
         /// The number that the worker gets instead of the task id: see [`Capabilities::accepts_task_aliases`](super::Capabilities).
         alias: Option<i32>,
+        /// Whether it was lost with a worker.
+        suspicion: Suspicion,
     },
     /// An item of any kind, from a partition that another node leads.
     Encoded(EncodedItem),
@@ -118,6 +121,15 @@ impl Claimed {
                 token
             }
             Self::Encoded(item) => &item.token,
+        }
+    }
+
+    /// Returns whether it is an activity that was lost with a worker.
+    pub(crate) fn suspicion(&self) -> Suspicion {
+        match self {
+            Self::Activity { suspicion, .. } => *suspicion,
+            Self::Turn { .. } | Self::Batch { .. } => Suspicion::default(),
+            Self::Encoded(item) => item.suspicion,
         }
     }
 

@@ -11,6 +11,7 @@
 //!
 //! This crate contains no code for consensus, storage or gRPC. `longhaul-partition` tells a dispatcher which work is ready.
 
+mod backlogs;
 mod batch_limits;
 pub mod claims;
 mod command_target;
@@ -36,12 +37,14 @@ mod stats;
 mod stream_leases;
 mod stream_state;
 mod suspicion;
+mod tiers;
 mod token;
 mod token_mac;
 mod tracker;
 mod waits;
 mod worker_streams;
 
+pub use backlogs::{Backlogs, LedPartition};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
     Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate, Offer,
@@ -74,6 +77,7 @@ pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
 use stream_state::Foreign;
 pub use stream_state::{Capabilities, EncodedItem, Introduction, StreamSpec, WorkerName};
 pub use stream_state::{Share, StreamState};
+pub use suspicion::Suspicion;
 pub use token::Tokens;
 pub use token_mac::{TAG_BYTES, TokenMac};
 use waits::{Urgency, Wait};

@@ -171,6 +171,11 @@ impl StreamLeases {
         self.0.lock().remove_all(|lease| lease.holder == of_stream);
     }
 
+    /// Returns whether the lease with this number has not ended.
+    pub(crate) fn has(&self, number: u64) -> bool {
+        self.0.lock().held.contains_key(&number)
+    }
+
     /// Returns all leases.
     pub(crate) fn all(&self) -> Vec<StreamLease> {
         self.0.lock().held.values().cloned().collect()

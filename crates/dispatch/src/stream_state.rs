@@ -16,6 +16,8 @@ use tokio::time::Instant;
 use super::fair_queue::Class;
 use super::fan_out::ShortActivities;
 use super::pacing::{Ends, Pace};
+use super::suspicion::{Suspects, Suspicion};
+use super::tiers::Tier;
 use super::waits::Waits;
 use super::{Filters, WorkKind};
 
@@ -70,8 +72,8 @@ pub struct Share {
     pub(crate) takers: u32,
     /// Number of streams of other nodes that share the long activities of a [fan-out](crate::fan_out), too.
     pub(crate) streams_elsewhere: u32,
-    /// Whether the claim ends when only a backlog is left, because running instances may wait in other partitions.
-    pub(crate) defers_backlog: bool,
+    /// Items of other tiers are left, because the stream takes the tiers of all partitions one after the other.
+    pub(crate) tier: Tier,
     /// Items with a later priority are left, because other partitions may have some with an earlier one.
     pub(crate) last_priority: Priority,
 }
@@ -82,7 +84,7 @@ impl Share {
             free,
             takers,
             streams_elsewhere: 0,
-            defers_backlog: false,
+            tier: Tier::All,
             last_priority: Priority::LAST,
         }
     }
@@ -143,8 +145,7 @@ pub struct StreamState {
     /// Number of items that it may have now, by kind: its limits, unless it is [paced](crate::pacing).
     windows: [AtomicU32; 3],
     pub(crate) pace: OnceLock<Mutex<Pace>>,
-    /// Weight of its leased items that are suspected of ending workers, by kind: see [`super::suspicion`].
-    pub(super) suspects: [AtomicU32; 3],
+    pub(super) suspects: Suspects,
     /// The second in which its worker has last answered on this node: with a completion that was committed, or too late.
     pub(super) answered_at: AtomicI64,
     /// Number of its turns that other streams have just taken over, while it completed nothing. It gets
@@ -196,7 +197,7 @@ impl StreamState {
             out: Default::default(),
             windows: spec.limits.map(AtomicU32::new),
             pace: OnceLock::new(),
-            suspects: Default::default(),
+            suspects: Suspects::default(),
             answered_at: AtomicI64::new(0),
             stalls: AtomicU32::new(0),
             stalled_at: AtomicI64::new(0),
@@ -289,9 +290,7 @@ impl StreamState {
 
     /// Returns whether it may take an item of this class beside the suspects that it has.
     pub(super) fn has_room_for(&self, kind: WorkKind, class: &Class) -> bool {
-        class
-            .suspicion
-            .fits_beside(self.suspects[kind as usize].load(Ordering::Relaxed))
+        self.suspects.admit(kind, class.suspicion)
     }
 
     pub(crate) fn set_connection(&self, connection: u64) {
@@ -382,8 +381,8 @@ impl StreamState {
         }
     }
 
-    /// Hands the stream items of other nodes, for which slots were taken.
-    pub(crate) fn hand(&self, items: Vec<EncodedItem>) {
+    /// Hands the stream items with the nodes that they are from, for which slots were taken.
+    pub(crate) fn hand(&self, items: Vec<(NodeId, EncodedItem)>) {
         if !items.is_empty() {
             self.inbox.put(items);
             self.waker.wake();
@@ -457,18 +456,20 @@ pub struct EncodedItem {
     pub key: InstanceKey,
     /// The encoded `WorkItem`, as the worker receives it.
     pub bytes: Bytes,
+    /// For an activity, whether it was lost with a worker.
+    pub suspicion: Suspicion,
 }
 
 /// Items from other nodes that the stream has not taken yet.
 #[derive(Default)]
 pub(crate) struct Inbox {
-    items: Mutex<VecDeque<EncodedItem>>,
+    items: Mutex<VecDeque<(NodeId, EncodedItem)>>,
     /// Whether there are any. Saves the lock on nodes that get no items from others.
     any: AtomicBool,
 }
 
 impl Inbox {
-    fn put(&self, items: impl IntoIterator<Item = EncodedItem>) {
+    fn put(&self, items: impl IntoIterator<Item = (NodeId, EncodedItem)>) {
         let mut waiting = self.items.lock();
         waiting.extend(items);
         self.any.store(!waiting.is_empty(), Ordering::SeqCst);
@@ -478,7 +479,7 @@ impl Inbox {
         !self.any.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn take(&self) -> Option<EncodedItem> {
+    pub(crate) fn take(&self) -> Option<(NodeId, EncodedItem)> {
         if self.is_empty() {
             return None;
         }

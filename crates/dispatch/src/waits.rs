@@ -11,6 +11,7 @@ use longhaul_types::PartitionId;
 use tokio::time::Instant;
 
 use super::WorkKind;
+use super::tiers::Quota;
 
 /// Orders the work of nodes: by its first priority, then by its wait. The greatest goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,29 +67,38 @@ impl Default for Wait {
 /// different work.
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
-    partitions: Vec<[Option<Wait>; 3]>,
+    /// For all work but backlogs.
+    pub(crate) ordinary: ByPartition,
+    pub(crate) backlogs: ByPartition,
     node: [Option<Wait>; 3],
+    pub(crate) quotas: [Quota; 3],
 }
 
-impl Waits {
+/// Estimates by partition and kind.
+#[derive(Debug, Default)]
+pub(crate) struct ByPartition(Vec<[Option<Wait>; 3]>);
+
+impl ByPartition {
     /// Returns the estimate for a partition. It is the longest possible before the first claim there.
-    pub(crate) fn of_partition(&self, id: PartitionId, kind: WorkKind, now: Instant) -> Duration {
-        let waits = self.partitions.get(usize::from(id.0));
+    pub(crate) fn get(&self, id: PartitionId, kind: WorkKind, now: Instant) -> Duration {
+        let waits = self.0.get(usize::from(id.0));
         let wait = waits.and_then(|waits| waits[kind as usize]);
         wait.map_or(Duration::MAX, |wait| wait.at(now))
     }
 
-    /// Returns the same for the whole node.
+    pub(crate) fn set(&mut self, id: PartitionId, kind: WorkKind, waited: Duration) {
+        let index = usize::from(id.0);
+        if self.0.len() <= index {
+            self.0.resize(index + 1, [None; 3]);
+        }
+        self.0[index][kind as usize] = Some(Wait::seen(waited));
+    }
+}
+
+impl Waits {
+    /// Returns the estimate for the whole node. It is the longest possible before the first claim.
     pub(crate) fn of_node(&self, kind: WorkKind) -> Duration {
         self.node[kind as usize].map_or(Duration::MAX, |wait| wait.at(Instant::now()))
-    }
-
-    pub(crate) fn set_partition(&mut self, id: PartitionId, kind: WorkKind, waited: Duration) {
-        let index = usize::from(id.0);
-        if self.partitions.len() <= index {
-            self.partitions.resize(index + 1, [None; 3]);
-        }
-        self.partitions[index][kind as usize] = Some(Wait::seen(waited));
     }
 
     pub(crate) fn set_node(&mut self, kind: WorkKind, waited: Duration) {

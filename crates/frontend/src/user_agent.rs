@@ -22,6 +22,14 @@ pub(crate) fn drops_results_at_stop(agent: &str) -> bool {
         .any(|product| names(product, &[DOTNET, GO]))
 }
 
+pub(crate) fn is_go(agent: &str) -> bool {
+    agent.split(' ').any(|product| names(product, &[GO]))
+}
+
+pub(crate) fn is_java(agent: &str) -> bool {
+    agent.split(' ').any(|product| names(product, &[JAVA]))
+}
+
 /// Returns whether a text begins with the SDK or the gRPC library of one of these languages. A program may put its own name before
 /// that of the library.
 fn names(product: &str, languages: &[&[&str]]) -> bool {

@@ -69,8 +69,8 @@ pub use overview::{
 pub use path::encoded;
 pub use phrase::{PartKind, Phrase, PhrasePart, Piece};
 pub use queues::{
-    KEEP_PAUSES, Pause, PauseRequest, Queue, QueueSettings, Queues, QueuesChanged, QueuesRequest,
-    Tenant, TenantSettings, Tenants,
+    KEEP_PAUSES, OrphanedActivities, Pause, PauseRequest, Queue, QueueSettings, Queues,
+    QueuesChanged, QueuesRequest, Tenant, TenantSettings, Tenants,
 };
 pub use schedules::{Schedule, ScheduleActions, ScheduleStatus};
 pub use shell::{command_for, shell_word};

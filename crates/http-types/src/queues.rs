@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Phrase, Time};
+use crate::{Phrase, Time, WorkerRef};
 
 /// The settings of a task queue. As a request, it changes only the fields in it, and `null` removes one.
 #[skip_serializing_none]
@@ -88,6 +88,26 @@ pub struct Queue {
     /// Why work waits: `pause`, `hub-pause`, `limiter` while that is not ready, `workers`, or a limit such as `concurrency` or
     /// `tenant-rate`.
     pub held_by: Option<String>,
+    /// Present if some of `running` have outlived their instances.
+    pub orphaned: Option<OrphanedActivities>,
+}
+
+/// Activities that workers still run, although their instances have ended, or were purged or replaced. They count against the
+/// concurrency.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OrphanedActivities {
+    /// Their number.
+    pub count: u64,
+    /// Name of the oldest one.
+    pub name: String,
+    /// The instance that has scheduled it.
+    pub instance_id: String,
+    /// Since when its worker has had it.
+    pub since: Option<Time>,
+    /// That worker; absent while it reconnects.
+    pub worker: Option<WorkerRef>,
 }
 
 /// A pause of a task queue or a task hub.

@@ -127,6 +127,10 @@ impl Shared {
         let (policy, seed) = (self.config.redelivery(), fresh_number(&*self.randomness));
         let state = core.tables.partition();
         let first = state.map.with_only(0).at(state.range());
+        let worker_streams = self.worker_streams.upgrade();
+        let backlogs = worker_streams
+            .map(|it| it.backlogs().clone())
+            .unwrap_or_default();
         let dispatcher = Dispatcher::new(
             self.id,
             self.ready.clone(),
@@ -135,6 +139,7 @@ impl Shared {
             seed,
         )
         .descending_from(first)
+        .among(backlogs.lead(state.range()))
         .succeeding(state.clock);
         let leader = Leader::new(
             term,

@@ -55,20 +55,6 @@ impl Partition {
         self.begin_activity(key, find)
     }
 
-    /// Begins the completion of any turn of an instance that is leased. For tests that plant this bug.
-    #[cfg(feature = "testing")]
-    #[must_use]
-    pub fn any_turn_lease_of(&self, key: &InstanceKey) -> Option<TurnLease> {
-        let begun = self.shared.with_leader(|leader, _, _| {
-            let dispatcher = &mut leader.dispatcher;
-            dispatcher.note_worker_without_tokens(key.hub);
-            Ok(dispatcher
-                .leased_turn(key)
-                .and_then(|id| dispatcher.begin_turn(id)))
-        })??;
-        Some(self.guard_turn(begun))
-    }
-
     /// Returns a number that identifies the present leadership, unless that has given this lease. For tests.
     #[cfg(feature = "testing")]
     #[must_use]

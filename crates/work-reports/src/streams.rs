@@ -7,7 +7,24 @@ use longhaul_types::WorkKind;
 /// Returns whether a worker accepts work of this name and version.
 #[must_use]
 pub fn accepts(stream: &WorkerStream, kind: WorkKind, name: &str, version: Option<&str>) -> bool {
-    filters(stream).is_none_or(|filters| filters.admits(kind, name, version))
+    has_slots(stream, kind)
+        && filters(stream).is_none_or(|filters| filters.admits(kind, name, version))
+}
+
+/// Returns whether a stream gets any work of this kind. That of an SDK without entities has no slots for them.
+#[must_use]
+pub fn has_slots(stream: &WorkerStream, kind: WorkKind) -> bool {
+    stream.slots.get(kind as usize) != Some(&0)
+}
+
+/// Returns the id under which a worker is listed: its own name, or the number of its stream.
+#[must_use]
+pub fn label(stream: &WorkerStream) -> String {
+    if stream.worker_id.is_empty() {
+        format!("stream-{}", stream.number)
+    } else {
+        stream.worker_id.clone()
+    }
 }
 
 /// Returns the filters of a stream; `None` if it accepts all work.

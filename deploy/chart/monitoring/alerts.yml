@@ -177,6 +177,15 @@ groups:
             All workers are busy, or none accepts its name or version: `longhaul backlog -H {{ $labels.hub }}` shows
             which. Add workers, or connect one that has registered the function.
 
+      - alert: LonghaulWorkMissed
+        expr: sum by (cluster, namespace, service, kind) (increase(longhaul_work_missed_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Work items ({{ $labels.kind }}) have waited beside an idle worker that accepts them
+          description: >-
+            The server has offered them again. `longhaul cluster health` names the work and the worker, and says whether
+            that has helped. Please report this as a bug.
+
       - alert: LonghaulWorkParked
         expr: sum by (cluster, namespace, service, kind) (longhaul_work_items_parked) > 0
         for: 5m

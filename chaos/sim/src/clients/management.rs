@@ -5,26 +5,26 @@ use std::time::Duration;
 use longhaul_engine::Status;
 use longhaul_partition::{Clock, RetentionAges, RetentionPolicy};
 use longhaul_routing::Router;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::Client;
 use crate::sabotage::Sabotage;
 use crate::script_progress::Progress;
-use crate::searches;
 use crate::trace_event::{Answer, Request, TraceEvent};
 use crate::world::{HUB, World};
 
 impl Client {
     /// Rewinds the instance whenever it has failed, until it completes.
-    pub(super) async fn rewind(&mut self, input: &str, progress: &mut Progress) {
+    pub(super) async fn rewind(&mut self, input: &str) {
         while self.await_end().await == Status::Failed {
-            progress.steps += 1;
-            self.save(progress);
             let request = Request::Rewind {
                 instance: self.story.instance.clone(),
-                execution: self.execution(progress.steps),
+                execution: self.fresh_execution(),
                 input: input.to_owned(),
             };
-            self.call_until_answered(request).await;
+            if self.call(request).await != Answer::Done {
+                self.pause(1, 300).await;
+            }
         }
     }
 
@@ -34,14 +34,23 @@ impl Client {
             self.await_end().await;
             let request = Request::Restart {
                 instance: self.story.instance.clone(),
-                execution: self.execution(progress.steps + 1),
+                execution: self.fresh_execution(),
                 input: input.to_owned(),
             };
-            if self.call_until_answered(request).await == Answer::Done {
+            if self.call(request).await == Answer::Done {
                 progress.steps += 1;
                 self.save(progress);
+            } else {
+                self.pause(1, 300).await;
             }
         }
+    }
+
+    /// Returns the id for an execution that the server is to begin. It looks random, because the server derives the id of the
+    /// request from the same bytes.
+    fn fresh_execution(&self) -> String {
+        let number = self.world.number().to_le_bytes();
+        format!("{:032x}", xxh3_128(&number))
     }
 
     pub(super) async fn purge_until_gone(&mut self) {
@@ -49,7 +58,7 @@ impl Client {
             instance: self.story.instance.clone(),
         };
         loop {
-            match self.call_until_answered(request.clone()).await {
+            match self.call(request.clone()).await {
                 Answer::Done | Answer::NotFound => return,
                 _ => self.pause(50, 500).await,
             }
@@ -61,16 +70,7 @@ impl Client {
         let request = Request::Force {
             instance: self.story.instance.clone(),
         };
-        self.call_plainly(request).await;
-    }
-
-    async fn call_until_answered(&mut self, request: Request) -> Answer {
-        loop {
-            match self.call_plainly(request.clone()).await {
-                Answer::Unknown => self.pause(1, 300).await,
-                answer => return answer,
-            }
-        }
+        self.call(request).await;
     }
 }
 
@@ -82,7 +82,7 @@ pub(crate) async fn age(world: &World, router: &Router) {
         _ => age,
     })));
     let surely = world.clock().now() - age;
-    let purged = searches::finished(router.partitions().purge_aged(HUB, &policy)).await;
+    let purged = router.partitions().purge_aged(HUB, &policy).await;
     let perhaps = world.clock().now() - age;
     match purged {
         Ok(deleted) => world.note(TraceEvent::Aged {

@@ -1,16 +1,18 @@
-//! Queries that read every page of every partition while other clients change the instances.
+//! Queries that read every page while other clients change the instances.
 
-use bytes::Bytes;
-use longhaul_engine::query::{EntityQuery, InstanceFilter, Span, StatusSet, TimePosition};
-use longhaul_engine::{InstanceView, Status};
-use longhaul_routing::{PartitionClient, ReadError, Router};
-use longhaul_types::{InstanceId, Timestamp};
+use longhaul_engine::Status;
+use longhaul_proto::sidecar::{
+    EntityQuery, InstanceQuery, QueryEntitiesRequest, QueryInstancesRequest,
+};
+use longhaul_types::Timestamp;
 
+use super::reads::seen;
+use crate::frontend::Frontend;
+use crate::history::timestamp;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
-use crate::searches;
-use crate::trace_event::{Found, TraceEvent, View, Wanted};
-use crate::world::{HUB, World};
+use crate::trace_event::{Found, TraceEvent, Wanted};
+use crate::world::World;
 
 /// Returns a random query.
 pub(super) fn wanted(rng: &mut Rng) -> Wanted {
@@ -30,61 +32,63 @@ pub(super) fn wanted(rng: &mut Rng) -> Wanted {
 }
 
 /// Lists all instances and all entities.
-pub(crate) async fn list(world: &World, router: &Router) {
+pub(crate) async fn list(world: &World, frontend: &Frontend) {
     for prefix in ["", "@"] {
         let wanted = Wanted {
             prefix: prefix.to_owned(),
             statuses: vec![],
             entities: !prefix.is_empty(),
         };
-        read(world, router, wanted, &mut Rng::new(0, "list")).await;
+        read(world, frontend, wanted, &mut Rng::new(0, "list")).await;
     }
 }
 
 /// Reads every page of a query.
-pub(super) async fn read(world: &World, router: &Router, wanted: Wanted, rng: &mut Rng) {
+pub(super) async fn read(world: &World, frontend: &Frontend, wanted: Wanted, rng: &mut Rng) {
     let query = world.number();
     world.note(TraceEvent::QueryAsked {
         query,
         wanted: wanted.clone(),
     });
-    let mut complete = true;
-    for client in router.all() {
-        let pages = Pages {
-            world,
-            client,
-            wanted: &wanted,
-            size: usize::try_from(rng.between(1, 5)).expect("small"),
-        };
-        match pages.all(rng).await {
-            Ok(found) => world.note(TraceEvent::PartitionRead { query, found }),
-            Err(_) => complete = false,
-        }
+    let pages = Pages {
+        world,
+        frontend,
+        wanted: &wanted,
+        size: i32::try_from(rng.between(1, 8)).expect("small"),
+    };
+    let found = pages.all(rng).await;
+    let complete = found.is_ok();
+    if let Ok(found) = found {
+        world.note(TraceEvent::PagesRead { query, found });
     }
     world.note(TraceEvent::QueryAnswered { query, complete });
 }
 
 struct Pages<'a> {
     world: &'a World,
-    client: PartitionClient,
+    frontend: &'a Frontend,
     wanted: &'a Wanted,
-    size: usize,
+    size: i32,
 }
 
+/// The results of a page, and the token of the next one.
+type Page = (Vec<Found>, Option<String>);
+
 impl Pages<'_> {
-    async fn all(&self, rng: &mut Rng) -> Result<Vec<Found>, ReadError> {
-        let mut all: Vec<Found> = Vec::new();
+    async fn all(&self, rng: &mut Rng) -> Result<Vec<Found>, tonic::Status> {
+        let (mut all, mut token) = (Vec::new(), None);
         loop {
-            let page = match self.wanted.entities {
-                true => self.entities(all.last()).await?,
-                false => self.instances(all.last()).await?,
+            let (page, next) = if self.wanted.entities {
+                self.entities(token).await?
+            } else {
+                self.instances(token).await?
             };
-            let last = page.len() < self.size;
             // Not in the last listings, by which retention is checked.
             let sabotaged = self.world.sabotage() == Sabotage::SkippedRow && !self.world.healed();
             let skips = sabotaged && !all.is_empty() && page.len() > 1;
             all.extend(page.into_iter().skip(usize::from(skips)));
-            if last {
+            token = next;
+            if token.is_none() {
                 return Ok(all);
             }
             // Other clients change instances between two pages.
@@ -94,67 +98,48 @@ impl Pages<'_> {
         }
     }
 
-    async fn instances(&self, after: Option<&Found>) -> Result<Vec<Found>, ReadError> {
-        let statuses = match self.wanted.statuses.is_empty() {
-            true => StatusSet::ALL,
-            false => self.wanted.statuses.iter().copied().collect(),
-        };
-        let filter = InstanceFilter {
-            hub: HUB,
-            statuses,
-            created: Span::default(),
-            id_prefix: self.wanted.prefix.clone(),
-        };
-        let after = after.map(|it| TimePosition {
-            at: it.at,
-            id: InstanceId::trusted(it.id.as_str()),
+    async fn instances(&self, continuation_token: Option<String>) -> Result<Page, tonic::Status> {
+        let query = Some(InstanceQuery {
+            runtime_status: self.wanted.statuses.iter().map(|it| it.to_wire()).collect(),
+            max_instance_count: self.size,
+            continuation_token,
+            instance_id_prefix: Some(self.wanted.prefix.clone()),
+            fetch_inputs_and_outputs: true,
+            ..Default::default()
         });
-        let searching = self.client.query_instances(filter, after, self.size);
-        let page = searches::finished(searching).await?;
-        Ok(page.iter().map(found).collect())
+        let mut stub = self.frontend.stub();
+        let page = stub
+            .query_instances(QueryInstancesRequest { query })
+            .await?;
+        let page = page.into_inner();
+        let found = page.orchestration_state.into_iter().map(|state| Found {
+            id: state.instance_id.clone(),
+            at: timestamp(state.created_timestamp.as_ref()),
+            ended: state.completed_timestamp.map(|at| timestamp(Some(&at))),
+            view: Some(seen(state)),
+            state: None,
+        });
+        Ok((found.collect(), page.continuation_token))
     }
 
-    async fn entities(&self, after: Option<&Found>) -> Result<Vec<Found>, ReadError> {
-        let query = EntityQuery {
-            hub: HUB,
-            id_prefix: self.wanted.prefix.clone(),
-            modified: Span::default(),
-            transient: false,
-        };
-        let after = after.map(|it| InstanceId::trusted(it.id.as_str()));
-        let searching = self.client.query_entities(query, after, self.size);
-        let page = searches::finished(searching).await?;
-        let found = page.into_iter().map(|view| Found {
-            id: view.id.to_string(),
+    async fn entities(&self, continuation_token: Option<String>) -> Result<Page, tonic::Status> {
+        let query = Some(EntityQuery {
+            instance_id_starts_with: Some(self.wanted.prefix.clone()),
+            include_state: true,
+            page_size: Some(self.size),
+            continuation_token,
+            ..Default::default()
+        });
+        let mut stub = self.frontend.stub();
+        let page = stub.query_entities(QueryEntitiesRequest { query }).await?;
+        let page = page.into_inner();
+        let found = page.entities.into_iter().map(|entity| Found {
+            id: entity.instance_id,
             at: Timestamp::EPOCH,
             ended: None,
             view: None,
-            state: view.state.as_ref().map(text),
+            state: entity.serialized_state,
         });
-        Ok(found.collect())
+        Ok((found.collect(), page.continuation_token))
     }
-}
-
-fn found(view: &InstanceView) -> Found {
-    Found {
-        id: view.key.id.to_string(),
-        at: view.created_at,
-        ended: view.completed_at,
-        view: Some(seen(view)),
-        state: None,
-    }
-}
-
-/// Converts an instance to what a client sees of it.
-pub(super) fn seen(view: &InstanceView) -> View {
-    View {
-        execution: view.execution.to_string(),
-        status: view.status,
-        input: view.input.as_ref().map(text).unwrap_or_default(),
-        output: view.output.as_ref().map(text),
-    }
-}
-
-fn text(bytes: &Bytes) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }

@@ -83,7 +83,7 @@ impl Client {
                 again,
             };
             again = true;
-            match self.call_plainly(request).await {
+            match self.call(request).await {
                 Answer::Done => wanted -= 1,
                 _ => self.pause(1, 300).await,
             }
@@ -104,12 +104,12 @@ impl Client {
     /// that fails leaves no entry.
     async fn nothing_is_scheduled(&self) -> bool {
         let key = self.key();
-        let inspected = self.router.client(&key).inspect(&key).await;
+        let inspected = self.frontend.router.client(&key).inspect(&key).await;
         inspected.is_ok_and(|it| it.is_none_or(|it| it.record.scheduled_start.is_none()))
     }
 
     async fn look_at_entity(&self) -> Option<String> {
-        let sight = reads::look_at_entity(&self.world, &self.router, &self.story.instance);
+        let sight = reads::look_at_entity(&self.world, &self.frontend, &self.story.instance);
         sight.await.state
     }
 }

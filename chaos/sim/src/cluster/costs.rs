@@ -11,7 +11,7 @@ use std::time::Duration;
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use parking_lot::Mutex;
 
-use super::network::FRAMES;
+use super::network::{FRAMES, HostId};
 use super::plan::ClusterPlan;
 use super::simulation::Simulation;
 use crate::clients::Client;
@@ -19,6 +19,7 @@ use crate::clock::{SimClock, TrueTime};
 use crate::plan::{ClientOp, ClientScript, Plan};
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
+use crate::workers::WorkerPlan;
 use crate::world::World;
 
 const ORCHESTRATIONS: usize = 24;
@@ -66,7 +67,7 @@ pub fn costs(nodes: u16) -> [Costs; 3] {
         let mut employed = 1;
         [1, nodes.div_ceil(2), nodes].map(|with_worker| {
             for host in std::mem::replace(&mut employed, with_worker)..with_worker {
-                simulation.employ(host.into());
+                simulation.employ(host.into(), WorkerPlan::default());
             }
             simulation.until(SECOND, |_| false);
             let (loaded, took) =
@@ -100,7 +101,7 @@ fn formed(nodes: u16) -> Simulation {
         replace_after: Duration::from_secs(600),
         keeps_log: true,
         holds_log: true,
-        has_one_worker: true,
+        workers: Some(vec![(HostId(1), WorkerPlan::default())]),
         ..ClusterPlan::of(0).0
     };
     let usual = longhaul_partition::Config::default();
@@ -145,7 +146,7 @@ fn run_orchestrations(simulation: &mut Simulation, round: u16) {
             .step_by(AT_A_TIME)
             .map(|number| Client {
                 world: simulation.world.clone(),
-                router: process.router.clone(),
+                frontend: process.frontend.clone(),
                 rng: Rng::new(number as u64, "client"),
                 story: ClientScript {
                     instance: format!("run-{round}-{number}"),

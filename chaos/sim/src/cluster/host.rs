@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use longhaul_node::peer_port::NoPeerPort;
 use tokio::runtime::{Builder, RngSeed, Runtime};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -109,10 +110,15 @@ impl Host {
             net: net.clone(),
             host: self.id,
         };
-        let (world, state) = (world.clone(), boot.clone());
+        let (state, is_alone) = (boot.clone(), plan.nodes == 1);
         runtime.spawn(async move {
-            state.send_replace(match prepared.start(port).await {
-                Ok(node) => Boot::Up(Process::new(&world, id, node)),
+            let started = if is_alone {
+                prepared.start(NoPeerPort).await
+            } else {
+                prepared.start(port).await
+            };
+            state.send_replace(match started {
+                Ok(node) => Boot::Up(Process::new(node)),
                 Err(reason) => Boot::Failed(reason),
             });
         });

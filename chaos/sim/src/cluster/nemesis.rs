@@ -65,7 +65,7 @@ impl Nemesis {
             .partition(|(ends, _)| *ends <= now);
         self.passing = passing;
         for (_, ways) in over {
-            mend(simulation, &ways);
+            simulation.mend(&ways);
         }
         if self.next_split.is_some_and(|next| next <= now) {
             self.next_split = Some(now + self.rng.millis(20, 1_500));
@@ -82,7 +82,7 @@ impl Nemesis {
     /// Ends all faults. Nodes that are down start.
     pub(super) fn end(&mut self, simulation: &mut Simulation) {
         for (_, ways) in std::mem::take(&mut self.passing) {
-            mend(simulation, &ways);
+            simulation.mend(&ways);
         }
         simulation.net.heal();
         for number in 0..simulation.hosts.len() {
@@ -212,13 +212,7 @@ impl Nemesis {
     }
 
     fn cut_for_a_while(&mut self, simulation: &mut Simulation, ways: Vec<(HostId, HostId)>) {
-        for (from, to) in &ways {
-            simulation.net.cut(*from, *to);
-        }
-        let named = ways.iter().map(|(from, to)| (from.0, to.0)).collect();
-        simulation
-            .world
-            .note(TraceEvent::InjectedFault(InjectedFault::Cut(named)));
+        simulation.cut(&ways);
         let ends = simulation.now + self.rng.millis(100, 4_000);
         self.passing.push((ends, ways));
     }
@@ -343,12 +337,25 @@ impl Nemesis {
     }
 }
 
-fn mend(simulation: &Simulation, ways: &[(HostId, HostId)]) {
-    for (from, to) in ways {
-        simulation.net.mend(*from, *to);
+impl Simulation {
+    /// Blocks all frames in these directions.
+    pub(super) fn cut(&self, ways: &[(HostId, HostId)]) {
+        for (from, to) in ways {
+            self.net.cut(*from, *to);
+        }
+        let cut = InjectedFault::Cut(numbers(ways));
+        self.world.note(TraceEvent::InjectedFault(cut));
     }
-    let named = ways.iter().map(|(from, to)| (from.0, to.0)).collect();
-    simulation
-        .world
-        .note(TraceEvent::InjectedFault(InjectedFault::Mended(named)));
+
+    pub(super) fn mend(&self, ways: &[(HostId, HostId)]) {
+        for (from, to) in ways {
+            self.net.mend(*from, *to);
+        }
+        let mended = InjectedFault::Mended(numbers(ways));
+        self.world.note(TraceEvent::InjectedFault(mended));
+    }
+}
+
+fn numbers(ways: &[(HostId, HostId)]) -> Vec<(u64, u64)> {
+    ways.iter().map(|(from, to)| (from.0, to.0)).collect()
 }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Frames are neither lost, repeated nor reordered on a live link, because the streams between real nodes guarantee
-//! that.
+//! that. Only notices of work can be taken out of them, because a node must not depend on any single one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
@@ -18,8 +18,13 @@ use longhaul_config::{ListenAddress, Value};
 use longhaul_peer::{
     Class, Identity, Incoming, Link, LinkReceiver, LinkSender, MemoryLinks, OpenError,
 };
+use longhaul_proto::peer::v1::Messages;
+use longhaul_proto::peer::v1::message::Content;
+use longhaul_proto::routing::v1::ClaimNotice;
+use longhaul_proto::routing::v1::claim_notice::Notice;
 use longhaul_types::NodeId;
 use parking_lot::Mutex;
+use prost::Message;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
@@ -46,6 +51,11 @@ pub(crate) struct HostId(pub(crate) u64);
 impl HostId {
     pub(crate) fn name(self) -> String {
         format!("host-{}", self.0)
+    }
+
+    /// Returns its place in the list of hosts.
+    pub(crate) fn index(self) -> usize {
+        usize::try_from(self.0 - 1).expect("few hosts")
     }
 
     pub(crate) fn address(self) -> ListenAddress {
@@ -92,6 +102,9 @@ struct State {
     /// Additional delay in milliseconds of all frames to and from a node.
     slow: BTreeMap<HostId, u64>,
     links: Vec<Live>,
+    /// Set while notices of work are lost: the least time between two losses on one link.
+    loses_notices: Option<Duration>,
+    lost_notices: u64,
 }
 
 /// A live link, with the means to break it.
@@ -121,6 +134,8 @@ impl Net {
                 silent: BTreeSet::new(),
                 slow: BTreeMap::new(),
                 links: Vec::new(),
+                loses_notices: None,
+                lost_notices: 0,
             }),
             changed: Notify::new(),
             latency,
@@ -157,6 +172,16 @@ impl Net {
         self.change(|state| {
             state.slow.insert(node, millis);
         });
+    }
+
+    /// Lets each link lose a notice of work if it has lost none for the time `apart`. `None` ends that.
+    pub(crate) fn lose_notices(&self, apart: Option<Duration>) {
+        self.0.state.lock().loses_notices = apart;
+    }
+
+    /// Returns the number of notices that were lost.
+    pub(crate) fn lost_notices(&self) -> u64 {
+        self.0.state.lock().lost_notices
     }
 
     /// Ends all cuts and additional delays.
@@ -360,6 +385,8 @@ impl Net {
                 net: self.clone(),
                 rng: Rng::new(rng.roll(), "way"),
                 ends,
+                class,
+                keeps_notices_until: Instant::now(),
                 frames: metrics::counter!(FRAMES, "class" => class.to_string()),
                 receiver,
                 sender,
@@ -409,6 +436,8 @@ struct Pump {
     net: Net,
     rng: Rng,
     ends: (HostId, HostId),
+    class: Class,
+    keeps_notices_until: Instant,
     /// Counts the frames of the link's class.
     frames: metrics::Counter,
     receiver: LinkReceiver,
@@ -430,6 +459,7 @@ impl Pump {
                     let Some((_, Some(frame))) = self.on_the_way.pop_front() else {
                         return;
                     };
+                    let frame = self.without_lost_notices(frame);
                     if self.sender.send(frame).await.is_err() {
                         return;
                     }
@@ -448,6 +478,31 @@ impl Pump {
             }
         }
     }
+
+    fn without_lost_notices(&mut self, frame: Bytes) -> Bytes {
+        let mut state = self.net.0.state.lock();
+        let Some(apart) = state.loses_notices.filter(|_| self.class == Class::Forward) else {
+            return frame;
+        };
+        let mut decoded = Messages::decode(frame).expect("a frame of messages");
+        decoded.messages.retain(|message| {
+            let is_lost = is_notice_of_work(message.content.as_ref())
+                && self.keeps_notices_until <= Instant::now();
+            if is_lost {
+                self.keeps_notices_until = Instant::now() + apart;
+                state.lost_notices += 1;
+            }
+            !is_lost
+        });
+        decoded.encode_to_vec().into()
+    }
+}
+
+fn is_notice_of_work(content: Option<&Content>) -> bool {
+    let Some(Content::Notice(notice)) = content else {
+        return false;
+    };
+    ClaimNotice::decode(notice.clone()).is_ok_and(|it| matches!(it.notice, Some(Notice::Ready(_))))
 }
 
 async fn arrival(net: &Net, from: HostId, to: HostId, due: Option<Instant>) {

@@ -71,7 +71,7 @@ impl Simulation {
         }
         let voters = running[0].1.meta.status().voters;
         must!(
-            voters.len() >= 3,
+            voters.len() >= self.plan.replicas,
             "the meta group has the voters {voters:?}"
         );
         let zone = |host: &HostId| self.plan.zone_of(*host);

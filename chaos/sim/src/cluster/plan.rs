@@ -1,13 +1,16 @@
 //! Plan of a cluster's run, derived from the seed.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use longhaul_limiter::Definition;
 
 use super::backups::BackupPlan;
+use super::long_plan::LongPlan;
 use super::network::HostId;
 use crate::plan::Plan;
 use crate::rng::Rng;
+use crate::workers::WorkerPlan;
 
 /// A kind of fault. Each seed uses only some of them, so that none hides another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,10 +92,12 @@ pub(crate) struct ClusterPlan {
     pub(crate) holds_log: bool,
     /// The setting `cluster.auto_split`.
     pub(crate) auto_split: bool,
-    /// Whether there is one worker, on the first host, instead of any numbers of them.
-    pub(crate) has_one_worker: bool,
-    /// The task queue that takes all work.
-    pub(crate) task_queue: Option<Definition>,
+    /// The workers with their hosts; `None` if each process gets a random number of them.
+    pub(crate) workers: Option<Vec<(HostId, WorkerPlan)>>,
+    /// The task queues at the beginning.
+    pub(crate) task_queues: BTreeMap<&'static str, Definition>,
+    /// The fault of minutes that replaces the short ones.
+    pub(crate) long: Option<LongPlan>,
     /// The continuous backup.
     pub(crate) backup: Option<BackupPlan>,
     /// Whether the faults begin while the cluster forms.
@@ -150,8 +155,9 @@ impl ClusterPlan {
             last_blackout: rng.percent(30),
             holds_log: rng.percent(40),
             auto_split: false,
-            has_one_worker: false,
-            task_queue: None,
+            workers: None,
+            task_queues: BTreeMap::new(),
+            long: None,
             backup: None,
         };
         if plan.zones > 0 && rng.percent(70) {

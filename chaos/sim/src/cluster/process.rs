@@ -7,16 +7,15 @@ use longhaul_cluster::catalog::Catalog;
 use longhaul_cluster::meta::Meta;
 use longhaul_config::{Config, Peer};
 use longhaul_partition::Partitions;
-use longhaul_routing::Router;
 use longhaul_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::network::HostId;
 use super::plan::ClusterPlan;
+use crate::frontend::Frontend;
 use crate::node::{self, Boot, Faults, Node};
 use crate::sabotage::{Sabotage, controller};
-use crate::workers::WorkerTransport;
 use crate::world::{ProcessId, World};
 
 /// How long nodes have to be up before the controller moves a leadership between them.
@@ -27,8 +26,7 @@ const STEADY_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct Process {
     /// The id that the cluster has given its node.
     pub(crate) id: NodeId,
-    pub(crate) router: Router,
-    pub(crate) transport: WorkerTransport,
+    pub(crate) frontend: Frontend,
     pub(crate) meta: Meta,
     catalog: watch::Receiver<Arc<Catalog>>,
     /// Taken when it stops.
@@ -66,7 +64,7 @@ fn config(world: &World, plan: &ClusterPlan, host: HostId) -> Config {
     cluster.election_timeout = plan.election_timeout;
     cluster.replace_after = plan.replace_after;
     cluster.auto_split = plan.auto_split;
-    if world.sabotage() != Sabotage::ClustersOfOne {
+    if plan.nodes > 1 && world.sabotage() != Sabotage::ClustersOfOne {
         let first = (1..=plan.nodes).map(HostId).map(|host| Peer {
             name: host.name(),
             address: host.address(),
@@ -77,11 +75,10 @@ fn config(world: &World, plan: &ClusterPlan, host: HostId) -> Config {
 }
 
 impl Process {
-    pub(super) fn new(world: &World, id: ProcessId, node: Node) -> Self {
+    pub(super) fn new(node: Node) -> Self {
         Self {
             id: node.node.id(),
-            router: node.router().clone(),
-            transport: WorkerTransport::new(world, id, node.partitions()),
+            frontend: node.frontend.clone(),
             meta: node.node.meta.clone(),
             catalog: node.node.catalog.clone(),
             node: Arc::new(Mutex::new(Some(node))),
@@ -90,7 +87,7 @@ impl Process {
 
     /// Returns the partitions with their replicas on this node.
     pub(crate) fn partitions(&self) -> &Partitions {
-        self.router.partitions()
+        self.frontend.router.partitions()
     }
 
     /// Returns its copy of the catalog.

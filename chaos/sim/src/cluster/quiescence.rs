@@ -10,8 +10,7 @@ use super::placement;
 use super::simulation::Simulation;
 use crate::clients;
 use crate::idleness;
-use crate::orchestrations::child_id;
-use crate::plan::{CHILDREN_MAX, ClientScript};
+use crate::plan::ClientScript;
 use crate::trace_event::{Ending, InjectedFault, TraceEvent};
 use crate::world::World;
 
@@ -121,7 +120,7 @@ impl Simulation {
             && self.replicas_are_level()
     }
 
-    /// Returns whether no item is delayed because a worker gave it back.
+    /// Returns whether no item is delayed or held.
     fn nothing_is_put_off(&self) -> bool {
         self.processes().all(|(_, process)| {
             let all = process.partitions().all_hosted();
@@ -132,7 +131,7 @@ impl Simulation {
     fn rest(&self) -> TraceEvent {
         let (mut queued, mut out, mut outboxes) = (0, 0, 0);
         for (_, process) in self.processes() {
-            out += process.router.worker_streams().out();
+            out += process.partitions().worker_streams().out();
             for partition in process.partitions().all_hosted() {
                 let figures = partition.figures();
                 queued += figures.queued;
@@ -216,23 +215,23 @@ impl Simulation {
         let Some((number, process)) = self.some_process() else {
             return;
         };
-        let (world, router) = (self.world.clone(), process.router.clone());
+        let (world, frontend) = (self.world.clone(), process.frontend);
         let running = self.hosts[number].running.as_ref().expect("it is up");
         let reading = running.spawn(async move {
             for instance in instances(&world) {
-                while !clients::look(&world, &router, &instance).await {
+                while !clients::look(&world, &frontend, &instance).await {
                     tokio::time::sleep(LOOK).await;
                 }
             }
             for entity in &world.plan().entities {
-                while !clients::look_at_entity(&world, &router, entity)
+                while !clients::look_at_entity(&world, &frontend, entity)
                     .await
                     .certain
                 {
                     tokio::time::sleep(LOOK).await;
                 }
             }
-            clients::list(&world, &router).await;
+            clients::list(&world, &frontend).await;
         });
         let ends = self.now + LAST_TIMEOUT;
         while !reading.is_finished() && self.now < ends && self.world.violation().is_none() {
@@ -260,7 +259,7 @@ fn instances(world: &World) -> Vec<String> {
     let mut all = vec![];
     for story in stories.iter().filter(|it| it.starts_its_instance()) {
         all.push(story.instance.clone());
-        all.extend((0..CHILDREN_MAX).map(|child| child_id(&story.instance, child)));
+        all.extend(story.children());
     }
     all.extend(
         stories

@@ -16,6 +16,8 @@ use super::network::{HostId, Net};
 use super::operator::Operator;
 use super::plan::{ClusterPlan, Trouble};
 use super::process::Process;
+use super::queue_settings::QueueSettings;
+use super::waiting_work::WaitingWork;
 use crate::Outcome;
 use crate::clients::Client;
 use crate::clock::{SimClock, TrueTime};
@@ -25,11 +27,15 @@ use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 use crate::script_progress::Stories;
 use crate::trace_event::{Ending, InjectedFault, TraceEvent};
-use crate::workers::Worker;
+use crate::workers::{Worker, WorkerPlan};
 use crate::world::{Machine, ProcessId, World};
 
 /// How often the simulation checks hosts, links and clients.
 const ROUND: Duration = Duration::from_millis(20);
+
+/// Duration of a step in a long run, once nothing has happened for [`QUIET_AFTER`]. A frame takes at least one step.
+const QUIET_TICK: Duration = Duration::from_millis(40);
+const QUIET_AFTER: Duration = Duration::from_millis(100);
 
 /// Time in which a cluster must form.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -104,8 +110,10 @@ pub(super) struct Simulation {
     pub(super) operator: Operator,
     /// The states that partitions were seen in, if there is a backup.
     pub(super) samples: Samples,
+    pub(super) task_queues: QueueSettings,
+    pub(super) waiting: WaitingWork,
     /// When the scripts of the clients begin; `None` until then.
-    origin: Option<Duration>,
+    pub(super) origin: Option<Duration>,
     clients: Vec<Option<Attached>>,
     time: TrueTime,
     network: Runtime,
@@ -130,6 +138,9 @@ impl Simulation {
         let network_began = network.block_on(async { Instant::now() });
         let net_rng = Rng::new(rng.roll(), "network");
         let net = Net::new(network.handle().clone(), net_rng, plan.latency);
+        if world.sabotage() == Sabotage::LostNotices {
+            net.lose_notices(Some(Duration::ZERO));
+        }
         let nodes = plan.nodes;
         let stories = world.plan().stories.len();
         let mut simulation = Self {
@@ -141,6 +152,8 @@ impl Simulation {
             now: Duration::ZERO,
             operator: Operator::default(),
             samples: Samples::default(),
+            task_queues: QueueSettings::default(),
+            waiting: WaitingWork::default(),
             origin: None,
             clients: (0..stories).map(|_| None).collect(),
             time,
@@ -176,9 +189,17 @@ impl Simulation {
             let text = "not all nodes have started, although there were no faults".to_owned();
             self.world.broken("the cluster forms", text);
         }
-        if let Some(definition) = self.plan.task_queue.clone() {
-            self.set_task_queue(definition);
+        self.create_task_queues();
+        match self.plan.long.clone() {
+            Some(long) => self.inject_long_fault(&long),
+            None => self.inject_short_faults(),
         }
+        let states = self.come_to_rest();
+        self.check_backup();
+        states
+    }
+
+    fn inject_short_faults(&mut self) {
         self.origin = Some(self.now);
         let ends = self.now + self.plan.troubled;
         let mut troubles = Nemesis::new(&self.plan, self.now, &mut self.rng);
@@ -187,9 +208,6 @@ impl Simulation {
             troubles.happen(self);
         }
         troubles.end(self);
-        let states = self.come_to_rest();
-        self.check_backup();
-        states
     }
 
     /// Returns whether all hosts run a node, except for those that are switched off for good.
@@ -208,8 +226,10 @@ impl Simulation {
 
     /// Advances the simulation by one step.
     pub(super) fn step(&mut self) {
-        self.now += self.plan.tick;
-        self.time.advance(self.plan.tick);
+        let is_quiet = self.plan.long.is_some() && self.world.quiet_for() >= QUIET_AFTER;
+        let tick = if is_quiet { QUIET_TICK } else { self.plan.tick };
+        self.now += tick;
+        self.time.advance(tick);
         let until = self.network_began + self.now;
         host::run_until(&self.network, until);
         let first = self.rng.below(self.hosts.len() as u64);
@@ -238,14 +258,15 @@ impl Simulation {
             self.attach(story);
         }
         self.operate();
+        self.follow_task_queues();
+        self.note_waiting_work();
         self.sample();
-        let up = self.hosts.iter().filter(|host| host.process().is_some());
-        let mut running = up.filter_map(|host| host.running.as_ref());
-        if running.all(|it| it.workers == 0) && self.world.healed() {
-            let first = self.processes().next();
-            first
-                .into_iter()
-                .for_each(|(number, _)| self.employ(number));
+        if self.world.healed() {
+            let up = self.hosts.iter().filter(|host| host.process().is_some());
+            let mut running = up.filter_map(|host| host.running.as_ref());
+            if running.all(|it| it.workers == 0) {
+                self.employ_anywhere();
+            }
         }
     }
 
@@ -299,34 +320,38 @@ impl Simulation {
         };
         self.world
             .note(TraceEvent::InjectedFault(InjectedFault::Starts(process)));
-        let workers = match self.rng.below(4) {
-            _ if self.plan.has_one_worker => u64::from(number == 0),
-            0 if self.hosts.len() > 1 && number > 0 => 0,
-            _ => self.rng.between(1, 2),
+        let workers = match &self.plan.workers {
+            Some(all) => {
+                let here = all.iter().filter(|(host, _)| *host == node);
+                here.map(|(_, plan)| plan.clone()).collect()
+            }
+            None if number > 0 && self.rng.percent(25) => vec![],
+            None => vec![WorkerPlan::default(); self.rng.pick(&[1, 2])],
         };
-        for _ in 0..workers {
-            self.employ(number);
+        for plan in workers {
+            self.employ(number, plan);
         }
     }
 
     /// Starts a worker that lives as long as the process.
-    pub(super) fn employ(&mut self, number: usize) {
+    pub(super) fn employ(&mut self, number: usize, plan: WorkerPlan) {
         let running = self.hosts[number].running.as_mut().expect("it runs");
         running.workers += 1;
         let (world, rng) = (self.world.clone(), Rng::new(self.rng.roll(), "worker"));
         let booting = running.booting();
         drop(running.spawn(async move {
-            if let Some(process) = booting.await {
-                let worker = Worker {
-                    world,
-                    router: process.router.clone(),
-                    transport: process.transport.clone(),
-                    rng,
-                };
-                drop(process);
-                worker.live().await;
+            if let Some(frontend) = booting.await.map(|it| it.frontend) {
+                Worker::new(world, frontend, plan, rng).live().await;
             }
         }));
+    }
+
+    /// Starts a worker that runs everything, at the first node that is up.
+    pub(super) fn employ_anywhere(&mut self) {
+        let first = self.processes().next();
+        if let Some((number, _)) = first {
+            self.employ(number, WorkerPlan::default());
+        }
     }
 
     /// Ends a process in the given way.
@@ -368,7 +393,8 @@ impl Simulation {
             let host = &self.hosts[attached.host];
             let there = host.life() == attached.life && host.running.is_some();
             let stands_still = host.stands_still_since(self.now) > CLIENT_TIMEOUT;
-            let restless = attached.leaves <= self.now && !self.world.healed();
+            let restless =
+                attached.leaves <= self.now && !self.world.healed() && self.plan.long.is_none();
             if there && !stands_still && !restless {
                 return;
             }
@@ -381,20 +407,24 @@ impl Simulation {
                     )));
             }
         }
+        let begins = self.world.plan().stories[story].begins;
+        let Some(origin) = self.origin.filter(|it| *it + begins <= self.now + ROUND) else {
+            return;
+        };
         if self.stories.progress(story).done {
             return;
         }
         let up: Vec<(usize, Process)> = self.processes().collect();
-        let Some(origin) = self.origin.filter(|_| !up.is_empty()) else {
+        if up.is_empty() {
             return;
-        };
+        }
         let chosen = usize::try_from(self.rng.below(up.len() as u64)).expect("an index");
         let (host, process) = &up[chosen];
         let mut script = self.world.plan().stories[story].clone();
         script.begins += origin;
         let client = Client {
             world: self.world.clone(),
-            router: process.router.clone(),
+            frontend: process.frontend.clone(),
             rng: Rng::new(self.rng.roll(), "client"),
             story: script,
             number: story,

@@ -1,19 +1,15 @@
 //! Runs in which all work is in a task queue.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_cluster::catalog::Command;
-use longhaul_limiter::{Change, Definition, Limits, Rate, TenantKey, queue_name};
-use longhaul_types::HubName;
+use longhaul_limiter::{DEFAULT_QUEUE, Definition, Limits, Rate, TenantKey};
 
 use super::plan::{ClusterPlan, Trouble};
-use super::simulation::{Simulation, run_plan};
+use super::simulation::run_plan;
 use crate::Outcome;
 use crate::plan::{ClientOp, ClientScript, Plan};
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
-use crate::world::HUB;
 
 /// The faults after which no activity runs without a lease, so that workers must never count more than a limit.
 const GENTLE_TROUBLES: [Trouble; 5] = [
@@ -25,9 +21,6 @@ const GENTLE_TROUBLES: [Trouble; 5] = [
 ];
 
 const ORCHESTRATIONS: u64 = 24;
-
-/// Time in which all nodes must have the task queue.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The limits that the workers of a run check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +73,7 @@ pub fn run_limited(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
         plan.between = 400;
         plan.replace_after = Duration::from_secs(600);
         work = Plan {
-            counted_limits: Some(limits),
+            watches_workers: true,
             trouble: 0,
             stories: (0..ORCHESTRATIONS).map(|it| script(it, &mut rng)).collect(),
             entities: Vec::new(),
@@ -88,12 +81,13 @@ pub fn run_limited(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
         };
     }
     plan.troubled_from_the_start = false;
-    plan.task_queue = Some(Definition {
+    let definition = Definition {
         limits,
         burst: (counted == Counted::Rate).then_some(1),
         tenant: rng.percent(50).then_some(TenantKey::Instance),
         ..Definition::default()
-    });
+    };
+    plan.task_queues.insert(DEFAULT_QUEUE, definition);
     run_plan(plan, work, sabotage, echo)
 }
 
@@ -106,46 +100,5 @@ fn script(number: u64, rng: &mut Rng) -> ClientScript {
             input: rng.pick(&["seq:2", "fan:4"]).to_owned(),
             delay: None,
         },
-    }
-}
-
-impl Simulation {
-    /// Creates the task hub and its task queue `default`, and waits until all nodes have them.
-    pub(super) fn set_task_queue(&mut self, definition: Definition) {
-        let hub = HubName::parse("default").expect("a name");
-        let name = queue_name("default").expect("a name");
-        let commands = [
-            Command::CreateHub(hub.clone()),
-            Command::ChangeQueues {
-                hub: hub.clone(),
-                base: None,
-                change: Change {
-                    queues: BTreeMap::from([(name, Some(definition))]),
-                    pause: None,
-                },
-            },
-        ];
-        let (host, process) = self.processes().next().expect("all nodes are up");
-        let running = self.hosts[host].running.as_ref().expect("it is up");
-        drop(running.spawn(async move {
-            for command in commands {
-                while process.meta.propose(command.clone()).await.is_err() {
-                    tokio::time::sleep(Duration::from_millis(50)).await;
-                }
-            }
-        }));
-        let all_have_it = self.until(TIMEOUT, |it| {
-            it.processes().all(|(_, process)| {
-                let catalog = process.catalog();
-                catalog
-                    .hubs
-                    .get(&hub)
-                    .is_some_and(|it| it.id == HUB && !it.queues.is_empty())
-            })
-        });
-        if !all_have_it {
-            let text = "not all nodes have the task queue".to_owned();
-            self.world.broken("the cluster forms", text);
-        }
     }
 }

@@ -76,12 +76,12 @@ impl AcknowledgedStarts {
                 starts.possible.insert(execution.to_owned());
                 self.refused.remove(execution);
             }
-            Answer::Exists(_) if starts.open.len() == 1 => {
+            Answer::Exists if starts.open.len() == 1 => {
                 return Err(format!(
                     "a start of {instance} was refused as a conflict, but only {execution} was ever started"
                 ));
             }
-            Answer::NotDone | Answer::Exists(_) if !open => {
+            Answer::NotDone | Answer::Exists if !open => {
                 if starts.possible.len() > 1 || !starts.acknowledged {
                     starts.possible.remove(execution);
                 }
@@ -92,7 +92,7 @@ impl AcknowledgedStarts {
             Answer::NotFound if !starts.purged => {
                 return Err(format!("a start of {instance} found no instance"));
             }
-            Answer::NotFound | Answer::NotDone | Answer::Exists(_) | Answer::Unknown => {}
+            Answer::NotFound | Answer::NotDone | Answer::Exists | Answer::Unknown => {}
         }
         Ok(())
     }

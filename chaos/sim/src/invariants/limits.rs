@@ -1,82 +1,111 @@
-//! The limits of a task queue, as the workers count them.
+//! The limits and pauses of task queues hold, as the workers count them, and activities stay with their workers.
+//!
+//! An activity does not count if a cut link or a stalled disk may have ended its lease. While a setting changes, the more
+//! generous value applies.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use longhaul_limiter::Limits;
-use longhaul_types::Timestamp;
-
 use super::Invariant;
-use crate::trace_event::{AtWorker, TraceEvent};
+use super::situation::{Rule, Situation, checked, queue_of};
+use crate::trace_event::{Arrival, AtWorker, TraceEvent};
 
 /// How long a permit is valid. The guarantee for the rate allows for that.
 const PERMIT_SECONDS: f64 = 0.35;
 
-/// Returns the promises for `limits`. The burst is 1.
-pub(super) fn of(limits: Limits) -> impl Iterator<Item = Box<dyn Invariant>> {
-    let promises: [Option<Box<dyn Invariant>>; 3] = [
-        limits
-            .concurrency
-            .map(|limit| Box::new(Concurrency { limit, running: 0 }) as _),
-        limits.instances.map(|limit| {
-            Box::new(Instances {
-                limit,
-                begun: BTreeSet::new(),
-                ended: BTreeSet::new(),
-            }) as _
-        }),
-        limits.rate.map(|rate| {
-            Box::new(Rate {
-                per_second: rate.per_second(),
-                last: Duration::ZERO,
-                excess: 0.0,
-            }) as _
-        }),
-    ];
-    promises.into_iter().flatten()
+pub(super) fn all() -> [Box<dyn Invariant>; 5] {
+    [
+        checked(OfArrival(
+            "the concurrency of a task queue holds",
+            concurrency,
+        )),
+        checked(OfArrival("activities stay with their workers", runs_once)),
+        checked(OfArrival("a paused task queue hands out nothing", pause)),
+        checked(Instances::default()),
+        checked(Rate::default()),
+    ]
 }
 
-struct Concurrency {
-    limit: u32,
-    running: u32,
-}
+/// A promise that is judged whenever an item arrives while nothing disturbs the leases.
+struct OfArrival(&'static str, fn(&Situation, &Arrival) -> Result<(), String>);
 
-impl Invariant for Concurrency {
+impl Rule for OfArrival {
     fn name(&self) -> &'static str {
-        "the concurrency of a task queue holds"
+        self.0
     }
 
-    fn judge(&mut self, moment: &TraceEvent, _: Timestamp) -> Result<(), String> {
+    fn judge(&mut self, situation: &Situation, moment: &TraceEvent) -> Result<(), String> {
         match moment {
-            TraceEvent::AtWorker(AtWorker::ActivityBegins(_)) => self.running += 1,
-            TraceEvent::AtWorker(AtWorker::ActivityEnds) => self.running -= 1,
-            _ => {}
-        }
-        match self.running > self.limit {
-            true => Err(format!("{} of {} run", self.running, self.limit)),
-            false => Ok(()),
+            TraceEvent::AtWorker(AtWorker::Gets(item)) if !situation.is_disturbed() => {
+                self.1(situation, item)
+            }
+            _ => Ok(()),
         }
     }
 }
 
-/// Counts an instance from its first activity until a worker ends it. It holds its place at least that long.
+fn concurrency(situation: &Situation, item: &Arrival) -> Result<(), String> {
+    let queue = queue_of(&item.name);
+    let others = situation.activities(queue).filter(|it| it.is_counted);
+    let running = others.count() + 1;
+    match situation.limit(queue, |it| it.concurrency) {
+        Some(limit) if item.task.is_some() && running > limit as usize => {
+            Err(format!("{running} of {limit} run"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn runs_once(situation: &Situation, item: &Arrival) -> Result<(), String> {
+    let counted = situation.in_hand.values().filter(|it| it.is_counted);
+    let mut others = counted.map(|it| &it.item);
+    match others.find(|it| (&it.instance, it.task) == (&item.instance, item.task)) {
+        Some(other) => Err(format!("{item:?} runs already as {other:?}")),
+        None => Ok(()),
+    }
+}
+
+fn pause(situation: &Situation, item: &Arrival) -> Result<(), String> {
+    let definitions = situation.definitions(queue_of(&item.name));
+    if !definitions.is_empty() && definitions.iter().all(|it| it.pause.is_some()) {
+        return Err(format!("{item:?}"));
+    }
+    Ok(())
+}
+
+/// Counts an instance from its first activity until a worker ends it. It holds its place at least that long. One task queue
+/// of a run has such a limit.
+#[derive(Default)]
 struct Instances {
-    limit: u32,
+    /// The highest limit under which each instance can have got its place.
+    limits: BTreeMap<String, u32>,
     begun: BTreeSet<String>,
     ended: BTreeSet<String>,
 }
 
-impl Invariant for Instances {
+impl Rule for Instances {
     fn name(&self) -> &'static str {
         "the limit for the instances of a task queue holds"
     }
 
-    fn judge(&mut self, moment: &TraceEvent, _: Timestamp) -> Result<(), String> {
+    fn judge(&mut self, situation: &Situation, moment: &TraceEvent) -> Result<(), String> {
         match moment {
-            TraceEvent::AtWorker(AtWorker::ActivityBegins(instance))
-                if !self.ended.contains(instance) =>
-            {
-                self.begun.insert(instance.clone());
+            TraceEvent::AtWorker(AtWorker::Gets(item)) if !self.ended.contains(&item.instance) => {
+                let Some(limit) = situation.limit(queue_of(&item.name), |it| it.instances) else {
+                    return Ok(());
+                };
+                self.limits.entry(item.instance.clone()).or_insert(limit);
+                if item.task.is_some() {
+                    self.begun.insert(item.instance.clone());
+                }
+            }
+            TraceEvent::TaskQueue { definitions, .. } => {
+                let newest = definitions.last().and_then(|it| it.limits.instances);
+                for (instance, limit) in &mut self.limits {
+                    if !self.begun.contains(instance) {
+                        *limit = newest.unwrap_or(0).max(*limit);
+                    }
+                }
             }
             TraceEvent::TurnAnswered {
                 instance,
@@ -88,38 +117,43 @@ impl Invariant for Instances {
             }
             _ => {}
         }
-        match self.begun.len() > self.limit as usize {
-            true => Err(format!("{:?} run, of {}", self.begun, self.limit)),
-            false => Ok(()),
+        match self.begun.iter().map(|it| self.limits[it]).max() {
+            Some(limit) if self.begun.len() > limit as usize => {
+                Err(format!("{:?} run, of {limit}", self.begun))
+            }
+            _ => Ok(()),
         }
     }
 }
 
+/// One task queue of a run has a rate. Its burst is 1.
+#[derive(Default)]
 struct Rate {
-    per_second: f64,
     /// When the last item has arrived.
     last: Duration,
     /// The most by which the items in any time that ends then exceed the rate.
     excess: f64,
 }
 
-impl Invariant for Rate {
+impl Rule for Rate {
     fn name(&self) -> &'static str {
         "the rate of a task queue holds"
     }
 
-    fn judge(&mut self, moment: &TraceEvent, _: Timestamp) -> Result<(), String> {
-        let TraceEvent::AtWorker(AtWorker::ItemArrives(at)) = moment else {
+    fn judge(&mut self, situation: &Situation, moment: &TraceEvent) -> Result<(), String> {
+        let TraceEvent::AtWorker(AtWorker::Gets(item)) = moment else {
             return Ok(());
         };
-        let passed = at.saturating_sub(std::mem::replace(&mut self.last, *at));
-        self.excess = (self.excess - passed.as_secs_f64() * self.per_second).max(0.0) + 1.0;
-        match self.excess > 1.0 + self.per_second * PERMIT_SECONDS {
-            true => Err(format!(
-                "{:.1} items more than {}/s",
-                self.excess, self.per_second
-            )),
-            false => Ok(()),
+        let interval = situation.interval(queue_of(&item.name));
+        let Some(interval) = interval.filter(|_| !situation.is_disturbed()) else {
+            return Ok(());
+        };
+        let passed = situation.now - std::mem::replace(&mut self.last, situation.now);
+        self.excess = (self.excess - passed.div_duration_f64(interval)).max(0.0) + 1.0;
+        if self.excess > 1.0 + PERMIT_SECONDS / interval.as_secs_f64() {
+            let excess = self.excess;
+            return Err(format!("{excess:.1} items more than one in {interval:?}"));
         }
+        Ok(())
     }
 }

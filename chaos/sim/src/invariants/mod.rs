@@ -1,4 +1,4 @@
-//! The promises that every run must keep, one in each file. They are judged by what was seen outside the node, and use
+//! The promises that every run must keep, one topic in each file. They are judged by the events of the trace, and use
 //! none of the engine's rules, only its names of states.
 
 mod acknowledged_starts;
@@ -8,6 +8,7 @@ mod calls;
 mod convergence;
 mod events;
 mod grammar;
+mod idle_streams;
 mod leaders;
 mod limits;
 mod operations;
@@ -18,12 +19,16 @@ mod recovery;
 mod replicas;
 mod retention;
 mod sections;
+mod situation;
 mod timers;
 mod turn_messages;
 mod turns;
 
+use std::time::Duration;
+
 use longhaul_types::Timestamp;
 
+pub(crate) use self::situation::{JOBS, MAILS, PAYMENTS};
 use crate::plan::Plan;
 use crate::trace_event::TraceEvent;
 
@@ -37,6 +42,15 @@ pub trait Invariant: Send {
     /// # Errors
     /// If the promise is broken, with a description.
     fn judge(&mut self, moment: &TraceEvent, high: Timestamp) -> Result<(), String>;
+
+    /// Judges that nothing has happened from the last event until `now`, counted from the beginning of the run. Is called
+    /// before each event, and now and then between them.
+    ///
+    /// # Errors
+    /// If the promise is broken, with a description.
+    fn pass_time(&mut self, _now: Duration) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// Returns every promise, for a run of this plan.
@@ -63,6 +77,10 @@ pub fn all(plan: &Plan) -> Vec<Box<dyn Invariant>> {
         Box::new(replicas::Replicas),
         Box::new(convergence::Convergence),
     ];
-    all.extend(plan.counted_limits.into_iter().flat_map(limits::of));
+    if plan.watches_workers {
+        all.push(situation::checked(leaders::Elections::default()));
+        all.extend(limits::all());
+        all.extend(idle_streams::all());
+    }
     all
 }

@@ -123,7 +123,7 @@ impl Queries {
             }
             Answer::Done => Some(!is_purge),
             Answer::NotFound => Some(false),
-            Answer::Exists(_) => Some(true),
+            Answer::Exists => Some(true),
             Answer::NotDone => known.exists,
         };
         known.calls -= 1;
@@ -210,7 +210,7 @@ impl Invariant for Queries {
                 };
                 self.open.insert(*query, begun);
             }
-            TraceEvent::PartitionRead { query, found } => return self.read(*query, found),
+            TraceEvent::PagesRead { query, found } => return self.read(*query, found),
             TraceEvent::QueryAnswered { query, complete } => {
                 let query = self.open.remove(query).expect("asked");
                 if *complete {

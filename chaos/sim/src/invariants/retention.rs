@@ -55,7 +55,7 @@ impl Invariant for Retention {
         match moment {
             // From here on, only retention changes anything.
             TraceEvent::Rest { .. } => self.found.clear(),
-            TraceEvent::PartitionRead { found, .. } => {
+            TraceEvent::PagesRead { found, .. } => {
                 let instances = found.iter().filter(|it| it.view.is_some());
                 let ended = instances.map(|Found { id, ended, .. }| (id.clone(), *ended));
                 self.found.extend(ended);

@@ -20,6 +20,8 @@ const LATE_MAX: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct Timers {
     not_before: BTreeMap<String, Timestamp>,
+    /// The times at which signals are due, by request id.
+    due: BTreeMap<String, Timestamp>,
     healed: bool,
     /// Turns that were accepted since the faults ended, by execution: the number of events before each of them, and the
     /// time of acceptance.
@@ -65,6 +67,18 @@ impl Invariant for Timers {
                 ..
             } => {
                 self.not_before.insert(execution.clone(), *time);
+                Ok(())
+            }
+            TraceEvent::Asked {
+                request:
+                    Request::Signal {
+                        request,
+                        due: Some(time),
+                        ..
+                    },
+                ..
+            } => {
+                self.due.insert(request.clone(), *time);
                 Ok(())
             }
             TraceEvent::TurnOut {
@@ -121,7 +135,7 @@ impl Invariant for Timers {
             } => {
                 let early = operations
                     .iter()
-                    .find(|it| it.scheduled.is_some_and(|due| due > high + TOLERANCE));
+                    .find(|it| self.due.get(&it.request) > Some(&(high + TOLERANCE)));
                 match early {
                     Some(early) => Err(format!("{entity} is to run {early:?} by {high}")),
                     None => Ok(()),

@@ -1,6 +1,11 @@
 //! An orchestrator's requests to entities.
 
-use longhaul_engine::turn::{Action, OperationRequest};
+use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType as Action;
+use longhaul_proto::sidecar::send_entity_message_action::EntityMessageType as ToEntity;
+use longhaul_proto::sidecar::{
+    EntityLockRequestedEvent, EntityOperationCalledEvent, EntityOperationSignaledEvent,
+    EntityUnlockSentEvent, SendEntityMessageAction,
+};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::Replay;
@@ -44,14 +49,32 @@ impl Replay {
             target: target.to_owned(),
             caller: call.then(|| self.instance.clone()),
         });
-        self.ask(&expected, |_| {
-            Action::EntityOperation(OperationRequest {
-                call,
-                target: target.to_owned(),
+        let (operation, input) = (name.to_owned(), Some(input.to_owned()));
+        let target_instance_id = Some(target.to_owned());
+        let message = if call {
+            ToEntity::EntityOperationCalled(EntityOperationCalledEvent {
                 request_id: request,
-                operation: name.to_owned(),
-                input: Some(input.to_owned().into()),
-                scheduled: None,
+                operation,
+                input,
+                target_instance_id,
+                ..Default::default()
+            })
+        } else {
+            ToEntity::EntityOperationSignaled(EntityOperationSignaledEvent {
+                request_id: request,
+                operation,
+                input,
+                target_instance_id,
+                scheduled_time: None,
+            })
+        };
+        self.tell_entity(&expected, message);
+    }
+
+    fn tell_entity(&mut self, expected: &What, message: ToEntity) {
+        self.ask(expected, |_| {
+            Action::SendEntityMessage(SendEntityMessageAction {
+                entity_message_type: Some(message),
             })
         });
     }
@@ -62,13 +85,13 @@ impl Replay {
         let expected = What::LockRequested {
             section: section.clone(),
         };
-        let parent = self.instance.clone();
-        self.ask(&expected, |_| Action::LockEntities {
-            section: section.clone(),
+        let lock = EntityLockRequestedEvent {
+            critical_section_id: section.clone(),
             lock_set: entities.iter().map(|&it| it.to_owned()).collect(),
             position: 0,
-            parent: Some(parent.into()),
-        });
+            parent_instance_id: Some(self.instance.clone()),
+        };
+        self.tell_entity(&expected, ToEntity::EntityLockRequested(lock));
         self.answers.contains_key(&section).then_some(section)
     }
 
@@ -76,12 +99,12 @@ impl Replay {
         let expected = What::UnlockSent {
             target: entity.to_owned(),
         };
-        let parent = self.instance.clone();
-        self.ask(&expected, |_| Action::UnlockEntity {
-            section: section.to_owned(),
-            parent: Some(parent.into()),
-            target: entity.to_owned(),
-        });
+        let unlock = EntityUnlockSentEvent {
+            critical_section_id: section.to_owned(),
+            parent_instance_id: Some(self.instance.clone()),
+            target_instance_id: Some(entity.to_owned()),
+        };
+        self.tell_entity(&expected, ToEntity::EntityUnlockSent(unlock));
     }
 }
 

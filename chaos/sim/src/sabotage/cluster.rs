@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use longhaul_engine::TableFault;
 use longhaul_engine::outbox::Delivery;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::{InstanceKey, InstanceView, TableFault};
 use longhaul_partition::{OutboxTransport, ProposeError};
 use longhaul_storage::PartitionTables;
 use longhaul_storage::keys::Kind;
@@ -19,9 +19,10 @@ use parking_lot::Mutex;
 
 use super::splits::{AnyRange, SabotagedHalves};
 use super::{Sabotage, sabotaged};
+use crate::clients::key_of;
 use crate::disk::Disk;
 use crate::node::DATA;
-use crate::trace_event::TraceEvent;
+use crate::trace_event::{TraceEvent, View};
 use crate::world::World;
 
 /// Adds the bug of `sabotage` to the transport to other partitions, if it is a bug of the transport.
@@ -116,14 +117,22 @@ impl OutboxTransport for BadCourier {
 }
 
 /// Returns an instance as stored by a replica that does not lead.
-pub(crate) fn view_of_a_follower(world: &World, key: &InstanceKey) -> Option<InstanceView> {
+pub(crate) fn view_of_a_follower(world: &World, instance: &str) -> Option<View> {
+    let key = key_of(instance);
     let count = PartitionCount::new(world.plan().partitions)?;
     let id = count.partition_of(key.hub, &key.id);
     let leader = world.leader(id)?.node;
     let follower = if leader == 1 { 1 } else { 0 };
     let rows = world.machine(follower).disk.store.partition(id).ok()?;
     let tables = PartitionTables::open(rows, PartitionState::new(id, count), 0).ok()?;
-    tables.read(key).view().ok()?
+    let view = tables.read(&key).view().ok()??;
+    let text = |bytes: Bytes| String::from_utf8_lossy(&bytes).into_owned();
+    Some(View {
+        execution: view.execution.to_string(),
+        status: view.status,
+        input: view.input.map(text).unwrap_or_default(),
+        output: view.output.map(text),
+    })
 }
 
 /// Gives an empty disk the identity of another one, as if its node had not written a log yet.

@@ -32,10 +32,12 @@ impl LimiterTransport for SabotagedTransport {
         let answered = self.inner.report(hub, report);
         async move {
             let mut answer = answered.await?;
-            if let (Sabotage::PermitsTwice, Answer::Permits { grants, .. }) =
-                (sabotage, &mut answer)
-            {
-                grants.extend_from_within(..);
+            if let Answer::Permits { grants, .. } = &mut answer {
+                match sabotage {
+                    Sabotage::PermitsTwice => grants.extend_from_within(..),
+                    Sabotage::LostPermits => grants.clear(),
+                    _ => {}
+                }
             }
             Some(answer)
         }

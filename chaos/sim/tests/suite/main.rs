@@ -1,4 +1,4 @@
-//! Runs the simulations of a node and of a cluster.
+//! Runs the simulations of a node, of a cluster, and of faults that last for minutes.
 //!
 //! `cargo xtask test` selects these tests by their names:
 //!
@@ -11,5 +11,6 @@
 mod cluster;
 mod common;
 mod costs;
+mod long;
 mod node;
 mod sabotage;

@@ -232,3 +232,74 @@ fn each_name_that_no_connected_worker_accepts_is_reported_after_a_minute() {
         "{text}"
     );
 }
+
+#[test]
+fn missed_work_is_a_warning_while_it_persists_and_then_a_note() {
+    for (persists, severity, end) in [
+        (
+            true,
+            wire::Severity::Warning,
+            "offering it again has not helped",
+        ),
+        (false, wire::Severity::Note, "it was offered again"),
+    ] {
+        let work = wire::Work {
+            missed: vec![wire::MissedWork {
+                hub_id: 1,
+                name: "Charge".to_owned(),
+                instance: "order-7".to_owned(),
+                node: 1,
+                stream: Some(wire::StreamAddress { node: 2, number: 9 }),
+                waited_ms: 7_400,
+                persists,
+                ..wire::MissedWork::default()
+            }],
+            streams: vec![wire::WorkerStream {
+                node: 2,
+                number: 9,
+                ..worker(false)
+            }],
+            ..wire::Work::default()
+        };
+        let names = BTreeMap::from([(1, "orders".to_owned()), (2, "other".to_owned())]);
+        let found = findings(&work, &names, NOW_MS);
+        let what = format!(
+            "Charge of order-7 in task hub orders has waited for 7s on node 1, although worker stream-9 on node 2 was idle \
+             and accepts it; {end}"
+        );
+        let found = Vec::from_iter(found.iter().map(|it| (&*it.kind, it.severity(), &it.what)));
+        assert_eq!(found, [("work-missed", severity, &what)]);
+    }
+}
+
+#[test]
+fn a_worker_that_does_not_read_is_named_while_work_waits_for_it() {
+    let unread = |seconds: u64| wire::WorkerStream {
+        node: 2,
+        worker_id: "billing-1".to_owned(),
+        unread_ms: Some(seconds * 1_000),
+        ..worker(false)
+    };
+    check(vec![waiting(1)], vec![unread(29)], &[]);
+    check(vec![], vec![unread(45)], &[]);
+    let text = check(vec![waiting(1)], vec![unread(45)], &["worker-not-reading"]);
+    assert!(
+        text.contains("worker billing-1 on node 2 has not read its stream for 45s"),
+        "{text}"
+    );
+}
+
+#[test]
+fn entities_are_not_accepted_by_a_worker_without_slots_for_them() {
+    let entity = wire::WaitingWork {
+        kind: 2,
+        ..waiting(2)
+    };
+    for (slots, kinds) in [(0, &["work-not-accepted"][..]), (1, &[])] {
+        let worker = wire::WorkerStream {
+            slots: vec![100, 100, slots],
+            ..worker(false)
+        };
+        check(vec![entity.clone()], vec![worker], kinds);
+    }
+}

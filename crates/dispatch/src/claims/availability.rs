@@ -11,11 +11,13 @@
 //! it has given the item back, is stalled or has too many suspects, another stream claims next. The next notice ends all refusals.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
 use super::messages::{ByKind, PollSeq, Polled};
+use crate::tiers::Quota;
 use crate::{Urgency, Wait, WorkKind};
 
 /// The state of one kind of work on the node.
@@ -42,6 +44,10 @@ pub(super) struct Availability {
     refused_by: ByKind<BTreeSet<u64>>,
     waits: ByKind<Wait>,
     priorities: ByKind<Priority>,
+    /// Whether work that passes has become ready since the last claim began.
+    passes: ByKind<bool>,
+    /// Counts the claims that have begun because of such work, so that it cannot keep the streams from other nodes.
+    quotas: ByKind<Quota>,
 }
 
 impl Availability {
@@ -75,10 +81,12 @@ impl Availability {
 
     /// Estimates how urgent the node's next item of a kind is.
     pub(super) fn urgency(&self, kind: WorkKind, now: Instant) -> Urgency {
-        Urgency::new(
-            self.priorities[kind as usize],
-            self.waits[kind as usize].at(now),
-        )
+        let wait = if self.passes[kind as usize] {
+            Duration::MAX
+        } else {
+            self.waits[kind as usize].at(now)
+        };
+        Urgency::new(self.priorities[kind as usize], wait)
     }
 
     /// Returns whether only other streams may take the items that are left of a kind.
@@ -94,6 +102,10 @@ impl Availability {
             hinted.filter(|(slots, (_, supply))| **slots > 0 && *supply == Supply::Hinted);
         let probes = self.is_unregistered() || hinted.next().is_some();
         self.probing |= probes;
+        for kind in (0..slots.len()).filter(|it| slots[*it] > 0) {
+            let passes = std::mem::take(&mut self.passes[kind]);
+            self.quotas[kind].count([passes.into(), (!passes).into(), 0], false);
+        }
         probes
     }
 
@@ -145,6 +157,11 @@ impl Availability {
         }
     }
 
+    /// Records that work has become ready that goes before other work of its priority.
+    pub(super) fn note_passing(&mut self, kind: WorkKind) {
+        self.passes[kind as usize] = self.quotas[kind as usize].for_passing() > 0;
+    }
+
     /// Records a notice that there is work.
     pub(super) fn on_notice(&mut self, kind: WorkKind, poll: PollSeq, priority: Priority) {
         if self.kinds[kind as usize].1 == Supply::Empty {
@@ -182,7 +199,7 @@ mod tests {
             more,
             unsent: 0,
             refused: false,
-            waited: std::time::Duration::ZERO,
+            waited: Duration::ZERO,
             priority: Priority::DEFAULT,
         })
     }

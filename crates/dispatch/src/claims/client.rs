@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use super::messages::{Ask, ByKind, Given, Leased, Notice};
 use super::registry::{Outgoing, Registry, Return, Takeover, Ticket, Unsubscribe};
 use super::transport::{ClaimTransport, LinkId, NoResponse, Sent};
-use crate::{LeaseHolder, StreamLease, StreamLeases, StreamState, Urgency};
+use crate::{EncodedItem, LeaseHolder, StreamLease, StreamLeases, StreamState, Urgency};
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
@@ -302,6 +302,17 @@ impl RemotePoller {
         visit(registry.unsent(self.stream));
     }
 
+    /// Returns an item to its node, because the stream may not take it.
+    pub(crate) fn refuse(&self, from: NodeId, item: EncodedItem) {
+        let message = self
+            .client
+            .0
+            .registry
+            .lock()
+            .refuse(self.stream, from, item);
+        self.client.give_back(message);
+    }
+
     /// Hands the stream the items that other nodes have pushed, as far as it has slots. Returns whether items are left.
     pub(crate) fn take_pushed(&self) -> bool {
         self.client.0.registry.lock().take_pushed(self.stream)
@@ -329,12 +340,19 @@ impl Client {
                 kind,
                 poll,
                 priority,
-            } => registry.ready(node, profile, kind, (poll, priority)),
+                passes,
+            } => {
+                if passes {
+                    registry.note_passing(node, profile, kind);
+                }
+                registry.ready(node, profile, kind, (poll, priority));
+            }
             Notice::Pushed(pushed) => self.give_back(registry.pushed(node, pushed)),
             Notice::Freed(streams) => {
+                // Before the streams are woken, because they may wait for the end of a suspect.
+                let ended = streams.values().flat_map(|freed| &freed.ended);
+                self.0.leases.end(ended.copied());
                 registry.freed(node, &streams);
-                let ended = streams.into_values().flat_map(|freed| freed.ended);
-                self.0.leases.end(ended);
             }
         }
     }

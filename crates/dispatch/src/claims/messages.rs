@@ -121,6 +121,8 @@ pub enum Notice {
         poll: PollSeq,
         /// The first priority of the work.
         priority: Priority,
+        /// Whether the work is of a small tenant, and goes before other work of its priority.
+        passes: bool,
     },
     /// Slots that are free again, by stream.
     Freed(BTreeMap<u64, Freed>),
@@ -154,7 +156,7 @@ pub struct Pushed {
     pub unsent: u32,
 }
 
-/// Pushed items that a stream has not taken.
+/// Items that a stream has not taken: pushed ones, or suspects for which it has no room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Returned {
     /// Number of the stream on its node.

@@ -300,7 +300,7 @@ impl Registry {
                     if given.tells_ended {
                         self.leases.add_items(ticket.stream, &given.items);
                     }
-                    reservation.take(given, &stream.state);
+                    reservation.take(ticket.link.node, given, &stream.state);
                 }
                 match self.profiles.contains_key(&ticket.profile) {
                     true => None,
@@ -376,6 +376,14 @@ impl Registry {
             if let Some(stream) = self.streams.get(&id) {
                 reservation.lose(&stream.state);
             }
+        }
+    }
+
+    /// Lets the next claim of a profile go to a node whose work passes.
+    pub(super) fn note_passing(&mut self, node: NodeId, profile: u64, kind: WorkKind) {
+        let node = self.nodes.get_mut(&node);
+        if let Some(availability) = node.and_then(|node| node.availabilities.get_mut(&profile)) {
+            availability.note_passing(kind);
         }
     }
 
@@ -670,7 +678,7 @@ impl SlotReservations {
     }
 
     /// Hands the items of a response to the stream, and frees the reserved slots that are left.
-    fn take(&mut self, given: Given, state: &StreamState) {
+    fn take(&mut self, from: NodeId, given: Given, state: &StreamState) {
         let before = self.slots();
         self.reserved = None;
         for (held, taken) in self.held.iter_mut().zip(given.taken()) {
@@ -678,7 +686,7 @@ impl SlotReservations {
             *held = held.saturating_add_unsigned(taken).max(0);
         }
         let after = self.slots();
-        state.hand(given.items);
+        state.hand(given.items.into_iter().map(|it| (from, it)).collect());
         let unused = WorkKind::ALL.map(|kind| before[kind as usize] - after[kind as usize]);
         release(state, unused);
     }

@@ -334,6 +334,7 @@ fn encode(
             kind: claimed.kind(),
             token: claimed.token().to_owned(),
             key: claimed.key().clone(),
+            suspicion: claimed.suspicion(),
             bytes,
         }),
         Err(reason) => {

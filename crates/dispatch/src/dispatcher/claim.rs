@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
-use longhaul_limiter::{Permitted, Priority};
-use longhaul_types::{Feature, HubId, Timestamp};
+use longhaul_limiter::Permitted;
+use longhaul_types::{Feature, HubId};
 
 use super::load_item::{overlong, take};
-use super::{Dispatcher, Queued, Waiting, instant};
+use super::{Dispatcher, Queued, instant};
 use crate::fair_queue::Taken;
 use crate::fan_out::FAN_OUT_MIN;
 use crate::history_fetch::HistoryFetch;
 use crate::lease::{Charge, Lease};
+use crate::tiers::Tier;
 use crate::tracker::ItemState;
 use crate::{Claimed, Class, Item, LeaseId, Share, StreamState, WorkKind, fingerprint};
 
@@ -37,40 +38,15 @@ pub struct ClaimRequest<'a> {
 pub struct Served {
     /// Whether the stream has left items that it could have taken, to other streams or for its next claim.
     pub(crate) left_to_others: bool,
-    /// For how long the last item had waited for its turn; zero if there was none.
+    /// For how long the last item had waited for its turn; zero if there was none. For an item of a backlog, it is at most the time
+    /// since the backlog's last turn, so that a node with an old backlog does not keep streams from other nodes.
     pub(crate) waited: Duration,
-    /// Whether it has ended because of [`Share::defers_backlog`].
-    pub(crate) has_deferred_backlog: bool,
+    /// For how long the last item of a backlog had waited; zero if there was none.
+    pub(crate) backlog_waited: Duration,
     /// Whether it has ended because it has spent its [`ReadBudget`].
     pub(crate) has_spent_budget: bool,
     /// Whether it has ended because the stream has its share of a long [fan-out](crate::fan_out).
     pub(crate) has_left_fan_out: bool,
-}
-
-impl Waiting {
-    /// Takes the next item for a stream that accepts the classes for which `takes` returns true.
-    fn pop(
-        &mut self,
-        stream: u64,
-        now: Timestamp,
-        takes: impl Fn(&Class) -> bool,
-    ) -> Option<Taken<Queued>> {
-        let others = |class: &Class| !class.is_refused_by(stream) && takes(class);
-        self.given_back
-            .pop(now, others)
-            .or_else(|| self.queue.pop(now, &takes))
-    }
-
-    /// Returns the first priority of the items that a stream may take.
-    fn first_priority(&self, takes: impl Fn(&Class) -> bool) -> Option<Priority> {
-        let first =
-            [&self.given_back, &self.queue].map(|it| it.classes().find(|(class, ..)| takes(class)));
-        first
-            .into_iter()
-            .flatten()
-            .map(|(class, ..)| class.priority)
-            .min()
-    }
 }
 
 impl Dispatcher {
@@ -82,6 +58,7 @@ impl Dispatcher {
         takes: impl Fn(&Class) -> bool,
     ) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
         let (hub, kind) = (request.stream.spec.hub, request.kind);
+        let tier = Some(request.share.tier).filter(|it| *it != Tier::Backlog)?;
         let gate = self.task_queues.gate_mut(hub)?;
         let takes = |class: &Class| !class.is_refused_by(request.stream.id) && takes(class);
         let accepts = |(of, class): &(WorkKind, Class)| *of == kind && takes(class);
@@ -94,22 +71,26 @@ impl Dispatcher {
         let other = self
             .queues
             .get(&(hub, kind))
-            .and_then(|it| it.first_priority(takes));
+            .and_then(|it| it.first_priority(tier, takes));
         if !self.task_queues.gate_goes_first(hub, kind, priority, other) {
             return None;
         }
+        let gate = self.task_queues.gate_mut(hub)?;
         let Permitted {
             class: (_, class),
             item,
             waited,
             tokens,
             account,
-        } = self.task_queues.gate_mut(hub)?.take(accepts, slots, now)?;
+        } = if tier == Tier::Passing {
+            gate.take_passing(accepts, slots, now)?
+        } else {
+            gate.take(accepts, slots, now)?
+        };
         let taken = Taken {
             class,
             item,
             waited,
-            is_ahead_of_turn: false,
         };
         Some((
             taken,
@@ -126,7 +107,7 @@ impl Dispatcher {
     ) -> Option<Taken<Queued>> {
         let (stream, kind) = (request.stream, request.kind);
         let waiting = self.queues.get_mut(&(stream.spec.hub, kind))?;
-        let taken = waiting.pop(stream.id, self.now, takes)?;
+        let mut taken = waiting.pop(stream.id, (request.share.tier, self.now), takes)?;
         if !taken.class.is_given_back() {
             let entry = self.tracker.get_mut(&taken.item.item);
             let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
@@ -140,6 +121,11 @@ impl Dispatcher {
                 return None;
             }
             waiting.ages.remove(taken.item.since);
+            if waiting.first_work.is_backlog(&taken.class) {
+                served.backlog_waited = taken.waited;
+                taken.waited = taken.waited.min(waiting.first_work.serve_backlog(self.now));
+            }
+            self.count_first_work(stream.spec.hub, kind, &taken.class);
         }
         self.ready.subtract(kind, taken.class.priority, 1);
         Some(taken)
@@ -202,6 +188,11 @@ impl Dispatcher {
                 .offered(hub, kind)
                 .map(|(_, items)| items)
                 .sum::<usize>();
+        if share.tier == Tier::Ordinary
+            && let Some(waiting) = self.queues.get_mut(&(hub, kind))
+        {
+            waiting.first_work.join_backlogs(kind, &self.ready);
+        }
         let limit = share.of(ready);
         let capabilities = stream.spec.capabilities;
         let takes = |class: &Class| {
@@ -228,7 +219,6 @@ impl Dispatcher {
                 class,
                 item: Queued { item, ticket, .. },
                 waited,
-                is_ahead_of_turn,
             } = taken;
             match self.tracker.place(&item) {
                 Some(
@@ -291,10 +281,14 @@ impl Dispatcher {
                 && stream.needs_task_aliases()
                 && tables.partition().level.has(Feature::TaskAliases);
             if let Claimed::Activity {
-                activity, alias, ..
+                activity,
+                alias,
+                suspicion,
+                ..
             } = &mut claimed
                 && let Item::Activity(_, seq) = &item
             {
+                *suspicion = class.suspicion;
                 *alias = has_alias.then(|| fingerprint::task_alias(&activity.execution, *seq));
             }
             let ready_for = self.tracker.since(&item).map(|it| self.now.since(it));
@@ -336,10 +330,6 @@ impl Dispatcher {
             served.waited = waited;
             left -= 1;
             if served.has_left_fan_out {
-                break;
-            }
-            if is_ahead_of_turn && share.defers_backlog && left > 0 {
-                served.has_deferred_backlog = true;
                 break;
             }
         }

@@ -9,7 +9,7 @@ use longhaul_engine::lists::map;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 
 use crate::lease::{ActivityOut, Body};
-use crate::{Capabilities, Claimed, Item, LeaseId, fingerprint};
+use crate::{Capabilities, Claimed, Item, LeaseId, Suspicion, fingerprint};
 
 /// Returns the turn of an instance in the form that this worker needs, or `None` if there is none. `early` is the
 /// message of its early turn. Clients that compute turns get no early ones.
@@ -89,6 +89,7 @@ pub(super) fn take(
                 key: key.clone(),
                 activity: Box::new(activity),
                 alias: None,
+                suspicion: Suspicion::default(),
             };
             Ok(Some((body, claimed)))
         }

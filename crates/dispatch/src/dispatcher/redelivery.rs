@@ -1,6 +1,5 @@
 //! Items that come back from workers: abandoned, lost with their stream, or completed without progress.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use longhaul_engine::InstanceKey;
@@ -101,9 +100,15 @@ impl Dispatcher {
             stream,
             ..
         } = lease;
-        let by = stream.map(|stream| stream.id);
+        let by = stream.as_ref().map(|stream| stream.id);
         if backoff {
             return self.redeliver(item, class, None, RedeliveryReason::Abandoned { by });
+        }
+        if let Some(stream) = stream.filter(|it| it.origin.is_some() && class.suspicion.is_lost())
+            && self.task_queues.limits_deliveries(item.key().hub)
+        {
+            // Its node may have returned the item because of a last delivery, and would return the next one, too.
+            stream.suspects.pause();
         }
         if let (Some(stream), Some(entry)) = (by, self.tracker.get_mut(&item)) {
             entry.set_abandoned_by(stream);
@@ -139,7 +144,9 @@ impl Dispatcher {
             false => (rest, class),
             true => {
                 let attempts = entry.count_setback();
-                let class = class.for_all_streams();
+                let mut class = class.for_all_streams();
+                let is_last = deliveries_max == Some(attempts.saturating_add(1));
+                class.suspicion = class.suspicion.with_last(is_last);
                 if deliveries_max.is_some_and(|max| attempts >= max) {
                     self.task_queues
                         .fail(&item, &class, FailureCause::Deliveries(attempts));
@@ -286,8 +293,8 @@ impl Dispatcher {
         }
         if let Some(stream) = lease.stream.take() {
             lease.owes_answer &= !stream.echoes_tokens();
-            let (kind, weight) = (lease.item.kind(), lease.class.suspicion.weight());
-            stream.suspects[kind as usize].fetch_sub(weight, Ordering::Relaxed);
+            let kind = lease.item.kind();
+            stream.suspects.remove(kind, lease.class.suspicion);
             stream.free_slot(kind);
         }
         if matches!(lease.body, Body::Kept) {

@@ -35,6 +35,7 @@ use self::sorting::Resorting;
 pub use self::sorting::ignored_priority;
 use self::usage::CountedLease;
 use super::{Dispatcher, Entry, Queued};
+use crate::ready_counts::Offered;
 use crate::{Class, WorkKind};
 
 /// The gate of a task hub.
@@ -68,8 +69,7 @@ struct LimitedHub {
     totals: BTreeMap<QueueName, Totals>,
     /// Items from before a change of the definitions.
     resorting: Resorting,
-    /// The gate's part of the [`ReadyCounts`](crate::ReadyCounts), by kind and priority.
-    offered: [[usize; 5]; 3],
+    offered: Offered,
     /// Whether the gate goes before the ordinary queue at the next claim, by kind. They take turns.
     has_turn: [bool; 3],
     /// Wakes the job for the session with the limiter, and identifies it.
@@ -132,6 +132,12 @@ impl TaskQueues {
             .is_some_and(|it| it.queues().pause().is_some())
     }
 
+    /// Returns whether any task queue of a hub fails activities that were delivered too often.
+    pub(super) fn limits_deliveries(&self, hub: HubId) -> bool {
+        let mut queues = self.gate(hub).into_iter().flat_map(|it| it.queues().all());
+        queues.any(|it| it.definition.max_deliveries.is_some())
+    }
+
     /// Returns the classes at a gate for which streams should ask, each with a number of items.
     pub(super) fn offered(
         &self,
@@ -190,7 +196,7 @@ impl Dispatcher {
                 places: Places::default(),
                 totals: BTreeMap::new(),
                 resorting: Resorting::default(),
-                offered: Default::default(),
+                offered: Offered::default(),
                 has_turn: [false; 3],
                 session_job: None,
             });
@@ -251,9 +257,18 @@ impl Dispatcher {
     /// Tells streams and the session of a gate's changes. Returns when the hub has to be tended.
     fn publish(&mut self, hub: HubId) -> Option<Instant> {
         let limited = self.task_queues.hubs.get_mut(&hub)?;
-        let mut offered = [[0; 5]; 3];
+        let mut offered = Offered::default();
         for (lane, items) in limited.gate.offered() {
-            offered[lane.class.0 as usize][lane.priority.index()] += items;
+            offered.all[lane.class.0 as usize][lane.priority.index()] += items;
+        }
+        for (lane, items) in limited.gate.passing() {
+            let (kind, priority) = (lane.class.0 as usize, lane.priority.index());
+            offered.passing[kind][priority] += items;
+            if offered.passing[kind][priority] > limited.offered.passing[kind][priority] {
+                let (kind, mut class) = lane.class.clone();
+                class.passes = true;
+                self.woken.push((hub, kind, class));
+            }
         }
         self.ready
             .replace(&std::mem::replace(&mut limited.offered, offered), &offered);

@@ -13,6 +13,7 @@ use longhaul_engine::turn::{Action, Answer, Decided, decide};
 use longhaul_engine::{Command, Effect, Reply, Status, apply};
 use longhaul_types::{ExecutionId, InstanceId, PartitionCount};
 
+mod cluster;
 mod extended_sessions;
 mod failures;
 mod fairness;
@@ -25,6 +26,7 @@ mod tokenless;
 
 use super::*;
 use crate::CommandTarget;
+use crate::fair_queue::FairQueue;
 use crate::worker_streams::{WorkerStream, WorkerStreams};
 use crate::{Capabilities, Claimed, Filters, NameFilter, Share, StreamSpec, Tokens};
 
@@ -96,7 +98,7 @@ impl Fixture {
                     version,
                     dialect,
                 } => {
-                    let class = Class::new(name, version, dialect);
+                    let class = Class::new(name, version, dialect).first(dialect.is_none());
                     self.dispatcher.offer_turn(key, class);
                 }
                 Effect::ActivityReady {
@@ -105,7 +107,12 @@ impl Fixture {
                     name,
                     version,
                 } => {
-                    let class = Class::new(name, version, None);
+                    let is_first = self
+                        .tables
+                        .instances
+                        .get(&key)
+                        .is_some_and(|it| it.turns == 1);
+                    let class = Class::new(name, version, None).first(is_first);
                     self.dispatcher.offer_activity(key, seq, class);
                 }
                 Effect::BatchReady { key } => self.dispatcher.offer_batch(key),

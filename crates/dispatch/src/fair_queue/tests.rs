@@ -150,57 +150,19 @@ fn purging_takes_a_flow_out_of_every_class() {
     fixture.assert_empty();
 }
 
-/// Returns a queue with the first work of instances from 1,000 on, and then other work of instances from 0 on.
-fn first_work_and_other(first: u32, other: u32) -> FairQueue<u32, u32> {
-    let mut queue = FairQueue::default();
-    for flow in (1_000..1_000 + first).chain(0..other) {
-        queue.push_back(&class("a").first(flow >= 1_000), &flow, flow, NOW);
-    }
-    queue
-}
-
-fn take(queue: &mut FairQueue<u32, u32>, items: usize) -> Vec<u32> {
-    let taken = std::iter::from_fn(|| queue.pop(NOW, |_| true));
-    taken.take(items).map(|it| it.item).collect()
-}
-
 #[test]
-fn a_backlog_gets_one_turn_in_ten_while_running_instances_wait() {
-    let mut queue = first_work_and_other(500, 20);
-    let order = (0..9).chain([1_000]).chain(9..18);
-    let order = order.chain([1_001, 18, 19, 1_002, 1_003]);
-    assert_eq!(take(&mut queue, 24), Vec::from_iter(order));
-}
-
-#[test]
-fn a_few_new_instances_keep_their_place() {
-    let mut queue = first_work_and_other(64, 2);
-    let order = (1_000..1_064).chain(0..2);
-    assert_eq!(take(&mut queue, 66), Vec::from_iter(order));
-}
-
-#[test]
-fn first_work_that_comes_back_from_a_worker_is_not_overtaken() {
-    let mut queue = first_work_and_other(500, 2);
-    queue.push_front(&class("a").first(true), &2_000, 2_000, NOW);
-    assert_eq!(take(&mut queue, 4), [2_000, 0, 1, 1_000]);
-}
-
-#[test]
-fn a_flow_and_a_backlog_wait_from_their_last_turn() {
-    let mut one_flow = FairQueue::default();
-    for item in 0..3 {
-        one_flow.push_back(&class("a"), &0, item, NOW);
-    }
-    let waits = |mut queue: FairQueue<u32, u32>| {
-        [10, 11, 13].map(|seconds| {
+fn a_flow_waits_from_its_last_turn() {
+    for (flows, expected) in [(1, [10, 1, 2]), (3, [10, 11, 13])] {
+        let mut queue = FairQueue::default();
+        for item in 0..3 {
+            queue.push_back(&class("a"), &(item % flows), item, NOW);
+        }
+        let waits = [10, 11, 13].map(|seconds| {
             let taken = queue.pop(NOW + Duration::from_secs(seconds), |_| true);
             taken.expect("there are three").waited.as_secs()
-        })
-    };
-    assert_eq!(waits(one_flow), [10, 1, 2]);
-    assert_eq!(waits(first_work_and_other(500, 0)), [10, 1, 2]);
-    assert_eq!(waits(first_work_and_other(0, 500)), [10, 11, 13]);
+        });
+        assert_eq!(waits, expected);
+    }
 }
 
 /// Compares the cost per item of a long queue with that of a short one. If each step looked at all items, it would be

@@ -1,14 +1,18 @@
-//! Takes a stream's share of the ready items from the partitions that this node leads: by priority, then the oldest first.
+//! Takes a stream's share of the ready items from the partitions that this node leads: by priority, then by
+//! [tier](crate::tiers), then the oldest first.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
 use super::{HostedPartition, HubStreams, WorkerStreams};
 use crate::fan_out::FAN_OUT_MIN;
+use crate::tiers::{Quota, Tier};
+use crate::waits::{ByPartition, Waits};
 use crate::{Claimed, Served, Share, StreamState, WorkKind};
 
 impl HubStreams {
@@ -18,6 +22,162 @@ impl HubStreams {
             .iter()
             .map(|it| it.unfilled_streams(kind));
         streams.fold(0, u32::saturating_add)
+    }
+}
+
+type Partition<'a> = &'a Arc<dyn HostedPartition>;
+
+/// One stream's claim of one kind of work, while it goes through the partitions.
+struct Claim<'a> {
+    worker_streams: &'a WorkerStreams,
+    stream: &'a Arc<StreamState>,
+    kind: WorkKind,
+    shares_fan_outs: bool,
+    /// Number of the slots that are left.
+    free: u32,
+    out: &'a mut VecDeque<Claimed>,
+    served: Served,
+    /// Whether it has learnt how long work waits here. Items that pass say nothing about that.
+    has_seen_wait: bool,
+}
+
+impl Claim<'_> {
+    /// Sorts partitions by the stream's estimates, the longest wait first.
+    fn sort(&self, partitions: &mut [Partition<'_>], estimates: impl Fn(&Waits) -> &ByPartition) {
+        if partitions.len() > 1 {
+            // New streams have no estimates, and begin with different partitions.
+            let first = self.stream.id % partitions.len() as u64;
+            partitions.rotate_left(usize::try_from(first).unwrap_or_default());
+            let (waits, now) = (self.stream.waits.lock(), Instant::now());
+            partitions.sort_by_key(|it| Reverse(estimates(&waits).get(it.id(), self.kind, now)));
+        }
+    }
+
+    /// Takes the items of one priority.
+    fn take_priority(
+        &mut self,
+        priority: Priority,
+        partitions: &[Partition<'_>],
+        quota: &mut Quota,
+    ) {
+        let kind = self.kind;
+        let ready = partitions
+            .iter()
+            .filter(|it| it.ready().has(kind, priority));
+        let mut passing = 0;
+        for partition in ready
+            .clone()
+            .filter(|it| it.ready().has_passing(kind, priority))
+        {
+            let max = quota.for_passing().saturating_sub(passing);
+            passing += self.take(partition, (priority, Tier::Passing), max).0;
+        }
+        if !ready
+            .clone()
+            .any(|it| it.ready().has_backlog(kind, priority))
+        {
+            let ordinary = ready
+                .map(|it| self.take_ordinary(it, (priority, Tier::All)))
+                .sum();
+            return quota.count([passing, ordinary, 0], false);
+        }
+        let due = quota.for_backlog().min(self.free);
+        let mut backlog = self.take_backlogs(partitions, (priority, Tier::Backlog), due);
+        if backlog < due {
+            quota.end_backlog();
+        }
+        let ordinary = ready.filter(|it| it.ready().has_ordinary(kind, priority));
+        let ordinary = ordinary
+            .map(|it| self.take_ordinary(it, (priority, Tier::Ordinary)))
+            .sum();
+        // A stream that has left a part of a fan-out to other nodes claims again after a pause.
+        if !self.served.has_left_fan_out {
+            backlog += self.take_backlogs(partitions, (priority, Tier::All), self.free);
+        }
+        quota.count([passing, ordinary, backlog], true);
+    }
+
+    fn take_ordinary(&mut self, partition: Partition<'_>, of: (Priority, Tier)) -> u32 {
+        let (items, served) = self.take(partition, of, u32::MAX);
+        if let Some(Served { waited, .. }) = served {
+            self.stream
+                .waits
+                .lock()
+                .ordinary
+                .set(partition.id(), self.kind, waited);
+        }
+        items
+    }
+
+    /// Takes up to `max` items of the partitions that have a backlog. Returns their number.
+    fn take_backlogs(
+        &mut self,
+        partitions: &[Partition<'_>],
+        (priority, tier): (Priority, Tier),
+        max: u32,
+    ) -> u32 {
+        if max == 0 {
+            return 0;
+        }
+        let kind = self.kind;
+        let has_backlog = |it: &Partition<'_>| it.ready().has_backlog(kind, priority);
+        let mut partitions = Vec::from_iter(partitions.iter().copied().filter(has_backlog));
+        self.sort(&mut partitions, |waits| &waits.backlogs);
+        let mut taken = 0;
+        for partition in partitions {
+            let (items, Some(served)) = self.take(partition, (priority, tier), max - taken) else {
+                break;
+            };
+            // If none is left, the next one is newer than this claim.
+            let waited = served.backlog_waited * u32::from(has_backlog(&partition));
+            self.stream
+                .waits
+                .lock()
+                .backlogs
+                .set(partition.id(), kind, waited);
+            taken += items;
+        }
+        taken
+    }
+
+    /// Takes up to `max` items of a partition. Returns their number, and the outcome unless the claim has ended before.
+    fn take(
+        &mut self,
+        partition: Partition<'_>,
+        (priority, tier): (Priority, Tier),
+        max: u32,
+    ) -> (u32, Option<Served>) {
+        // After a spent budget, the next claim reads the rest, whose slots must not go to later items.
+        if self.free.min(max) == 0 || self.served.has_spent_budget {
+            return (0, None);
+        }
+        let ready = partition.ready().count(self.kind);
+        let streams_elsewhere = if self.shares_fan_outs && ready >= FAN_OUT_MIN {
+            self.worker_streams.unfilled_streams(self.stream, self.kind)
+        } else {
+            0
+        };
+        let share = Share {
+            free: self.free.min(max),
+            takers: self
+                .worker_streams
+                .sharing_streams(self.stream, self.kind, ready),
+            streams_elsewhere,
+            tier,
+            last_priority: priority,
+        };
+        let before = self.out.len();
+        let here = partition.claim(self.stream, self.kind, share, self.out);
+        let items = u32::try_from(self.out.len() - before).unwrap_or(u32::MAX);
+        self.free = self.free.saturating_sub(items);
+        self.served.left_to_others |= here.left_to_others;
+        self.served.has_spent_budget |= here.has_spent_budget;
+        self.served.has_left_fan_out |= here.has_left_fan_out;
+        if tier != Tier::Passing {
+            self.served.waited = self.served.waited.max(here.waited);
+            self.has_seen_wait = true;
+        }
+        (items, Some(here))
     }
 }
 
@@ -32,61 +192,39 @@ impl WorkerStreams {
         partitions: &[Arc<dyn HostedPartition>],
         out: &mut VecDeque<Claimed>,
     ) -> Served {
-        let mut served = Served::default();
         let mut ready: Vec<_> = partitions.iter().filter(|it| it.has_ready(kind)).collect();
         if ready.is_empty() || slots == 0 {
+            return Served::default();
+        }
+        let mut claim = Claim {
+            worker_streams: self,
+            stream,
+            kind,
+            shares_fan_outs,
+            free: slots,
+            out,
+            served: Served::default(),
+            has_seen_wait: false,
+        };
+        claim.sort(&mut ready, |waits| &waits.ordinary);
+        let mut quota = stream.waits.lock().quotas[kind as usize];
+        for priority in Priority::ALL {
+            // The claims for later priorities would take the rest of a fan-out.
+            if claim.free > 0 && !claim.served.has_left_fan_out {
+                claim.take_priority(priority, &ready, &mut quota);
+            }
+        }
+        let (mut served, mut waits) = (claim.served, stream.waits.lock());
+        waits.quotas[kind as usize] = quota;
+        if claim.has_seen_wait {
+            waits.set_node(kind, served.waited);
             return served;
         }
-        if ready.len() > 1 {
-            // New streams have no estimates, and begin with different partitions.
-            let first = stream.id % ready.len() as u64;
-            ready.rotate_left(usize::try_from(first).unwrap_or_default());
-            let (waits, now) = (stream.waits.lock(), Instant::now());
-            ready.sort_by_key(|it| Reverse(waits.of_partition(it.id(), kind, now)));
-        }
-        let end = out.len() + slots as usize;
-        for priority in Priority::ALL {
-            let mut left = Vec::from_iter(ready.iter().filter(|it| it.ready().has(kind, priority)));
-            // Backlogs fill only the slots that the running instances of all partitions leave.
-            for defers_backlog in [left.len() > 1, false] {
-                left.retain(|partition| {
-                    let free = u32::try_from(end.saturating_sub(out.len())).unwrap_or(slots);
-                    if free == 0 {
-                        return false;
-                    }
-                    let items = partition.ready().count(kind);
-                    let streams = self.sharing_streams(stream, kind, items);
-                    let streams_elsewhere = if shares_fan_outs && items >= FAN_OUT_MIN {
-                        self.unfilled_streams(stream, kind)
-                    } else {
-                        0
-                    };
-                    let share = Share {
-                        free,
-                        takers: streams,
-                        streams_elsewhere,
-                        defers_backlog,
-                        last_priority: priority,
-                    };
-                    let here = partition.claim(stream, kind, share, out);
-                    let mut waits = stream.waits.lock();
-                    waits.set_partition(partition.id(), kind, here.waited);
-                    served.left_to_others |= here.left_to_others;
-                    served.has_spent_budget |= here.has_spent_budget;
-                    served.has_left_fan_out |= here.has_left_fan_out;
-                    served.waited = served.waited.max(here.waited);
-                    waits.set_node(kind, served.waited);
-                    here.has_deferred_backlog
-                });
-                // The next claim reads the rest, whose slots must not go to later items.
-                if served.has_spent_budget {
-                    return served;
-                }
-            }
-            // The claims for later priorities would take the rest.
-            if served.has_left_fan_out {
-                break;
-            }
+        served.waited = waits.of_node(kind);
+        drop(waits);
+        // Only after a claim in which all items have passed. Otherwise a stream of another node would never leave this one.
+        if has_passing(stream, kind, partitions) {
+            served.waited = Duration::MAX;
         }
         served
     }
@@ -139,4 +277,18 @@ pub(crate) fn first_priority(
         }
     };
     partitions.iter().filter_map(of_partition).min()
+}
+
+/// Returns whether the stream's next claim here would take an item that passes.
+pub(super) fn has_passing(
+    stream: &StreamState,
+    kind: WorkKind,
+    partitions: &[Arc<dyn HostedPartition>],
+) -> bool {
+    let has_some = |partition: &Arc<dyn HostedPartition>| {
+        let has = |priority| partition.ready().has_passing(kind, priority);
+        Priority::ALL.into_iter().any(has)
+            && partition.read(|it| it.has_passing(kind, stream)) == Some(true)
+    };
+    partitions.iter().any(has_some) && stream.waits.lock().quotas[kind as usize].for_passing() > 0
 }

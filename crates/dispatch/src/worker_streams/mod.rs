@@ -19,6 +19,7 @@ mod departures;
 mod hosted_partition;
 mod pacer;
 mod remote;
+mod remote_suspects;
 mod repeat;
 mod stream;
 mod wake;
@@ -37,14 +38,15 @@ pub(crate) use self::claim::first_priority;
 use self::departures::Departures;
 pub use self::hosted_partition::HostedPartition;
 pub use self::pacer::Probe;
+use self::remote_suspects::RemoteSuspects;
 pub(crate) use self::repeat::WaitingWork;
 pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
 use crate::claims::{Client, Subscription};
 use crate::{
-    Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, Profile, StreamLease,
-    StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
+    Backlogs, Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, Profile,
+    StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
 };
 
 /// The worker streams of this node. Cheap to clone.
@@ -71,6 +73,7 @@ struct Registry {
     /// Claims work of other nodes; not set on a single node.
     client: OnceLock<Client>,
     leases: StreamLeases,
+    backlogs: Backlogs,
     departures: Mutex<Departures>,
     /// Notified when work has become ready about which other nodes were not told, because a stream here is about to
     /// take it.
@@ -166,6 +169,11 @@ impl WorkerStreams {
         self.0.partitions.read().clone()
     }
 
+    /// Returns the first work that waits in the partitions that this node leads.
+    pub fn backlogs(&self) -> &Backlogs {
+        &self.0.backlogs
+    }
+
     /// Opens a stream.
     #[must_use]
     pub fn open(&self, spec: StreamSpec) -> WorkerStream {
@@ -180,6 +188,7 @@ impl WorkerStreams {
             worker_streams: self.clone(),
             claimed: VecDeque::new(),
             pause: None,
+            remote_suspects: RemoteSuspects::default(),
             fan_out_pause: None,
             pacer: None,
         }

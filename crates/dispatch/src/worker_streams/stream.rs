@@ -11,8 +11,9 @@ use std::time::Duration;
 use futures::Stream;
 use tokio::time::Sleep;
 
-use super::claim::first_priority;
+use super::claim::{first_priority, has_passing};
 use super::pacer::Pacer;
+use super::remote_suspects::RemoteSuspects;
 use super::{HostedPartition, WorkerStreams};
 use crate::claims::RemotePoller;
 use crate::fan_out::FAN_OUT_PAUSE;
@@ -34,6 +35,7 @@ pub struct WorkerStream {
     pub(super) claimed: VecDeque<Claimed>,
     /// Runs after items were left to other streams.
     pub(super) pause: Option<Pin<Box<Sleep>>>,
+    pub(super) remote_suspects: RemoteSuspects,
     /// Runs after a part of a [fan-out](crate::fan_out) was left to streams of other nodes.
     pub(super) fan_out_pause: Option<Pin<Box<Sleep>>>,
     /// Set if the stream is paced.
@@ -101,7 +103,9 @@ impl WorkerStream {
         // Registered before the poll, so that no work that becomes ready meanwhile is missed.
         self.state.waker.register(cx.waker());
         self.state.announce_poll();
-        if let Some(item) = self.state.inbox.take() {
+        self.remote_suspects
+            .update(&self.state, self.worker_streams.leases());
+        if let Some(item) = self.take_from_inbox() {
             return Poll::Ready(Some(Claimed::Encoded(item)));
         }
         if self.worker_streams.is_draining() {
@@ -143,12 +147,23 @@ impl WorkerStream {
     }
 
     /// Takes the items that other nodes have pushed, and returns the first.
-    fn take_pushed(&self) -> Option<EncodedItem> {
+    fn take_pushed(&mut self) -> Option<EncodedItem> {
         let (poller, has_pushed) = (self.remote_poller.as_ref()?, &self.state.has_pushed);
         if has_pushed.swap(false, Ordering::SeqCst) && poller.take_pushed() {
             has_pushed.store(true, Ordering::SeqCst);
         }
-        self.state.inbox.take()
+        self.take_from_inbox()
+    }
+
+    /// Returns the next item of another node that may run beside the stream's suspects. The others go back.
+    fn take_from_inbox(&mut self) -> Option<EncodedItem> {
+        loop {
+            let (from, item) = self.state.inbox.take()?;
+            if self.remote_suspects.admit(&self.state, &item) {
+                return Some(item);
+            }
+            self.remote_poller.as_ref()?.refuse(from, item);
+        }
     }
 
     /// Claims this stream's share of the ready items in every partition. Returns whether it left items to other
@@ -200,6 +215,9 @@ impl WorkerStream {
                 .then(|| first_priority(state, kind, partitions))
                 .flatten();
             here.map_or(Urgency::MAX, |priority| {
+                if has_passing(state, kind, partitions) {
+                    return Urgency::new(priority, Duration::MAX);
+                }
                 Urgency::new(
                     priority,
                     state.waits.lock().of_node(kind).saturating_add(HEAD_START),

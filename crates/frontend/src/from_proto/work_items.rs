@@ -17,10 +17,6 @@ use crate::validation::{Refusal, Row};
 /// Maximum number of leased work items of one kind on a stream, even if it requests more.
 const WORK_ITEMS_PER_STREAM_MAX: u32 = 10_000;
 
-/// How the user agents of workers with the Java SDK begin: with the SDK's package for Azure, and with a gRPC channel of
-/// their own.
-const JAVA: [&str; 2] = ["durabletask-java/", "grpc-java-"];
-
 /// Converts the request for a stream. `config.work_items_per_stream` replaces a limit of 0.
 ///
 /// Filters without any name are ignored: since 1.23, .NET workers send an empty message if their program has set no
@@ -36,12 +32,17 @@ pub(crate) fn session_spec(
     let (default_limit, limits) = (config.work_items_per_stream, &config.limits);
     let limit =
         |row: &'static Row, value| row.limit(value, default_limit, WORK_ITEMS_PER_STREAM_MAX);
+    let entity_limit = if sdk.is_some_and(|sdk| runs_no_entities(sdk, &request)) {
+        0
+    } else {
+        limit(&WORK_ENTITIES, request.max_concurrent_entity_work_items)?
+    };
     let items = [
         limit(&WORK_TURNS, request.max_concurrent_orchestration_work_items)?,
         limit(&WORK_ACTIVITIES, request.max_concurrent_activity_work_items)?,
-        limit(&WORK_ENTITIES, request.max_concurrent_entity_work_items)?,
+        entity_limit,
     ];
-    let names_no_entities = sdk.is_some_and(|sdk| JAVA.iter().any(|java| sdk.starts_with(java)));
+    let names_no_entities = sdk.is_some_and(user_agent::is_java);
     let takes_any_entity = names_no_entities && request.max_concurrent_entity_work_items > 0;
     let worker_id = worker_id.or(Some(request.worker_instance_id).filter(|it| !it.is_empty()));
     let history_streaming = WorkerCapability::HistoryStreaming as i32;
@@ -69,6 +70,18 @@ pub(crate) fn session_spec(
             accepts_task_aliases: sdk.is_some_and(user_agent::hides_task_ids),
         },
     })
+}
+
+/// Returns whether a worker would drop a batch of operations without an answer, or fail it, because it runs no entities at all.
+///
+/// Java sends a limit for entities exactly if it hosts some. Go 0.6 has none and sends an empty request, while Go 1.0 always sends
+/// its limits. Other SDKs may run entities without a limit.
+fn runs_no_entities(sdk: &str, request: &GetWorkItemsRequest) -> bool {
+    let filters = request.work_item_filters.as_ref();
+    let asks_for_entities = request.max_concurrent_entity_work_items != 0
+        || filters.is_some_and(|it| !it.entities.is_empty());
+    (user_agent::is_java(sdk) && !asks_for_entities)
+        || (user_agent::is_go(sdk) && *request == GetWorkItemsRequest::default())
 }
 
 fn any_entity() -> NameFilter {
@@ -205,6 +218,50 @@ mod tests {
             "it hosts none"
         );
         assert!(!takes_entities("durabletask-python/1.13.0", 5));
+    }
+
+    #[test]
+    fn workers_that_run_no_entities_get_no_slots_for_them() {
+        let limited = |limit| GetWorkItemsRequest {
+            max_concurrent_entity_work_items: limit,
+            ..Default::default()
+        };
+        let capable = |capability: WorkerCapability| GetWorkItemsRequest {
+            capabilities: vec![capability as i32],
+            ..Default::default()
+        };
+        let named = GetWorkItemsRequest {
+            work_item_filters: Some(WorkItemFilters {
+                entities: vec![EntityFilter::default()],
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        for (sdk, request, slots) in [
+            ("grpc-go/1.53.0", limited(0), 0),
+            ("billing/2 grpc-go/1.53.0", limited(0), 0),
+            ("grpc-go/1.79.0", limited(200), 200),
+            // Another SDK, behind a proxy that replaces the user agent.
+            (
+                "grpc-go/1.79.0",
+                capable(WorkerCapability::HistoryStreaming),
+                100,
+            ),
+            ("grpc-java-netty/1.59.0", limited(0), 0),
+            (
+                "durabletask-java/1.9.0",
+                capable(WorkerCapability::LargePayloads),
+                0,
+            ),
+            ("durabletask-java/1.9.0", limited(1), 1),
+            ("durabletask-java/2.0.0", named, 100),
+            ("grpc-node-js/1.14.0", limited(0), 100),
+            ("durabletask-js/0.4.0 (DurableTaskWorker)", limited(0), 100),
+            ("durabletask-python/1.13.0", limited(0), 100),
+        ] {
+            let limits = spec_for(sdk, request).expect("valid").limits;
+            assert_eq!(limits, [100, 100, slots], "{sdk}");
+        }
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub(crate) fn encode(claimed: &Claimed) -> Result<EncodedWorkItem, MalformedEven
             key,
             activity,
             alias,
+            ..
         } => match *alias {
             None => encode_activity(key, activity, token),
             Some(task_id) => encode_activity(

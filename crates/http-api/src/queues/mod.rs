@@ -7,16 +7,17 @@ pub(crate) mod settings;
 mod size;
 
 use futures::future::try_join_all;
-use longhaul_dispatch::TenantFigures;
+use longhaul_dispatch::{StreamAddress, TenantFigures};
 use longhaul_http_types::{self as api, Time};
 use longhaul_limiter::{HubQueues, Need, Pause, Queue, Tenant};
 use longhaul_proto::admin::v1 as admin;
-use longhaul_types::HubId;
+use longhaul_types::{HubId, NodeId};
 
 pub(crate) use self::change::{Decision, Mode, change};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::state::Dashboard;
+use crate::why::worker_ref;
 
 /// The task queues of a task hub, and their numbers.
 #[derive(Clone, Copy)]
@@ -78,6 +79,21 @@ impl<'a> QueueFacts<'a> {
             instances: figures.instances,
             per_second: (figures.per_second * 100.0).round() / 100.0,
             held_by: (figures.waiting > 0).then(|| held_by.to_owned()),
+            orphaned: figures.orphans.map(|it| self.orphaned(it)),
+        }
+    }
+
+    fn orphaned(&self, orphans: admin::Orphans) -> api::OrphanedActivities {
+        let stream = orphans.stream.map(|it| StreamAddress {
+            node: NodeId(it.node),
+            stream: it.number,
+        });
+        api::OrphanedActivities {
+            count: orphans.count,
+            name: orphans.name,
+            instance_id: orphans.instance,
+            since: render::from_milliseconds(orphans.since_ms),
+            worker: stream.map(|it| worker_ref(&self.work.streams, &it)),
         }
     }
 }

@@ -10,6 +10,7 @@
 
 mod entity_failures;
 mod format;
+mod free_slots;
 mod gather;
 mod limits;
 mod steps;

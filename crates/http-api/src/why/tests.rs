@@ -1,6 +1,7 @@
 //! Tests of the explanations for each kind of reason.
 
 mod entity_failures;
+mod free_slots;
 mod limits;
 mod names;
 mod steps;
@@ -256,9 +257,9 @@ fn each_state_has_its_reason() {
             with_work(queued()),
             idle,
             Kind::Queued,
-            Fine,
+            Attention,
             true,
-            "has waited 3 min in the queue",
+            "has waited 3 min in the queue, although",
         ),
         (
             with_work(out()),

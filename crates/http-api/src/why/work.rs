@@ -10,6 +10,7 @@ use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::Timestamp;
 use longhaul_work_reports::streams;
 
+use super::free_slots::Wait;
 use super::{Facts, format, reason};
 use crate::render;
 
@@ -200,24 +201,19 @@ impl<'a> WorkerPool<'a> {
                 ..reason(ReasonKind::WorkersBusy, text).with_advice(advice)
             };
         }
-        // The numbers of the limiter may be older than the item.
-        let (kind, place) = match &group.hold {
-            Some(hold) => (
-                ReasonKind::Limited,
-                Phrase::from("for a permit of task queue ") + Phrase::name(&hold.account.queue),
-            ),
-            None => (ReasonKind::Queued, "in the queue".into()),
+        let wait = Wait {
+            waited,
+            time: self.facts.inspection.at.since(group.since),
+            kind: render::kind_to_engine(group.kind),
+            name: group.class.0,
+            version: group.class.1,
+            setbacks: group.setbacks,
+            hold: group.hold.as_ref(),
+            takers: takers.iter().map(|it| it.stream).collect(),
         };
         Reason {
             workers: Some(takers.len() as u64),
-            ..reason(
-                kind,
-                phrase!(
-                    "{waited} {place}; a worker has a free slot for it.",
-                    waited,
-                    place
-                ),
-            )
+            ..self.facts.beside_free_slots(&wait)
         }
     }
 
@@ -306,7 +302,8 @@ impl Member<'_> {
     fn takes(&self, group: &Group<'_>) -> bool {
         let kind = render::kind_to_engine(group.kind);
         let filters = self.filters.as_ref();
-        filters.is_none_or(|filters| filters.admits(kind, group.class.0, group.class.1))
+        streams::has_slots(self.stream, kind)
+            && filters.is_none_or(|filters| filters.admits(kind, group.class.0, group.class.1))
     }
 
     /// Returns the number of used slots and of all slots.

@@ -5,13 +5,16 @@ mod chance;
 mod fairness;
 mod leaders;
 mod pushes;
+mod rates;
+mod repeats;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Buf;
 use futures::{FutureExt, StreamExt};
+use longhaul_dispatch::claims::Notice;
 use longhaul_dispatch::{
     AbandonDelay, Capabilities, Filters, LeaseId, NameFilter, StreamSpec, WorkerName, WorkerStream,
 };
@@ -34,7 +37,7 @@ const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 const THREE: NodeId = NodeId(3);
 
-/// Size of the items of the instance `large`.
+/// Size of the items of the instances whose ids begin with `large`.
 const LARGE_BYTES: usize = 1 << 20;
 
 /// Nodes that claim from each other.
@@ -50,13 +53,37 @@ struct Node {
     handler: Arc<RequestHandler>,
 }
 
-/// Handles claims. Tests can hold back the responses.
+/// Handles claims. Tests can hold back the responses, and drop notices.
 struct RequestHandler {
     claims: ClaimEndpoint,
     /// Number of requests from other nodes.
     asked: AtomicUsize,
     /// While true, requests are handled, but the responses are held back.
     held: watch::Sender<bool>,
+    /// Number of notices of work from other nodes.
+    notified: AtomicUsize,
+    /// While true, these are dropped.
+    loses_notices: AtomicBool,
+}
+
+impl ConnectionEvents for RequestHandler {
+    fn opened(&self, node: NodeId) {
+        self.claims.opened(node);
+    }
+
+    fn on_notice(&self, node: NodeId, notice: Bytes) {
+        if let Ok(Notice::Ready { .. }) = wire::decode_notice(notice.clone()) {
+            self.notified.fetch_add(1, Ordering::Relaxed);
+            if self.loses_notices.load(Ordering::Relaxed) {
+                return;
+            }
+        }
+        self.claims.on_notice(node, notice);
+    }
+
+    fn lost(&self, node: NodeId) {
+        self.claims.lost(node);
+    }
 }
 
 impl RpcHandler for RequestHandler {
@@ -84,7 +111,7 @@ impl Encoder for Plain {
     fn encode(&self, claimed: &Claimed) -> Result<Bytes, String> {
         match claimed.key().id.as_str() {
             "impossible" => Err("it cannot be built".to_owned()),
-            "large" => Ok("x".repeat(LARGE_BYTES).into()),
+            id if id.starts_with("large") => Ok("x".repeat(LARGE_BYTES).into()),
             id => Ok(format!("{} of {id}", claimed.kind().name()).into()),
         }
     }
@@ -188,12 +215,14 @@ impl Node {
             claims: claims.clone(),
             asked: AtomicUsize::new(0),
             held: watch::Sender::new(false),
+            notified: AtomicUsize::new(0),
+            loses_notices: AtomicBool::new(false),
         });
         let rpc = RpcEndpoint::start(RpcSetup {
             links: links.of(node),
             class: Class::Forward,
             answers: handler.clone(),
-            events: claims.events(),
+            events: handler.clone(),
         });
         claims.serve(&rpc);
         Self {
@@ -206,6 +235,10 @@ impl Node {
     fn is_linked(&self) -> bool {
         let contacts = self.rpc.contacts();
         contacts.values().all(|it| matches!(it, Contact::Up(_)))
+    }
+
+    fn lose_notices(&self, loses: bool) {
+        self.handler.loses_notices.store(loses, Ordering::Relaxed);
     }
 
     fn partition(&self) -> Partition {
@@ -280,6 +313,11 @@ async fn next(stream: &mut WorkerStream) -> Claimed {
 async fn nothing(stream: &mut WorkerStream) {
     let claimed = timeout(Duration::from_secs(60), stream.next()).await;
     assert!(claimed.is_err(), "{claimed:?}");
+}
+
+async fn pass(time: Duration) {
+    // tidy: the clock is paused.
+    tokio::time::sleep(time).await;
 }
 
 /// Returns the text of an item from another node.

@@ -9,7 +9,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use longhaul_dispatch::claims::{
     Ask, ByKind, Claim, Freed, Given, Gone, Notice, PollSeq, Polled, Response,
 };
-use longhaul_dispatch::{Capabilities, EncodedItem, Filters, NameFilter, Profile, WorkKind};
+use longhaul_dispatch::{
+    Capabilities, EncodedItem, Filters, NameFilter, Profile, Suspicion, WorkKind,
+};
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
 use longhaul_proto::routing::v1 as proto;
@@ -168,12 +170,13 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
             kind,
             poll,
             priority,
+            passes,
         } => Wire::Ready(proto::Ready {
             profile,
             kind: kind as u32,
             look: poll.0,
             priority: priority.number(),
-            passes: false,
+            passes,
         }),
         Notice::Pushed(pushed) => Wire::Pushed(pushed::to_wire(pushed)),
         Notice::Freed(streams) => {
@@ -203,6 +206,7 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
             kind: kind_of(ready.kind)?,
             poll: PollSeq(ready.look),
             priority: Priority::new(ready.priority).unwrap_or_default(),
+            passes: ready.passes,
         },
         Wire::Pushed(pushed) => Notice::Pushed(pushed::from_wire(pushed)?),
         Wire::Freed(freed) => {
@@ -226,7 +230,7 @@ fn item_to_wire(item: EncodedItem) -> proto::ClaimedItem {
         completion_token: item.token,
         instance_id: item.key.id.as_str().to_owned(),
         work_item: item.bytes,
-        suspicion: 0,
+        suspicion: item.suspicion.number(),
     }
 }
 
@@ -236,6 +240,7 @@ fn item_from_wire(item: proto::ClaimedItem, hub: HubId) -> Result<EncodedItem, M
         token: item.completion_token,
         key: InstanceKey::new(hub, InstanceId::trusted(item.instance_id)),
         bytes: item.work_item,
+        suspicion: Suspicion::of_number(item.suspicion),
     })
 }
 

@@ -56,6 +56,19 @@ def test_java_workers_get_entities_that_their_filters_cannot_name(own_hub: Hub):
     own_hub.holds("@counter@one", 2)
 
 
+@pytest.mark.parametrize("agent", ["grpc-go/1.53.0", "grpc-java-netty/1.59.0"])
+def test_entities_pass_a_worker_whose_sdk_has_none(own_hub: Hub, agent: str):
+    # Go 0.6 and Java 1.5 send an empty request, and drop a batch without an answer.
+    without = own_hub.raw_worker(filtered=False, metadata=(*own_hub.metadata, ("x-user-agent", agent)))
+    ringing = entity("bell", own_hub)
+    own_hub.client.signal_entity(ringing, "ring")
+    own_hub.start("probe", instance_id="probe")
+    without.turn("probe")
+    own_hub.worker(entities=[bell], filters="auto")
+    own_hub.holds(ringing, 1)
+    assert without.outstanding_batches() == 0
+
+
 def test_workers_ask_for_the_entities_they_host(own_hub: Hub):
     own_hub.worker(orchestrators=[rings], entities=[bell], filters="auto")
     silent, ringing = entity("horn", own_hub), entity("bell", own_hub)

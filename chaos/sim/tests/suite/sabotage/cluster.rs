@@ -32,7 +32,6 @@ fn seeds_for(sabotage: Sabotage) -> impl Iterator<Item = u64> {
     let first = match sabotage {
         Sabotage::ReusedNodeId => 7,
         Sabotage::NeverSent => 8,
-        Sabotage::AnyToken => 15,
         Sabotage::SnapshotWithoutTimers => 66,
         _ => 0,
     };
@@ -70,7 +69,10 @@ fn an_activity_that_runs_before_the_turn_that_schedules_it_is_committed() {
 #[test]
 fn an_answer_that_is_taken_for_another_delivery() {
     // A promise about leaders may be broken first, because the other lease may be that of a deposed leader.
-    let promises = [&LOSS[..], &["deposed leaders commit nothing"]].concat();
+    let promises = [
+        "an answer counts only for the work that it answers",
+        "deposed leaders commit nothing",
+    ];
     check(Sabotage::AnyToken, &promises);
 }
 

@@ -1,4 +1,5 @@
 //! Plants bugs, each of which the simulation must catch.
 
 mod cluster;
+mod long;
 mod node;

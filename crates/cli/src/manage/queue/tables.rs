@@ -1,6 +1,9 @@
 //! Task queues and their tenants as text.
 
-use longhaul_http_types::{Pause, Queue, Queues, QueuesChanged, TenantSettings, Tenants};
+use longhaul_http_types::{
+    OrphanedActivities, Pause, Phrase, Queue, Queues, QueuesChanged, TenantSettings, Tenants,
+    phrase,
+};
 
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
@@ -133,6 +136,10 @@ pub(super) fn one(queue: &Queue, clock: &Clock) -> Document {
             "running",
             Some(of_limit(queue.running, settings.concurrency)),
         ),
+        (
+            "orphaned",
+            queue.orphaned.as_ref().map(|it| orphaned(it, clock)),
+        ),
         ("rate", Some(rate(queue))),
         ("burst", number(settings.burst)),
         ("instances", Some(instances(queue)).filter(|it| it != "-")),
@@ -161,6 +168,25 @@ pub(super) fn one(queue: &Queue, clock: &Clock) -> Document {
             .filter_map(|(name, value)| Some((name, value?)))
             .chain(own),
     )
+}
+
+fn orphaned(orphaned: &OrphanedActivities, clock: &Clock) -> String {
+    let worker = orphaned
+        .worker
+        .as_ref()
+        .map(|it| phrase!(" on {id}", id = Phrase::name(&it.id)));
+    let age = orphaned
+        .since
+        .map(|it| phrase!(" for {age}", age = Phrase::value(clock.age(it))));
+    let text = phrase!(
+        "{count}, the oldest is {name} of the ended instance {id}{worker}{age}",
+        count = orphaned.count,
+        name = Phrase::name(&orphaned.name),
+        id = Phrase::name(&orphaned.instance_id),
+        worker,
+        age,
+    );
+    text.plain()
 }
 
 fn limits(settings: &TenantSettings) -> String {

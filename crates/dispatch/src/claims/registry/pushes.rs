@@ -139,14 +139,32 @@ impl Registry {
             *room -= usize::from(fits);
             fits
         });
-        let items: Vec<EncodedItem> = fitting.map(|it| it.item).collect();
+        let (nodes, items): (Vec<_>, Vec<_>) = fitting.map(|it| (it.node, it.item)).unzip();
         self.leases.add_items(id, &items);
-        stream.state.hand(items);
+        stream.state.hand(nodes.into_iter().zip(items).collect());
         let are_left = !waiting.is_empty();
         if are_left {
             self.pushes.waiting.insert(id, waiting);
         }
         are_left
+    }
+
+    /// Gives up an item that was handed to a stream. Its slot becomes free when the leader reports that the lease has ended.
+    pub(in crate::claims) fn refuse(
+        &self,
+        stream: u64,
+        from: NodeId,
+        item: EncodedItem,
+    ) -> Option<Return> {
+        let (kind, tokens) = (item.kind, vec![item.token]);
+        Some((
+            self.nodes.get(&from)?.link,
+            Returned {
+                stream,
+                kind,
+                tokens,
+            },
+        ))
     }
 
     /// Returns whether pushed items wait for their streams.

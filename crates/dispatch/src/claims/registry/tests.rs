@@ -56,6 +56,7 @@ impl Fixture {
             token: "token".to_owned(),
             key: InstanceKey::new(HUB, InstanceId::trusted("a")),
             bytes: Bytes::new(),
+            suspicion: crate::Suspicion::default(),
         };
         let polled = Polled {
             priority: Priority::DEFAULT,

@@ -1,7 +1,7 @@
 //! Follows the work that becomes ready for one profile of another node.
 //!
 //! After a poll, the next item that the profile accepts causes a notice, or is pushed if the node has given credit. Later items
-//! cause none before the next poll, unless they have an earlier priority.
+//! cause none before the next poll, unless they have an earlier priority, or pass the work of larger tenants.
 //!
 //! While work stays queued and the node does not poll, the notice is repeated. The exception is a node whose last poll was refused.
 //! It knows of the work, and its other streams claim without a notice. So it gets one only when a refusal has ended.
@@ -36,6 +36,8 @@ pub(crate) struct Subscription {
     streams: ByKind<AtomicU32>,
     /// The number of the first priority here, as far as the node knows it.
     priorities: ByKind<AtomicU32>,
+    /// Whether work that passes has become ready since the last poll or notice.
+    passes: ByKind<AtomicBool>,
     polls: AtomicU64,
     /// The number of the last poll or notice.
     latest: ByKind<AtomicU64>,
@@ -70,6 +72,7 @@ impl Subscription {
             unfilled: Default::default(),
             streams: [1; 3].map(AtomicU32::new),
             priorities: [Priority::DEFAULT.number(); 3].map(AtomicU32::new),
+            passes: Default::default(),
             polls: AtomicU64::new(0),
             latest: Default::default(),
             repetitions: Mutex::default(),
@@ -100,9 +103,11 @@ impl Subscription {
             return false;
         }
         let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
-        let has_news = is_looking || class.priority < self.priority(kind);
+        let passes = class.passes && class.priority <= self.priority(kind);
+        let has_news = is_looking || passes || class.priority < self.priority(kind);
         if has_news {
             self.set_priority(kind, class.priority);
+            self.passes[kind as usize].fetch_or(passes, Ordering::Relaxed);
             self.notify(kind);
         }
         has_news && class.is_spoken_by(self.profile.capabilities)
@@ -132,6 +137,7 @@ impl Subscription {
             kind,
             poll: self.next_poll(kind),
             priority: self.priority(kind),
+            passes: self.passes[kind as usize].swap(false, Ordering::Relaxed),
         };
         self.notices.transport.notify(self.caller, notice);
     }
@@ -161,6 +167,7 @@ impl Subscription {
     /// the work of that notice, and a poll with a larger number has seen it.
     pub(super) fn announce_poll(&self, kind: WorkKind) -> PollSeq {
         let poll = self.next_poll(kind);
+        self.passes[kind as usize].store(false, Ordering::Relaxed);
         self.looking[kind as usize].store(true, Ordering::SeqCst);
         self.unfilled[kind as usize].store(true, Ordering::Relaxed);
         poll

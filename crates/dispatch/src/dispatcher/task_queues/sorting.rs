@@ -313,6 +313,7 @@ impl Dispatcher {
         limited.resorting.0.push_back(Box::new(gated));
         let waiting = WorkKind::ALL.map(|kind| Some((kind, self.queues.remove(&(hub, kind))?)));
         for (kind, waiting) in waiting.into_iter().flatten() {
+            waiting.first_work.end(kind, &self.ready);
             for mut queue in [waiting.given_back, waiting.queue] {
                 for (class, items, _) in queue.classes() {
                     self.ready.subtract(kind, class.priority, items);

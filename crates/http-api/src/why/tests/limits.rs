@@ -33,6 +33,7 @@ fn held(definition: Definition, held_by: Option<&str>) -> Reason {
             hub_id: 1,
             name: "payments".to_owned(),
             waiting: 1_204,
+            running: 2,
             ..QueueWork::default()
         }],
         limiters: held_by.map(limiter).into_iter().collect(),
@@ -116,7 +117,7 @@ fn held_work_names_the_limit_and_the_command_that_raises_it() {
             &twenty,
             Some(""),
             Kind::Limited,
-            "for a permit of task queue payments; a worker has a free slot for it.",
+            "for a permit of task queue payments, which hands out its work in turn. 1204 items wait.",
             "",
         ),
         (

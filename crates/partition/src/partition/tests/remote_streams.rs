@@ -371,6 +371,7 @@ fn item(id: &str) -> EncodedItem {
         token: "token".to_owned(),
         key: InstanceKey::new(HUB, InstanceId::trusted(id)),
         bytes: Bytes::from_static(b"item"),
+        suspicion: longhaul_dispatch::Suspicion::default(),
     }
 }
 
@@ -397,6 +398,7 @@ fn pending(stream: &mut WorkerStream) {
 
 fn notify(peers: &Peers, claim: &Claim, kind: WorkKind) {
     let notice = Notice::Ready {
+        passes: false,
         profile: claim.profile,
         kind,
         poll: PollSeq(2),

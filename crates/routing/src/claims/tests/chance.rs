@@ -1,5 +1,6 @@
 //! Tests of claims with streams, work and faults in random order. No stream may get more items than its limit, and in
-//! the end all items must be completed and all slots free.
+//! the end all items must be completed and all slots free. Whenever the faults end, no item may stay queued beside an idle
+//! stream for 2 s.
 
 use std::collections::BTreeMap;
 
@@ -26,24 +27,30 @@ enum Step {
     /// Holds back the responses to the claims of other nodes.
     Hold(NodeId),
     LetGo(NodeId),
+    /// Drops the notices of work that arrive at a node.
+    LoseNotices(NodeId),
+    /// Ends all faults, and waits for the promise to idle streams.
+    Heal,
     Wait(u64),
 }
 
 fn step() -> impl Strategy<Value = Step> {
     let node = || prop::sample::select(&NODES[..]);
     prop_oneof![
-        6 => node().prop_map(Step::Create),
-        3 => (node(), 1..4_u32).prop_map(|(node, limit)| Step::Open(node, limit)),
-        1 => any::<usize>().prop_map(Step::Close),
-        6 => any::<usize>().prop_map(Step::Answer),
-        2 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::None)),
-        3 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::Backoff)),
-        1 => node().prop_map(Step::Cut),
-        2 => node().prop_map(Step::Reconnect),
-        1 => node().prop_map(Step::Hold),
-        2 => node().prop_map(Step::LetGo),
-        3 => (0..5_u64).prop_map(Step::Wait),
-    ]
+            6 => node().prop_map(Step::Create),
+            3 => (node(), 1..4_u32).prop_map(|(node, limit)| Step::Open(node, limit)),
+            1 => any::<usize>().prop_map(Step::Close),
+            6 => any::<usize>().prop_map(Step::Answer),
+            2 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::None)),
+            3 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::Backoff)),
+            1 => node().prop_map(Step::Cut),
+            2 => node().prop_map(Step::Reconnect),
+            1 => node().prop_map(Step::Hold),
+            2 => node().prop_map(Step::LetGo),
+    3 => node().prop_map(Step::LoseNotices),
+    2 => Just(Step::Heal),
+            3 => (0..5_u64).prop_map(Step::Wait),
+        ]
 }
 
 /// The items that a worker has not completed.
@@ -80,8 +87,11 @@ struct Run {
 
 impl Run {
     async fn start() -> Self {
+        // Workers here keep their turns for any time.
+        let world = World::apart_with(&NODES, Duration::ZERO).await;
+        world.meet().await;
         Self {
-            world: World::start(&NODES).await,
+            world,
             workers: Vec::new(),
             created: BTreeMap::new(),
             done: BTreeSet::new(),
@@ -123,6 +133,8 @@ impl Run {
             Step::LetGo(node) => {
                 self.world.node(node).handler.held.send_replace(false);
             }
+            Step::LoseNotices(node) => self.world.node(node).lose_notices(true),
+            Step::Heal => self.heal().await,
             // tidy: the clock is paused.
             Step::Wait(millis) => sleep(Duration::from_millis(millis)).await,
         }
@@ -183,14 +195,32 @@ impl Run {
         sleep(Duration::from_millis(1)).await;
     }
 
+    /// Removes all faults. Checks that soon no item is queued, or no worker is idle.
+    async fn heal(&self) {
+        self.cut.lock().clear();
+        let nodes = NODES.map(|id| self.world.node(id));
+        for (id, node) in NODES.into_iter().zip(nodes) {
+            self.world.links.reconnect(id);
+            node.handler.held.send_replace(false);
+            node.lose_notices(false);
+        }
+        until(|| nodes.iter().all(|it| it.is_linked())).await;
+        let is_served = || {
+            let queued: usize = nodes
+                .iter()
+                .map(|it| it.partition().figures().queued as usize)
+                .sum();
+            // Each completed turn has scheduled an activity, which no worker accepts.
+            queued == self.done.len() || self.workers.iter().all(|it| !it.hands.lock().is_empty())
+        };
+        let served = timeout(Duration::from_secs(2), until(is_served)).await;
+        assert!(served.is_ok(), "an item stays queued beside an idle stream");
+    }
+
     /// Removes all faults, and completes all items through one stream. If that is a new one, it asks all nodes for work. An old
     /// one depends on what its node has noted about them.
     async fn finish(mut self, keeps_stream: bool) {
-        self.cut.lock().clear();
-        for node in NODES {
-            self.world.links.reconnect(node);
-            self.world.node(node).handler.held.send_replace(false);
-        }
+        self.heal().await;
         let kept = self.workers.len().min(keeps_stream.into());
         for worker in self.workers.drain(kept..) {
             worker.job.abort();

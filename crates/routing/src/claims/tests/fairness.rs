@@ -29,11 +29,6 @@ fn counted(streams: &[Arc<[AtomicUsize; 2]>], index: usize) -> Vec<usize> {
     counts.collect()
 }
 
-async fn pass(time: Duration) {
-    // tidy: the clock is paused.
-    tokio::time::sleep(time).await;
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_busy_worker_serves_the_instances_of_all_nodes_alike() {
     let world = World::start(&[ONE, TWO, THREE]).await;

@@ -120,8 +120,10 @@ fn items() -> impl Strategy<Value = Vec<EncodedItem>> {
         ".{0,8}",
         ".{1,8}",
         collection::vec(any::<u8>(), 0..16),
+        0..3_u32,
     );
-    let item = item.prop_map(|(kind, token, id, bytes)| EncodedItem {
+    let item = item.prop_map(|(kind, token, id, bytes, suspicion)| EncodedItem {
+        suspicion: Suspicion::of_number(suspicion),
         kind,
         token,
         key: InstanceKey::new(HUB, InstanceId::trusted(id)),
@@ -133,6 +135,7 @@ fn items() -> impl Strategy<Value = Vec<EncodedItem>> {
 fn notice() -> impl Strategy<Value = Notice> {
     let ready = (any::<u64>(), kind(), any::<u64>());
     let ready = ready.prop_map(|(profile, kind, poll)| Notice::Ready {
+        passes: poll % 2 == 0,
         priority: Priority::FIRST,
         profile,
         kind,

@@ -1,0 +1,51 @@
+//! Runs seeds with faults that last for minutes, on one node and in clusters.
+
+use longhaul_sim::Sabotage;
+use longhaul_sim::cluster::run_long;
+
+use crate::common::{chosen_seed, expect_kept, seeds};
+
+/// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
+const SEEDS: u64 = 200;
+
+/// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
+const REMEMBERED: [u64; 0] = [];
+
+/// Kinds of events. A run of all seeds in which one of them never happens proves too little.
+const MUST_HAPPEN: [&str; 16] = [
+    "cut",
+    "cut one way",
+    "disk slow",
+    "disk stalled",
+    "node down for minutes",
+    "notice lost",
+    "partition split",
+    "worker frozen",
+    "worker with filters",
+    "item refused for good",
+    "item taken elsewhere",
+    "large item",
+    "answer stale",
+    "first turn suspended",
+    "limit changed",
+    "task queue resumed",
+];
+
+#[test]
+fn one_seed_gives_the_same_bytes_twice() {
+    let echo = chosen_seed().is_some();
+    for seed in chosen_seed().map_or(0..4, |seed| seed..seed + 1) {
+        let run = || run_long(seed, Sabotage::None, echo);
+        assert_eq!(run(), run(), "seed {seed}");
+    }
+}
+
+#[test]
+fn every_promise_is_kept() {
+    expect_kept(run_long, &seeds(SEEDS), SEEDS, &MUST_HAPPEN);
+}
+
+#[test]
+fn seeds_that_have_found_a_bug_pass() {
+    expect_kept(run_long, &REMEMBERED, SEEDS, &[]);
+}

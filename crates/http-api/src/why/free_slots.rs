@@ -1,0 +1,214 @@
+//! Explains why a work item waits although the workers that accept it have not used all their slots.
+
+use std::time::Duration;
+
+use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
+use longhaul_limiter::Hold;
+use longhaul_proto::admin::v1::{MissedWork, WaitingWork, WorkerStream};
+use longhaul_types::WorkKind;
+use longhaul_work_reports::streams;
+
+use super::{Facts, format, reason};
+
+/// A wait beside a free slot is usual up to this time, because the numbers are collected one after the other.
+const BRIEF_WAIT: Duration = Duration::from_secs(5);
+
+/// Number of setbacks from which an item may be a suspect, of which a worker gets only a few.
+const SUSPECT_SETBACKS: u32 = 2;
+
+/// A queued work item, and the workers that accept it.
+pub(super) struct Wait<'a> {
+    /// The beginning of each sentence, such as `Activity Charge has waited 3 min`.
+    pub(super) waited: Phrase,
+    pub(super) time: Duration,
+    pub(super) kind: WorkKind,
+    pub(super) name: &'a str,
+    pub(super) version: Option<&'a str>,
+    pub(super) setbacks: u32,
+    pub(super) hold: Option<&'a Hold>,
+    pub(super) takers: Vec<&'a WorkerStream>,
+}
+
+/// The reason why a worker gets no work at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Obstacle {
+    Unresponsive,
+    Unread,
+    Stalled,
+}
+
+impl Facts<'_> {
+    /// Returns the reason for a wait that no limit, pause or lack of slots explains.
+    pub(super) fn beside_free_slots(&self, wait: &Wait<'_>) -> Reason {
+        let with_room = wait.takers.iter().filter(|it| room(it, wait.kind) > 0);
+        let (ready, held): (Vec<&WorkerStream>, Vec<_>) =
+            with_room.partition(|it| self.obstacle(it).is_none());
+        if ready.is_empty() {
+            let held = held.into_iter();
+            let first = held.filter_map(|it| Some((self.obstacle(it)?, it)));
+            return match first.min_by_key(|(obstacle, _)| *obstacle) {
+                Some((obstacle, worker)) => obstacle.reason(wait, worker),
+                None => without_threads(wait),
+            };
+        }
+        // The numbers of the limiter may be older than the item.
+        let (kind, place) = match wait.hold {
+            Some(hold) => (
+                ReasonKind::Limited,
+                Phrase::from("for a permit of task queue ") + Phrase::name(&hold.account.queue),
+            ),
+            None => (ReasonKind::Queued, "in the queue".into()),
+        };
+        let waited = phrase!("{waited} {place}", waited = &wait.waited, place);
+        if self.inspection.is_sealed {
+            return reason(kind, waited + ".");
+        }
+        if wait.time <= BRIEF_WAIT {
+            return reason(kind, waited + "; a worker has a free slot for it.");
+        }
+        if self.queues.work.missed.iter().any(|it| wait.is_missed(it)) {
+            let text =
+                waited + ", although an idle worker accepts it. Offering it again has not helped.";
+            let advice = "restart that worker, which `longhaul cluster health` names, and please report this as a bug";
+            return attention(reason(kind, text).with_advice(advice));
+        }
+        if let Some(explained) = self.behind_other_work(wait, &waited, &ready) {
+            return explained;
+        }
+        let text =
+            waited + ", although a worker that accepts it has a free slot. The cause is not known.";
+        let advice = "if that lasts, `longhaul cluster health` shows whether the nodes reach each other and the worker";
+        attention(reason(kind, text).with_advice(advice))
+    }
+
+    fn obstacle(&self, worker: &WorkerStream) -> Option<Obstacle> {
+        let mut stalled = self.queues.work.stalled.iter();
+        if worker.unresponsive {
+            Some(Obstacle::Unresponsive)
+        } else if worker.unread_ms.is_some() {
+            Some(Obstacle::Unread)
+        } else {
+            let is_stalled = stalled.any(|it| (it.node, it.number) == (worker.node, worker.number));
+            is_stalled.then_some(Obstacle::Stalled)
+        }
+    }
+
+    /// Returns a reason if work is handed out, and the free slots are only those between two items. `waited` begins the sentence.
+    fn behind_other_work(
+        &self,
+        wait: &Wait<'_>,
+        waited: &Phrase,
+        ready: &[&WorkerStream],
+    ) -> Option<Reason> {
+        let figures = wait
+            .hold
+            .and_then(|it| self.queues.figures(&it.account.queue));
+        if let Some(figures) = figures.filter(|it| it.running > 0 || it.per_second > 0.0) {
+            let waiting = format::count(figures.waiting, "item waits", "items wait");
+            let text = phrase!(
+                "{waited}, which hands out its work in turn. {waiting}.",
+                waited,
+                waiting
+            );
+            return Some(reason(ReasonKind::Limited, text));
+        }
+        if wait.setbacks >= SUSPECT_SETBACKS && ready.iter().all(|it| used(it, wait.kind) > 0) {
+            let text = phrase!(
+                "{waited}. It has come back {times} times, and a worker gets only a few items at a time that were lost again and again.",
+                waited,
+                times = wait.setbacks
+            );
+            return Some(
+                reason(ReasonKind::Retrying, text).with_advice("check the logs of the workers"),
+            );
+        }
+        let is_for_them = |row: &&WaitingWork| {
+            let accepts = |it: &&WorkerStream| {
+                streams::accepts(it, wait.kind, &row.name, row.version.as_deref())
+            };
+            row.kind == wait.kind as u32 && ready.iter().any(accepts)
+        };
+        let rows = self.queues.work.waiting.iter().filter(is_for_them);
+        let queued: u64 = rows.map(|row| row.queued).sum();
+        let sum = |of: fn(&WorkerStream, WorkKind) -> u32, workers: &[&WorkerStream]| {
+            workers
+                .iter()
+                .map(|it| u64::from(of(it, wait.kind)))
+                .sum::<u64>()
+        };
+        (queued > sum(room, ready) && sum(used, ready) > 0).then(|| {
+            let text = phrase!(
+                "{waited}: {queued} items wait for the same workers, which take them one after the other.",
+                waited,
+                queued
+            );
+            reason(ReasonKind::WorkersBusy, text).with_advice("if that is too slow, add workers")
+        })
+    }
+}
+
+impl Wait<'_> {
+    fn is_missed(&self, missed: &MissedWork) -> bool {
+        missed.persists
+            && (missed.kind, &*missed.name, missed.version.as_deref())
+                == (self.kind as u32, self.name, self.version)
+    }
+}
+
+impl Obstacle {
+    fn reason(self, wait: &Wait<'_>, worker: &WorkerStream) -> Reason {
+        let (severity, problem, advice) = match self {
+            Self::Unresponsive => (
+                Concern::Attention,
+                "answers no pings, and gets no work until it does",
+                "if its process is frozen, end it, or start another worker",
+            ),
+            Self::Unread => (
+                Concern::Attention,
+                "does not read its stream",
+                "if its process is stuck, end it, or start another worker",
+            ),
+            Self::Stalled => (
+                Concern::Ok,
+                "was too slow with a turn, and gets no work until it answers, for at most 40 s",
+                "if this repeats, find out why the worker needs so long for a turn",
+            ),
+        };
+        let text = phrase!(
+            "{waited} for a worker: {worker} has a free slot for it, but {problem}.",
+            waited = &wait.waited,
+            worker = Phrase::name(streams::label(worker)),
+            problem
+        );
+        Reason {
+            severity,
+            ..reason(ReasonKind::WorkersBusy, text).with_advice(advice)
+        }
+    }
+}
+
+fn without_threads(wait: &Wait<'_>) -> Reason {
+    let text = phrase!(
+        "{waited} for a worker: those that accept it have as many items as they have threads for.",
+        waited = &wait.waited
+    );
+    reason(ReasonKind::WorkersBusy, text).with_advice("add workers, or give them more threads")
+}
+
+fn attention(reason: Reason) -> Reason {
+    Reason {
+        severity: Concern::Attention,
+        ..reason
+    }
+}
+
+fn used(worker: &WorkerStream, kind: WorkKind) -> u32 {
+    worker.used.get(kind as usize).copied().unwrap_or(0)
+}
+
+/// Returns the number of further items that a worker may have.
+fn room(worker: &WorkerStream, kind: WorkKind) -> u32 {
+    let most = worker.windows.get(kind as usize);
+    let most = most.or(worker.slots.get(kind as usize));
+    most.map_or(0, |most| most.saturating_sub(used(worker, kind)))
+}
