@@ -206,12 +206,10 @@ impl Run {
         }
         until(|| nodes.iter().all(|it| it.is_linked())).await;
         let is_served = || {
-            let queued: usize = nodes
-                .iter()
-                .map(|it| it.partition().figures().queued as usize)
-                .sum();
+            let queued: u64 = nodes.iter().map(|it| it.partition().figures().queued).sum();
             // Each completed turn has scheduled an activity, which no worker accepts.
-            queued == self.done.len() || self.workers.iter().all(|it| !it.hands.lock().is_empty())
+            queued == self.done.len() as u64
+                || self.workers.iter().all(|it| !it.hands.lock().is_empty())
         };
         let served = timeout(Duration::from_secs(2), until(is_served)).await;
         assert!(served.is_ok(), "an item stays queued beside an idle stream");
