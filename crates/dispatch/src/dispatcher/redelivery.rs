@@ -197,7 +197,8 @@ impl Dispatcher {
             );
         }
         let delay = self.redelivery.park_retry;
-        let held = self.put_off(item, class.for_all_streams(), None, delay, Some(stream));
+        // The class keeps its refusals. Otherwise two such streams would wake each other for the turn without end.
+        let held = self.put_off(item, class, None, delay, Some(stream));
         self.overlong.held.push(held);
     }
 

@@ -5,7 +5,7 @@ use longhaul_engine::history::event::event_raised;
 
 use super::*;
 
-const RECEIVED_MAX: u32 = 2_000_000;
+pub(super) const RECEIVED_MAX: u32 = 2_000_000;
 
 impl Fixture {
     fn worker(&self, message_bytes_max: Option<u32>) -> WorkerStream {
@@ -22,7 +22,7 @@ impl Fixture {
     }
 
     /// Creates an instance whose history is too long for `worker`, and raises an event for it.
-    fn outgrow(&mut self, worker: &WorkerStream, id: &str) {
+    pub(super) fn outgrow(&mut self, worker: &WorkerStream, id: &str) {
         self.create(id, "A");
         let (lease, _) = self.claim_turns(worker).remove(0);
         let long = Action::ScheduleTask {
@@ -83,4 +83,16 @@ fn an_orchestration_that_no_worker_can_receive_can_be_terminated() {
     assert_eq!(instance.status, Status::Terminated);
     assert_eq!(instance.output.as_deref(), Some(&b"enough"[..]));
     assert_eq!(fixture.dispatcher.parked(), [0; 3]);
+}
+
+#[test]
+fn workers_that_cannot_receive_a_turn_do_not_pass_it_back_and_forth() {
+    let mut fixture = Fixture::new();
+    let workers = [(); 2].map(|()| fixture.worker(Some(RECEIVED_MAX)));
+    fixture.outgrow(&workers[0], "long");
+    for worker in workers.iter().cycle().take(6) {
+        assert!(fixture.claim_turns(worker).is_empty());
+    }
+    assert_eq!(fixture.dispatcher.take_overlong().held.len(), 2);
+    assert_eq!(fixture.claim_turns(&fixture.worker(None))[0].1, "long");
 }
