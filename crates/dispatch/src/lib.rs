@@ -22,6 +22,7 @@ mod fan_out;
 mod filters;
 mod fingerprint;
 mod history_fetch;
+mod idle_check;
 mod late_answers;
 mod lease;
 mod load;
@@ -48,7 +49,8 @@ pub use backlogs::{Backlogs, LedPartition};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
     Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate, Offer,
-    Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority, instant,
+    OverdueClass, Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority,
+    instant,
 };
 pub use dispatcher::{
     Attribution, Backlog, FailureCause, HeldWork, Holders, ItemLocation, ItemStatus, Orphans,
@@ -57,6 +59,7 @@ pub use dispatcher::{
 pub use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use history_fetch::HistoryFetch;
+pub use idle_check::{IdleCheck, IdleStream, IdleTransport, MissedWork, WaitingClass};
 pub use lease::ActivityOut;
 pub use lease::Parts;
 pub use lease::{AbandonDelay, Claimed, LeaseId, PartialTooLarge};

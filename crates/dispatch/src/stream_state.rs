@@ -15,11 +15,12 @@ use tokio::time::Instant;
 
 use super::fair_queue::Class;
 use super::fan_out::ShortActivities;
+use super::idle_check::Idleness;
 use super::pacing::{Ends, Pace};
 use super::suspicion::{Suspects, Suspicion};
 use super::tiers::Tier;
 use super::waits::Waits;
-use super::{Filters, WorkKind};
+use super::{Filters, StreamAddress, WorkKind};
 
 /// The settings with which a worker opens a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,6 +159,7 @@ pub struct StreamState {
     /// Whether its worker has closed it, and may still complete its items.
     pub(crate) is_closed: AtomicBool,
     pub(crate) waits: Mutex<Waits>,
+    pub(crate) idleness: Idleness,
     pub(crate) short_activities: Mutex<ShortActivities>,
     /// Items that arrive from other nodes.
     pub(crate) inbox: Inbox,
@@ -204,6 +206,7 @@ impl StreamState {
             echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
             is_closed: AtomicBool::new(false),
             waits: Mutex::default(),
+            idleness: Idleness::default(),
             short_activities: Mutex::default(),
             inbox: Inbox::default(),
             has_pushed: AtomicBool::new(false),
@@ -217,6 +220,12 @@ impl StreamState {
             expired: AtomicBool::new(false),
             spec,
         }
+    }
+
+    /// Returns the node on which it is open, and its number there. `here` is this node.
+    pub(crate) fn address(&self, here: NodeId) -> StreamAddress {
+        let (node, stream) = self.origin.unwrap_or((here, self.id));
+        StreamAddress { node, stream }
     }
 
     /// Returns the number of leased items, by [`WorkKind`].

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_dispatch::{
-    AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, HostedPartition, LeaseId, Overlong,
-    ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind,
+    AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, HostedPartition, LeaseId, OverdueClass,
+    Overlong, ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind,
 };
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, Tables};
@@ -34,6 +34,15 @@ impl HostedPartition for Partition {
             read(&leader.dispatcher);
             Ok(())
         });
+    }
+
+    fn overdue_classes(&self) -> Vec<OverdueClass> {
+        let now = self.shared.now().at;
+        let overdue = self.shared.with_leader(|leader, tables, _| {
+            let is_open = tables.partition().seal == Seal::Open;
+            Ok(is_open.then(|| leader.dispatcher.overdue_classes(now)))
+        });
+        overdue.flatten().unwrap_or_default()
     }
 
     fn claim(

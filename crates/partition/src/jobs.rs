@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use longhaul_dispatch::HostedPartition as _;
 use longhaul_replication::Leadership;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -242,6 +243,11 @@ async fn take_back_overdue(partition: Partition) {
         partition.take_back_overdue();
         partition.offer_slow_turns();
         partition.take_back_reconnecting();
+        if !partition.overdue_classes().is_empty()
+            && let Some(worker_streams) = partition.shared.worker_streams.upgrade()
+        {
+            worker_streams.request_idle_check();
+        }
         partition.shared.commands.update(OVERDUE_INTERVAL);
     }
 }

@@ -24,6 +24,7 @@ mod errors;
 #[cfg(test)]
 mod faulty_links;
 mod idempotency;
+mod idle_check;
 mod leader_cache;
 mod locks;
 mod older_nodes;

@@ -92,7 +92,8 @@ impl RpcHandler for RequestHandler {
             Ok(claims::KIND) => self.claims.handle(caller, request),
             Ok(claims::LEASES_KIND) => self.claims.tell_leases(caller.id.node, request),
             Ok(workers::KIND) => {
-                ready(workers::answer(self.partitions.worker_streams(), request)).boxed()
+                let worker_streams = self.partitions.worker_streams().clone();
+                workers::answer(worker_streams, caller.id.node, request).boxed()
             }
             Ok(_) | Err(_) => {
                 let failure = Failure::Fault("unknown kind of request between nodes".into());

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use longhaul_dispatch::{LeaseId, WorkKind, WorkerStreams};
+use longhaul_dispatch::{IdleCheck, IdleTransport, LeaseId, WorkKind, WorkerStreams};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, InstanceKey};
 use longhaul_partition::{Partitions, Randomness};
@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use crate::claims::{ClaimEndpoint, Encoder};
 use crate::completions::CompletionHandler;
 use crate::errors::ProposeError;
+use crate::idle_check::IdleRequests;
 use crate::leader_cache::{LeaderCache, Replicas};
 use crate::partition_client::{PartitionClient, Scope};
 use crate::request_handler::RequestHandler;
@@ -62,6 +63,8 @@ pub(crate) struct Inner {
     pub(crate) randomness: Arc<dyn Randomness>,
     pub(crate) completions: Arc<dyn CompletionHandler>,
     pub(crate) cluster: Option<Cluster>,
+    /// Runs the [`IdleCheck`] until the router is dropped.
+    _checking: JoinSet<()>,
 }
 
 /// The part of a router that a single node does not need.
@@ -75,8 +78,8 @@ pub(crate) struct Cluster {
 }
 
 impl Router {
-    /// Creates a router. If there are other nodes, it handles their requests from now on, and must be created within a
-    /// tokio runtime.
+    /// Creates a router. If there are other nodes, it handles their requests from now on. Must be called within a tokio
+    /// runtime.
     #[must_use]
     pub fn new(setup: RouterSetup) -> Self {
         let RouterSetup {
@@ -89,6 +92,16 @@ impl Router {
         } = setup;
         let cluster =
             cluster.map(|cluster| Cluster::start(node, &partitions, completions.clone(), cluster));
+        let check = IdleCheck {
+            node,
+            worker_streams: partitions.worker_streams().clone(),
+            cluster: cluster.as_ref().map(|it| {
+                let requests: Arc<dyn IdleTransport> = Arc::new(IdleRequests(it.rpc.downgrade()));
+                (it.claims.claims.clone(), requests)
+            }),
+        };
+        let mut checking = JoinSet::new();
+        checking.spawn(check.run());
         Self(Arc::new(Inner {
             node,
             partitions,
@@ -96,6 +109,7 @@ impl Router {
             randomness,
             completions,
             cluster,
+            _checking: checking,
         }))
     }
 

@@ -6,11 +6,13 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
 use longhaul_dispatch::{WorkerName, WorkerStreams};
+use longhaul_peer::RpcEndpoint;
 use longhaul_proto::routing::v1 as wire;
 use longhaul_types::{HubId, NodeId};
 use prost::Message;
 
-use crate::router::{Cluster, Router};
+use crate::idle_check;
+use crate::router::Router;
 
 /// The first byte of a request about workers.
 pub(crate) const KIND: u8 = 2;
@@ -92,22 +94,23 @@ impl Router {
         };
         let nodes: BTreeSet<NodeId> = cluster.rpc.contacts().into_keys().collect();
         let answers = nodes.into_iter().map(|node| async move {
-            let answer = ask(cluster, node, request).await?;
+            let answer = ask(&cluster.rpc, node, request).await?;
             Some((node, answer))
         });
         join_all(answers).await.into_iter().flatten().collect()
     }
 }
 
-async fn ask(
-    cluster: &Cluster,
+/// Sends a request to a node. Returns `None` without a valid response in time.
+pub(crate) async fn ask(
+    rpc: &RpcEndpoint,
     node: NodeId,
     request: &wire::WorkersRequest,
 ) -> Option<wire::WorkersResponse> {
     let mut out = BytesMut::with_capacity(1 + request.encoded_len());
     out.put_u8(KIND);
     request.encode_raw(&mut out);
-    let answered = tokio::time::timeout(TIMEOUT, cluster.rpc.call(node, out.freeze())).await;
+    let answered = tokio::time::timeout(TIMEOUT, rpc.call(node, out.freeze())).await;
     match answered {
         Ok(Ok(answer)) => wire::WorkersResponse::decode(answer)
             .inspect_err(
@@ -133,36 +136,44 @@ fn draining(worker_streams: &WorkerStreams, hub: HubId) -> Vec<u64> {
 }
 
 /// Handles the request of another node, without its first byte.
-pub(crate) fn answer(worker_streams: &WorkerStreams, request: Bytes) -> Bytes {
+pub(crate) async fn answer(worker_streams: WorkerStreams, caller: NodeId, request: Bytes) -> Bytes {
     let response = match wire::WorkersRequest::decode(request) {
-        Ok(wire::WorkersRequest {
-            hub_id,
-            drain,
-            draining: foreign,
-            ..
-        }) => {
-            let hub = HubId(hub_id);
-            let foreign = foreign.iter().map(|it| (NodeId(it.node_id), it.number));
-            worker_streams.drain_foreign(&foreign.collect::<BTreeSet<_>>());
-            let found = drain
-                .map(WorkerName::Given)
-                .is_some_and(|worker| worker_streams.drain_worker(hub, &worker));
-            let (names, nameless) = worker_streams.workers(hub);
-            wire::WorkersResponse {
-                names: names.into_iter().collect(),
-                nameless,
-                found,
-                draining: match found {
-                    true => draining(worker_streams, hub),
-                    false => Vec::new(),
-                },
-                ..Default::default()
-            }
+        Ok(request) if idle_check::is_meant(&request) => {
+            idle_check::answer(&worker_streams, caller, request).await
         }
+        Ok(request) => drain_and_list(&worker_streams, request),
         Err(error) => {
             tracing::error!(%error, "could not decode a request about workers");
             wire::WorkersResponse::default()
         }
     };
     response.encode_to_vec().into()
+}
+
+fn drain_and_list(
+    worker_streams: &WorkerStreams,
+    request: wire::WorkersRequest,
+) -> wire::WorkersResponse {
+    let hub = HubId(request.hub_id);
+    let foreign = request
+        .draining
+        .iter()
+        .map(|it| (NodeId(it.node_id), it.number));
+    worker_streams.drain_foreign(&foreign.collect::<BTreeSet<_>>());
+    let found = request
+        .drain
+        .map(WorkerName::Given)
+        .is_some_and(|worker| worker_streams.drain_worker(hub, &worker));
+    let (names, nameless) = worker_streams.workers(hub);
+    wire::WorkersResponse {
+        names: names.into_iter().collect(),
+        nameless,
+        found,
+        draining: if found {
+            draining(worker_streams, hub)
+        } else {
+            Vec::new()
+        },
+        ..Default::default()
+    }
 }

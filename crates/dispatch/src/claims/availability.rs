@@ -56,9 +56,10 @@ impl Availability {
         !self.registered
     }
 
-    /// Returns whether the node has no work of any kind.
-    pub(super) fn is_idle(&self) -> bool {
-        self.kinds.iter().all(|(_, it)| *it == Supply::Empty)
+    /// Returns whether the node has no work of the kinds that are wanted.
+    pub(super) fn is_idle(&self, wanted: ByKind<bool>) -> bool {
+        let mut kinds = self.kinds.iter().zip(wanted);
+        kinds.all(|((_, supply), is_wanted)| !is_wanted || *supply == Supply::Empty)
     }
 
     /// Returns whether a stream may claim items of a kind now.
@@ -211,7 +212,11 @@ mod tests {
     #[test]
     fn one_stream_registers_the_profile() {
         let mut availability = Availability::default();
-        assert!(availability.offers(KIND) && availability.offers(OTHER) && !availability.is_idle());
+        assert!(
+            availability.offers(KIND)
+                && availability.offers(OTHER)
+                && !availability.is_idle([true; 3])
+        );
         assert!(availability.begin(ONE));
         assert!(
             availability.is_unregistered()
@@ -245,13 +250,23 @@ mod tests {
         let mut availability = Availability::default();
         availability.begin([1; 3]);
         availability.end(STREAM, true, [polled(7, false); 3]);
-        assert!(availability.is_idle() && !availability.offers(KIND));
+        assert!(availability.is_idle([true; 3]) && !availability.offers(KIND));
         availability.on_notice(KIND, PollSeq(8), Priority::DEFAULT);
         assert!(
-            availability.offers(KIND) && !availability.offers(OTHER) && !availability.is_idle()
+            availability.offers(KIND)
+                && !availability.offers(OTHER)
+                && !availability.is_idle([true; 3])
         );
         assert!(availability.begin(ONE));
         assert!(!availability.offers(KIND));
+    }
+
+    #[test]
+    fn a_kind_that_no_stream_claims_does_not_keep_them_polling() {
+        let mut availability = Availability::default();
+        availability.begin(ONE);
+        availability.end(STREAM, true, found(1, false));
+        assert!(availability.is_idle([false, true, false]) && !availability.is_idle([true; 3]));
     }
 
     #[test]

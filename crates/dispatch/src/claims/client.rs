@@ -69,6 +69,11 @@ impl Client {
         async move { reminder.run(wake).await }
     }
 
+    /// Lets a stream claim from a node as if their link were new.
+    pub(crate) fn forget_availability(&self, node: NodeId, stream: u64) {
+        self.0.registry.lock().forget_availability(node, stream);
+    }
+
     /// Returns whether another round is needed.
     fn remind(&self, factor: usize) -> bool {
         let mut registry = self.0.registry.lock();

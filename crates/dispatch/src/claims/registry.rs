@@ -66,6 +66,8 @@ struct Stream {
 struct ProfileEntry {
     profile: Profile,
     streams: BTreeSet<u64>,
+    /// Whether one of them has had slots. The other kinds are never claimed.
+    has_slots: ByKind<bool>,
     /// Whether no node has work for the profile. Streams check it without locking the registry.
     idle: Arc<AtomicBool>,
     /// The stream that was woken last.
@@ -144,12 +146,16 @@ impl Registry {
         let entry = self.profiles.entry(number).or_insert_with(|| ProfileEntry {
             profile,
             streams: BTreeSet::new(),
+            has_slots: [false; 3],
             idle: Arc::default(),
             last_woken: [0; 3],
             last_pushed: [None; 3],
             passing: [None; 3],
         });
         entry.streams.insert(state.id);
+        for (has_slots, limit) in entry.has_slots.iter_mut().zip(state.spec.limits) {
+            *has_slots |= limit > 0;
+        }
         let idle = entry.idle.clone();
         let stream = Stream {
             profile: number,
@@ -354,6 +360,21 @@ impl Registry {
         self.settle(ticket.profile);
     }
 
+    /// Forgets what a node has said about work for the profile of a stream. The next claim subscribes again.
+    pub(super) fn forget_availability(&mut self, node: NodeId, stream: u64) {
+        let Some(&Stream { profile, .. }) = self.streams.get(&stream) else {
+            return;
+        };
+        let node = self.nodes.get_mut(&node);
+        if let Some(availability) = node.and_then(|it| it.availabilities.get_mut(&profile)) {
+            *availability = Availability::default();
+        }
+        if let Some(entry) = self.profiles.get_mut(&profile) {
+            entry.passing = [None; 3];
+        }
+        self.settle(profile);
+    }
+
     /// Adds a node with a new link. It may have work for all streams.
     pub(super) fn link_opened(&mut self, link: LinkId) {
         let opened = Node {
@@ -530,7 +551,7 @@ impl Registry {
         };
         let is_idle = |node: &Node| {
             let availability = node.availabilities.get(&number);
-            availability.is_some_and(Availability::is_idle)
+            availability.is_some_and(|it| it.is_idle(entry.has_slots))
         };
         entry
             .idle
@@ -568,7 +589,7 @@ impl Registry {
         for (kind, last) in WorkKind::ALL.into_iter().zip(&mut entry.last_woken) {
             let wanted = availabilities().map(|it| it.map_or(1, |it| it.streams_wanted(kind)));
             let mut wanted = wanted.sum::<usize>().saturating_mul(factor);
-            if wanted == 0 {
+            if wanted == 0 || !entry.has_slots[kind as usize] {
                 continue;
             }
             for id in entry

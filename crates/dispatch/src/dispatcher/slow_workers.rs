@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use longhaul_engine::InstanceKey;
-use longhaul_types::Timestamp;
+use longhaul_types::{NodeId, Timestamp};
 
 use super::Dispatcher;
 use crate::lease::{Body, Lease};
-use crate::{LeaseId, StreamState, WorkKind};
+use crate::{LeaseId, StreamAddress, StreamState, WorkKind};
 
 /// How long a stream that has lost a turn and completes nothing gets no new items. By then, its node has found out whether
 /// the worker answers pings.
@@ -102,6 +102,12 @@ impl Dispatcher {
                 .max(self.now.seconds);
             stream.answered_at.fetch_max(at, Ordering::Relaxed);
         }
+    }
+
+    /// Returns the streams that are stalled because of a turn of this partition. `here` is this node.
+    pub(crate) fn stalled_streams(&self, here: NodeId) -> Vec<StreamAddress> {
+        let stalled = self.stalled.iter().filter(|it| it.stream.is_stalled());
+        stalled.map(|it| it.stream.address(here)).collect()
     }
 
     /// Ends the lease of a slow turn that another stream claims. Returns false if the answer has arrived meanwhile.

@@ -7,8 +7,8 @@ use futures::future::BoxFuture;
 use longhaul_types::{HashRange, HubId, NodeId, PartitionId};
 
 use crate::{
-    AbandonDelay, Claimed, Class, Dispatcher, LeaseId, ReadyCounts, Served, Share, StreamLease,
-    StreamState, Takeover, WorkKind,
+    AbandonDelay, Claimed, Class, Dispatcher, LeaseId, OverdueClass, ReadyCounts, Served, Share,
+    StreamLease, StreamState, Takeover, WorkKind,
 };
 
 /// A partition with a replica on this node. It has a dispatcher while that replica leads, and no work otherwise.
@@ -24,6 +24,9 @@ pub trait HostedPartition: Send + Sync + 'static {
 
     /// Calls `read` under the partition's lock, if the replica leads.
     fn visit_dispatcher(&self, read: &mut dyn FnMut(&Dispatcher));
+
+    /// Returns the classes that streams may claim and have not for some seconds; none while the partition hands out no work.
+    fn overdue_classes(&self) -> Vec<OverdueClass>;
 
     /// Leases to a stream its share of the ready items.
     fn claim(

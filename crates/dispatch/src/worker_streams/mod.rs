@@ -44,9 +44,10 @@ pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
 use crate::claims::{Client, Subscription};
+use crate::idle_check::CheckState;
 use crate::{
     Backlogs, Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, Profile,
-    StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
+    StreamAddress, StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
 };
 
 /// The worker streams of this node. Cheap to clone.
@@ -75,6 +76,7 @@ struct Registry {
     leases: StreamLeases,
     backlogs: Backlogs,
     departures: Mutex<Departures>,
+    check: CheckState,
     /// Notified when work has become ready about which other nodes were not told, because a stream here is about to
     /// take it.
     kept_here: Notify,
@@ -132,6 +134,8 @@ pub struct StreamView {
     pub draining: bool,
     /// Whether its worker does not answer pings.
     pub unresponsive: bool,
+    /// For how long its client is known not to have read it, while work has waited.
+    pub unread_for: Option<Duration>,
 }
 
 impl StreamView {
@@ -144,6 +148,7 @@ impl StreamView {
             windows: state.windows(),
             draining: state.is_draining() || state.expired.load(Ordering::Relaxed),
             unresponsive: state.unresponsive.load(Ordering::Relaxed),
+            unread_for: state.idleness.unread_for(tokio::time::Instant::now()),
         }
     }
 }
@@ -280,7 +285,32 @@ impl WorkerStreams {
         }
     }
 
-    fn stream(&self, number: u64) -> Option<Arc<StreamState>> {
+    pub(crate) fn client(&self) -> Option<&Client> {
+        self.0.client.get()
+    }
+
+    pub(crate) fn check_state(&self) -> &CheckState {
+        &self.0.check
+    }
+
+    /// Returns the streams that are open on this node, in no particular order.
+    pub(crate) fn states(&self) -> Vec<Arc<StreamState>> {
+        let by_hub = self.0.by_hub.read();
+        let streams = by_hub.values().flat_map(|of_hub| &of_hub.streams);
+        streams.cloned().collect()
+    }
+
+    /// Returns the streams of all nodes that get no work from this one, because others have just taken over their turns.
+    #[must_use]
+    pub fn stalled(&self, here: NodeId) -> Vec<StreamAddress> {
+        let partitions = self.partitions();
+        let stalled = partitions
+            .iter()
+            .filter_map(|it| it.read(|it| it.stalled_streams(here)));
+        stalled.flatten().collect()
+    }
+
+    pub(crate) fn stream(&self, number: u64) -> Option<Arc<StreamState>> {
         let by_hub = self.0.by_hub.read();
         let mut streams = by_hub.values().flat_map(|of_hub| &of_hub.streams);
         streams.find(|stream| stream.id == number).cloned()

@@ -97,6 +97,12 @@ impl WorkerStream {
     /// Returns the next item. Waits for work and a free slot. Returns `None` when the node drains and no item is leased
     /// any more.
     pub fn poll_claim(&mut self, cx: &mut Context<'_>) -> Poll<Option<Claimed>> {
+        let polled = self.poll_item(cx);
+        self.state.idleness.count(&polled);
+        polled
+    }
+
+    fn poll_item(&mut self, cx: &mut Context<'_>) -> Poll<Option<Claimed>> {
         if let Some(claimed) = self.claimed.pop_front() {
             return Poll::Ready(Some(claimed));
         }

@@ -35,7 +35,7 @@ pub trait Encoder: Send + Sync + 'static {
 /// Connects the claims of this node to its links. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct ClaimEndpoint {
-    claims: Claims,
+    pub(crate) claims: Claims,
     transport: Arc<RpcTransport>,
 }
 

@@ -19,7 +19,7 @@ use crate::{
 /// A stream that is open on another node. When it is dropped, the stream is lost, and its items are offered again.
 #[derive(Debug)]
 pub(super) struct RemoteStream {
-    state: Arc<StreamState>,
+    pub(super) state: Arc<StreamState>,
     worker_streams: WorkerStreams,
     /// Whether its node is stopping, so that its worker connects to another one.
     reconnects: AtomicBool,

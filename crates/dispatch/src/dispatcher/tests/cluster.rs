@@ -2,6 +2,7 @@
 
 mod backlogs;
 mod deliveries;
+mod idle_check;
 mod settings;
 mod tenants;
 
@@ -35,6 +36,7 @@ struct Leader {
     range: HashRange,
     ready: ReadyCounts,
     began: Instant,
+    wakes_streams: bool,
     fixture: Arc<Mutex<Fixture>>,
 }
 
@@ -52,6 +54,7 @@ impl Leader {
             range,
             ready,
             began: Instant::now(),
+            wakes_streams: true,
             fixture: Arc::new(Mutex::new(fixture)),
         }
     }
@@ -72,7 +75,7 @@ impl Leader {
         dispatcher.sort(tables).expect("memory does not break");
         let (woken, worker_streams) = (dispatcher.take_woken(), worker_streams.clone());
         drop(fixture);
-        for (hub, kind, class) in woken {
+        for (hub, kind, class) in woken.into_iter().filter(|_| self.wakes_streams) {
             worker_streams.wake_for(hub, kind, &class, 1);
         }
         result
@@ -105,6 +108,10 @@ impl HostedPartition for Leader {
 
     fn visit_dispatcher(&self, read: &mut dyn FnMut(&Dispatcher)) {
         read(&self.fixture.lock().dispatcher);
+    }
+
+    fn overdue_classes(&self) -> Vec<OverdueClass> {
+        self.with(|it| it.dispatcher.overdue_classes(it.now))
     }
 
     fn claim(
