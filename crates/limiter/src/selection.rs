@@ -32,8 +32,8 @@ pub struct Work<'a> {
     pub name: &'a str,
     /// Id of its instance or entity.
     pub id: &'a str,
-    /// Id of the instance that has started its instance.
-    pub parent_id: Option<&'a str>,
+    /// The id and the execution id of the instance that has started its instance.
+    pub parent: Option<(&'a str, &'a str)>,
     /// The orchestration that has scheduled it, if it is an activity.
     pub orchestration: Option<&'a str>,
     /// The tags of the activity.
@@ -77,23 +77,35 @@ impl<'a> Work<'a> {
         Some(text.trim().parse().ok().and_then(Priority::new).ok_or(text))
     }
 
-    /// Returns the part of the id that the application has chosen: for the entity `@name@key`, the key.
-    fn chosen_id(&self) -> &'a str {
+    /// Returns the part of the id that the application has chosen: for the entity `@name@key`, the key. Returns `None` for the ids
+    /// that SDKs make up for children without anything of the parent's id: a UUID, or the parent's execution id and a number.
+    fn chosen_id(&self) -> Option<&'a str> {
+        if let Some((_, execution)) = self.parent {
+            let is_numbered = self
+                .id
+                .split_once(':')
+                .is_some_and(|(it, _)| it == execution);
+            return (!is_numbered && !is_uuid(self.id)).then_some(self.id);
+        }
         let of_entity = self
             .id
             .strip_prefix('@')
             .filter(|_| self.kind == WorkKind::Entity);
-        of_entity
-            .and_then(|it| it.split_once('@'))
-            .map_or(self.id, |(_, key)| key)
+        Some(
+            of_entity
+                .and_then(|it| it.split_once('@'))
+                .map_or(self.id, |(_, key)| key),
+        )
     }
 
     fn tenant(&self, key: &TenantKey) -> Tenant {
         let name = match key {
             TenantKey::Tag(name) => self.tag(name),
             TenantKey::IdPrefix(separator) => {
-                // Some SDKs make up ids for children that have nothing of the parent's.
-                let mut ids = std::iter::once(self.chosen_id()).chain(self.parent_id);
+                let mut ids = self
+                    .chosen_id()
+                    .into_iter()
+                    .chain(self.parent.map(|(id, _)| id));
                 ids.find_map(|id| Some(id.split_once(separator)?.0))
             }
             TenantKey::Instance => return self.id.into(),
@@ -102,6 +114,11 @@ impl<'a> Work<'a> {
         let end = (0..=name.len().min(NAME_BYTES_MAX)).rfind(|end| name.is_char_boundary(*end));
         name[..end.unwrap_or(0)].into()
     }
+}
+
+fn is_uuid(id: &str) -> bool {
+    id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && id.bytes().all(|it| it == b'-' || it.is_ascii_hexdigit())
 }
 
 /// Returns the id for a copy of an instance: `random`, after the beginning of the original id that names its tenants by these
@@ -226,7 +243,7 @@ mod tests {
             kind: WorkKind::Orchestration,
             name,
             id: "acme:17",
-            parent_id: None,
+            parent: None,
             orchestration: None,
             own_tags: None,
             instance_tags: Some(tags),
@@ -321,6 +338,7 @@ mod tests {
 
     #[test]
     fn a_prefix_comes_from_the_key_of_an_entity_and_from_the_parent_of_a_child_without_one() {
+        const UUID: &str = "0b7e1c52-9d3a-5f46-8a10-c4e2f7d96b31";
         let none = tags(&[]);
         for (kind, id, parent_id, key, expected) in [
             (
@@ -367,11 +385,25 @@ mod tests {
                 "globex",
             ),
             (WorkKind::Activity, "5f0c", Some("all"), "id-prefix::", ""),
+            (
+                WorkKind::Activity,
+                "e1:0001",
+                Some("acme:7"),
+                "id-prefix::",
+                "acme",
+            ),
+            (
+                WorkKind::Activity,
+                UUID,
+                Some("acme-7"),
+                "id-prefix:-",
+                "acme",
+            ),
         ] {
             let work = Work {
                 kind,
                 id,
-                parent_id,
+                parent: parent_id.map(|id| (id, "e1")),
                 ..instance("Order", &none)
             };
             assert_eq!(

@@ -61,7 +61,9 @@ pub(super) fn work<'a>(
         kind: item.kind(),
         name,
         id: item.key().id.as_str(),
-        parent_id: instance.and_then(|it| Some(it.parent.as_ref()?.instance.as_str())),
+        parent: instance
+            .and_then(|it| it.parent.as_deref())
+            .map(|it| (it.instance.as_str(), it.execution.as_str())),
         orchestration: instance
             .filter(|_| item.kind() == WorkKind::Activity)
             .map(|it| &*it.name),
