@@ -14,7 +14,7 @@ export const FIELDS: [setting: Setting, label: string, hint: string][] = [
   ["priority", "Priority", "From 1, which goes first, to 5. Default: 3."],
   ["concurrency", "Concurrency", "Activities and entity batches at workers."],
   ["instances", "Instances", "Those that have begun and not ended."],
-  ["rate", "Rate", "Work items, such as 100/s, 30/m or 500/h."],
+  ["rate", "Rate", "Turns, activities and entity operations, such as 100/s, 30/m or 500/h."],
   ["burst", "Burst", "Work items handed out at once."],
   ["timeout", "Timeout", "An activity fails after this time, such as 2m."],
   ["maxDeliveries", "Deliveries", "An activity fails if it is lost this often in a row."],

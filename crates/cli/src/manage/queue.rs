@@ -130,7 +130,7 @@ pub struct Settings {
     #[arg(long, value_name = "NAMES", value_parser = names)]
     #[serde(skip_serializing_if = "Option::is_none")]
     entities: Option<Value>,
-    /// Work items of all kinds that are handed out, such as `100/s`, `30/m` or `500/h`
+    /// Turns, activities and operations of entities that are handed out, such as `100/s`, `30/m` or `500/h`
     #[arg(long, value_name = "RATE", value_parser = text)]
     #[serde(skip_serializing_if = "Option::is_none")]
     rate: Option<Value>,

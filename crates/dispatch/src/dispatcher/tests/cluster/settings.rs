@@ -1,4 +1,4 @@
-//! The effect of each setting of a task queue on each kind of work. `queue set` has a note wherever there is none.
+//! The effect of each setting of a task queue on each kind of work. Without one, `queue set` has a note.
 
 use longhaul_engine::history::entity_event::{OperationText, operation_signaled};
 use longhaul_engine::history::event::INBOUND;
