@@ -18,6 +18,9 @@ use crate::WorkKind;
 /// For how long a stream of another node gets no lost activities after its node has returned one.
 const PAUSE: Duration = Duration::from_millis(400);
 
+/// Time after such a pause by which the node has been told of the activities again, and has returned the next one.
+const RETURNS_WITHIN: Duration = Duration::from_secs(3);
+
 /// How often in a row an item was lost with its stream, as far as it makes a difference.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Suspicion {
@@ -130,6 +133,12 @@ impl Suspects {
         *self.paused_until.lock() = Some(Instant::now() + PAUSE);
     }
 
+    /// Returns whether the stream keeps returning lost activities, so that it is not idle for them.
+    pub(crate) fn may_have_others(&self) -> bool {
+        let until = *self.paused_until.lock();
+        until.is_some_and(|it| Instant::now() < it + RETURNS_WITHIN)
+    }
+
     fn is_paused(&self) -> bool {
         let until = *self.paused_until.lock();
         until.is_some_and(|it| Instant::now() < it)
@@ -145,6 +154,24 @@ mod tests {
 
     fn lost(times: u8) -> Suspicion {
         (0..times).fold(Suspicion::default(), |it, _| it.raised())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_that_has_returned_a_lost_activity_is_tried_again_before_it_counts_as_idle() {
+        let suspects = Suspects::default();
+        let state = || {
+            (
+                suspects.admit(ACTIVITY, lost(1)),
+                suspects.may_have_others(),
+            )
+        };
+        suspects.pause();
+        assert!(suspects.admit(ACTIVITY, lost(0)));
+        assert_eq!(state(), (false, true));
+        tokio::time::advance(PAUSE).await;
+        assert_eq!(state(), (true, true));
+        tokio::time::advance(RETURNS_WITHIN).await;
+        assert_eq!(state(), (true, false));
     }
 
     #[test]

@@ -251,7 +251,8 @@ fn is_excluded(stream: &StreamState, overdue: &OverdueClass) -> bool {
     stream.spec.hub == overdue.instance.hub
         && (stream.is_stalled()
             || class.is_refused_by(stream.id)
-            || !stream.has_room_for(*kind, class))
+            || !stream.has_room_for(*kind, class)
+            || (class.suspicion.is_lost() && stream.suspects.may_have_others()))
 }
 
 impl WorkerStreams {
