@@ -122,6 +122,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Work items that workers have completed."),
         counter("longhaul_work_items_returned_total", &["hub", "kind", "reason"],
             "Work items that were not completed: `abandoned` by their worker, or `lost` with it."),
+        counter("longhaul_work_missed_total", &["kind"],
+            "Times that a work item has waited for some seconds beside an idle worker that accepts it, and was offered again. Any increase is a bug."),
         counter("longhaul_early_turns_dropped_total", &[],
             "Turns that a worker has run in vain, because it got them before their message was committed, and the instance has changed meanwhile."),
         counter("longhaul_stale_completions_total", &["hub", "kind"],
