@@ -64,7 +64,7 @@ pub struct LaneKey<C> {
     pub need: Need,
     /// Their priority.
     pub priority: Priority,
-    /// Whether they get only the permits that no other lane wants, whatever their priority and tenant.
+    /// Whether they get only the permits that no other lane wants, regardless of priorities and tenants.
     pub takes_leftovers: bool,
 }
 

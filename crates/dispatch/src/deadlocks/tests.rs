@@ -152,7 +152,7 @@ fn each_holder_lends_its_place_to_one_descendant() {
             &["x", "y"][..],
         ),
         (&["a=one p x?one", "p y?one", "a q z?one"], "one", &["x"]),
-        // The tenant is full, whatever the others do.
+        // The tenant is full, although another holder of the task queue can end.
         (
             &["a=both/acme p x?both/acme", "b=both/globex"],
             "both/acme",
