@@ -70,7 +70,7 @@ pub struct Share {
     /// Number of the stream's free slots.
     pub(crate) free: u32,
     /// Number of streams that share the ready items, including this one.
-    pub(crate) takers: u32,
+    pub(crate) streams: u32,
     /// Number of streams of other nodes that share the long activities of a [fan-out](crate::fan_out), too.
     pub(crate) streams_elsewhere: u32,
     /// Items of other tiers are left, because the stream takes the tiers of all partitions one after the other.
@@ -80,10 +80,10 @@ pub struct Share {
 }
 
 impl Share {
-    pub(crate) fn new(free: u32, takers: u32) -> Self {
+    pub(crate) fn new(free: u32, streams: u32) -> Self {
         Self {
             free,
-            takers,
+            streams,
             streams_elsewhere: 0,
             tier: Tier::All,
             last_priority: Priority::LAST,
@@ -92,13 +92,17 @@ impl Share {
 
     /// Returns how many of `ready` items the stream may take.
     pub(crate) fn of(self, ready: usize) -> u32 {
-        let share = ready.div_ceil(self.takers as usize);
+        let share = ready.div_ceil(self.streams as usize);
         self.free.min(u32::try_from(share).unwrap_or(u32::MAX))
     }
 
     /// Returns how many of them it may take if they are long activities of a fan-out.
     pub(crate) fn of_fan_out(self, ready: usize) -> u32 {
-        Self::new(u32::MAX, self.takers.saturating_add(self.streams_elsewhere)).of(ready)
+        Self::new(
+            u32::MAX,
+            self.streams.saturating_add(self.streams_elsewhere),
+        )
+        .of(ready)
     }
 }
 

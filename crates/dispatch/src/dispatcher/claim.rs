@@ -64,7 +64,7 @@ impl Dispatcher {
         let accepts = |(of, class): &(WorkKind, Class)| *of == kind && takes(class);
         let (now, slots) = (
             instant(),
-            request.share.free.saturating_mul(request.share.takers),
+            request.share.free.saturating_mul(request.share.streams),
         );
         gate.expire(now, |_| true);
         let priority = gate.ask(accepts, slots)?;
@@ -111,7 +111,7 @@ impl Dispatcher {
         if !taken.class.is_given_back() {
             let entry = self.tracker.get_mut(&taken.item.item);
             let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
-            if abandoned_by == Some(stream.id) && request.share.takers > 1 {
+            if abandoned_by == Some(stream.id) && request.share.streams > 1 {
                 let flow = taken.item.item.key().clone();
                 waiting
                     .queue

@@ -159,7 +159,7 @@ impl Claim<'_> {
         };
         let share = Share {
             free: self.free.min(max),
-            takers: self
+            streams: self
                 .worker_streams
                 .sharing_streams(self.stream, self.kind, ready),
             streams_elsewhere,
