@@ -19,7 +19,7 @@ pub struct QueueSettings {
     pub orchestrations: Option<Vec<String>>,
     /// Names of the entities that it takes.
     pub entities: Option<Vec<String>>,
-    /// Work items of all kinds that are handed out, such as `100/s`, `30/m` or `500/h`.
+    /// Turns, activities and operations of entities that are handed out, such as `100/s`, `30/m` or `500/h`.
     pub rate: Option<String>,
     /// Number of items that may be handed out at once; by default the rate's worth of a tenth of a second, at least 1.
     pub burst: Option<u32>,
