@@ -3,6 +3,7 @@
 mod backlogs;
 mod deliveries;
 mod idle_check;
+mod repeats;
 mod settings;
 mod tenants;
 
@@ -22,7 +23,8 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::claims::{
-    Ask, Claim, ClaimTransport, Claims, Given, Leased, LinkId, Notice, Response, Sent,
+    Ask, Claim, ClaimTransport, Claims, Given, Leased, LeasesRequest, LinkId, Notice, Response,
+    Sent,
 };
 use crate::{AbandonDelay, HostedPartition, StreamLease};
 
@@ -157,6 +159,10 @@ impl HostedPartition for Leader {
 
     fn drain_foreign(&self, _: &BTreeSet<(NodeId, u64)>) {}
 
+    fn yield_to(&self, _: &LeasesRequest) {
+        unreachable!("leaders do not change")
+    }
+
     fn until_stepped_down(&self) -> BoxFuture<'_, ()> {
         unreachable!("leaders do not change")
     }
@@ -205,7 +211,7 @@ impl ClaimTransport for Links {
         self.ask(leader, ask).map(|_| Ok(())).boxed()
     }
 
-    fn request_leases(&self, _: LinkId, _: PartitionId, _: HashRange) -> Sent<()> {
+    fn request_leases(&self, _: LinkId, _: LeasesRequest) -> Sent<()> {
         unreachable!("leaders do not change")
     }
 
