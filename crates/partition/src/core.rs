@@ -63,6 +63,8 @@ pub(crate) struct Shared {
     /// The store of the tables. Without one, snapshots and splits are refused.
     pub(crate) store: Option<Arc<dyn Store>>,
     pub(crate) splitting: Splitting,
+    /// Notified when the leader's state was replaced within its term.
+    pub(crate) replaced_leader: Notify,
     pub(crate) commands: Rate,
     pub(crate) config: Config,
     /// The level that all nodes support. The leader raises the partition to it with its next entry.
@@ -109,21 +111,24 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// Returns whether a new leader has to ask for the leases of earlier ones.
+    pub(crate) fn earlier_leases(&self) -> EarlierLeases {
+        let worker_streams = self.worker_streams.upgrade();
+        if worker_streams.is_some_and(|it| it.may_hold_leases()) {
+            EarlierLeases::Possible
+        } else {
+            EarlierLeases::None
+        }
+    }
+
     /// Creates the state of a leader, and reads the first page of its work. A small partition is so never seen without it.
     pub(crate) fn begin_leadership(
         &self,
         core: &mut Core,
         term: u64,
+        earlier: EarlierLeases,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        let earlier = match self
-            .worker_streams
-            .upgrade()
-            .is_some_and(|it| it.may_hold_leases())
-        {
-            true => EarlierLeases::Possible,
-            false => EarlierLeases::None,
-        };
         let (policy, seed) = (self.config.redelivery(), fresh_number(&*self.randomness));
         let state = core.tables.partition();
         let first = state.map.with_only(0).at(state.range());
@@ -188,6 +193,24 @@ impl Shared {
         if let Some(worker_streams) = self.worker_streams.upgrade() {
             worker_streams.leases().add(leases);
         }
+    }
+
+    /// Replaces the state of the leader, if this replica leads. This is like a change of leaders, but without a moment in which
+    /// leases seem to have ended.
+    pub(crate) fn restart_leadership(
+        &self,
+        core: &mut Core,
+        earlier: impl FnOnce(&Self) -> EarlierLeases,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        let Some(leader) = core.leader.take() else {
+            return Ok(());
+        };
+        let term = leader.term;
+        self.end_leadership(leader);
+        self.replaced_leader.notify_one();
+        // Only now, because the leases that have just been released count.
+        self.begin_leadership(core, term, earlier(self), notifications)
     }
 
     /// Returns the partition's time, and how far it is ahead of the real time.

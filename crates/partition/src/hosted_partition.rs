@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use longhaul_dispatch::claims::LeasesRequest;
 use longhaul_dispatch::{
     AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, HostedPartition, LeaseId, OverdueClass,
     Overlong, ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind,
@@ -66,7 +67,7 @@ impl HostedPartition for Partition {
         };
         let mut nonce = || fresh_number(&*self.shared.randomness);
         let claimed = self.shared.with_leader(|leader, tables, notifications| {
-            if tables.partition().seal != Seal::Open {
+            if tables.partition().seal != Seal::Open || leader.is_superseded() {
                 return Ok(Default::default());
             }
             let served = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
@@ -126,6 +127,10 @@ impl HostedPartition for Partition {
             dispatcher.drain_foreign(streams);
             Ok(())
         });
+    }
+
+    fn yield_to(&self, request: &LeasesRequest) {
+        Partition::yield_to(self, request);
     }
 
     fn until_stepped_down(&self) -> BoxFuture<'_, ()> {

@@ -139,7 +139,8 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
             }
             if now.is_leader && core.leader.is_none() {
                 taking_over = take_over(&partition).boxed();
-                shared.begin_leadership(&mut core, now.term, &mut notifications)
+                let earlier = shared.earlier_leases();
+                shared.begin_leadership(&mut core, now.term, earlier, &mut notifications)
             } else {
                 Ok(())
             }
@@ -156,7 +157,7 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
         loop {
             tokio::select! {
                 biased;
-                () = shared.splitting.replaced_leader.notified() => taking_over = take_over(&partition).boxed(),
+                () = shared.replaced_leader.notified() => taking_over = take_over(&partition).boxed(),
                 changed = leadership.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,
@@ -169,16 +170,7 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
 
 /// Takes over the work and the leases of earlier leaders.
 async fn take_over(partition: &Partition) {
-    let leases = async {
-        if partition
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.awaits_leases()))
-            == Some(true)
-        {
-            partition.offer_withheld().await;
-        }
-    };
-    tokio::join!(biased; leases, read_pages(&partition.shared));
+    tokio::join!(biased; partition.offer_withheld(), read_pages(&partition.shared));
 }
 
 async fn read_pages(shared: &Shared) {

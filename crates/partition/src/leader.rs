@@ -65,6 +65,8 @@ pub(crate) struct Leader {
 pub(crate) enum EarlierLeases {
     /// Activities are not offered before [`Leader::offer_withheld`].
     Possible,
+    /// Another leader has taken over work, and the leases with it. Nothing is leased, and no limiter is told what is in use.
+    Yielded,
     /// Everything is offered at once.
     None,
 }

@@ -374,6 +374,7 @@ impl Directory {
             range: RwLock::new(tables.partition().range()),
             store,
             splitting: Splitting::default(),
+            replaced_leader: Notify::new(),
             commands: Rate::default(),
             config: setup.config.clone(),
             allowed_level: self.allowed_level.clone(),

@@ -20,7 +20,7 @@ use longhaul_replication::{Applied, GroupLog, MachineFault, Position, Relief, in
 use longhaul_storage::records::{PartitionRow, encode_batch};
 use longhaul_storage::{Division, Store, keys};
 use longhaul_types::{HashRange, NodeId, PartitionMap};
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 use crate::core::Shared;
@@ -65,8 +65,6 @@ pub(crate) struct Splitting {
     /// The map after the split, and whether the rows are divided for it.
     next: watch::Sender<Option<(PartitionMap, bool)>>,
     division: Mutex<Option<Begun>>,
-    /// Notified when a split has replaced the leader's state.
-    pub(crate) replaced_leader: Notify,
 }
 
 /// A division, with the number of partitions after it, and the [`Core::generation`](crate::core::Core) of its tables.
@@ -315,15 +313,9 @@ async fn install(
         let replaced = shared
             .replace_tables(&mut core, lower)
             .map_err(MachineFault::new)?;
-        // As after a change of leaders, but without a moment in which leases seem to have ended.
-        if let Some(leader) = core.leader.take() {
-            let term = leader.term;
-            shared.end_leadership(leader);
-            shared
-                .begin_leadership(&mut core, term, &mut notifications)
-                .map_err(MachineFault::new)?;
-            shared.splitting.replaced_leader.notify_one();
-        }
+        shared
+            .restart_leadership(&mut core, Shared::earlier_leases, &mut notifications)
+            .map_err(MachineFault::new)?;
         replaced
     };
     shared.wake(notifications);

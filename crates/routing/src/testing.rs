@@ -14,7 +14,7 @@ use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply};
 use longhaul_partition::{Clock, Config, Partition, Partitions, Randomness, ReplicaSetup, Setup};
-use longhaul_peer::{Links, MemoryLinks};
+use longhaul_peer::{Links, MemoryLinks, RelayedLinks};
 use longhaul_replication::{BlockingThread, GroupConfig, GroupId, Network, RemoteConfig};
 use longhaul_storage::{MemStore, PartitionTables, Store};
 use longhaul_types::{
@@ -174,7 +174,8 @@ impl Node {
         lost: Arc<AtomicBool>,
         (completions, encoder): (Arc<dyn CompletionHandler>, Arc<dyn Encoder>),
     ) -> Self {
-        let faulty_links = Arc::new(FaultyLinks::new(links.of(node)));
+        let links = Arc::new(RelayedLinks::start(node, links.of(node)));
+        let faulty_links = Arc::new(FaultyLinks::new(links));
         let links: Arc<dyn Links> = faulty_links.clone();
         let randomness = Arc::new(Counting(AtomicU64::new(node.0 << 32)));
         let partitions = Partitions::new(Setup {

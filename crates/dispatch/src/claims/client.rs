@@ -10,6 +10,7 @@ use longhaul_types::{Feature, HashRange, NodeId, PartitionId, PartitionMap};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
+use super::LeasesRequest;
 use super::messages::{Ask, ByKind, Given, Leased, Notice};
 use super::registry::{Outgoing, Registry, Return, Takeover, Ticket, Unsubscribe};
 use super::transport::{ClaimTransport, LinkId, NoResponse, Sent};
@@ -147,8 +148,8 @@ impl Client {
 impl Client {
     /// Asks other nodes to report the leases of their streams in a partition that this node leads from now on. Returns when they
     /// have responded, or after a timeout.
-    pub(crate) async fn request_leases(&self, partition: PartitionId, range: HashRange) {
-        let request = |link| self.0.transport.request_leases(link, partition, range);
+    pub(crate) async fn request_leases(&self, request: LeasesRequest) {
+        let request = |link| self.0.transport.request_leases(link, request);
         let mut links = self.0.registry.lock().links();
         // Until the earlier leader has responded, it may lease items to a node that has reported its leases already.
         for _ in 0..2 {

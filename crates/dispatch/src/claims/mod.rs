@@ -22,6 +22,7 @@
 
 mod availability;
 mod client;
+mod leases_request;
 mod messages;
 mod registry;
 mod server;
@@ -29,10 +30,11 @@ mod transport;
 
 use std::sync::Arc;
 
-use longhaul_types::{HashRange, NodeId, PartitionId, PartitionMap};
+use longhaul_types::{NodeId, PartitionMap};
 use tokio::task::JoinSet;
 
 pub(crate) use self::client::{Client, RemotePoller};
+pub use self::leases_request::LeasesRequest;
 pub use self::messages::{
     Ask, ByKind, Claim, Freed, Given, Gone, Leased, LeasedByStream, Notice, PollSeq, Polled,
     Pushed, Response, Returned,
@@ -96,14 +98,11 @@ impl Claims {
     }
 
     /// Handles a new leader's request for leases. Returns when the leader has taken them over.
-    pub async fn tell_leases(
-        &self,
-        leader: NodeId,
-        partition: PartitionId,
-        range: Option<HashRange>,
-    ) {
-        self.server.step_down(partition).await;
-        self.client.tell_leases(leader, partition, range).await;
+    pub async fn tell_leases(&self, leader: NodeId, request: LeasesRequest) {
+        self.server.yield_to(&request).await;
+        self.client
+            .tell_leases(leader, request.partition, request.range)
+            .await;
     }
 
     /// Tells leaders that this node stops, so that they keep the leases of its workers while these connect to other

@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use self::notices::Notices;
 use self::remote_stream::RemoteStream;
 pub(crate) use self::subscription::Subscription;
+use super::LeasesRequest;
 use super::messages::{
     Ask, Claim, Given, Gone, Leased, LeasedByStream, Polled, Response, Returned,
 };
@@ -36,7 +37,7 @@ const ITEM_BYTES_MAX: usize = 48 << 20;
 /// Maximum number of items that are taken before the size of the response is checked.
 const ITEMS_AT_ONCE: u32 = 16;
 
-/// How long a replica may take to notice that it is no longer the leader.
+/// How long a replica may take to notice that it is no longer the leader, if its successor does not name a term.
 const STEP_DOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Handles claims. Cheap to clone.
@@ -189,9 +190,19 @@ impl Server {
         ended.collect()
     }
 
-    /// Waits until the replica here has noticed that another one leads. Only then can the leases that it knows be
-    /// reported to the new leader.
-    pub(super) async fn step_down(&self, partition: PartitionId) {
+    /// Makes the leaders here that a new leader supersedes give up their work. Only then can the leases that they know be
+    /// reported to it.
+    pub(super) async fn yield_to(&self, request: &LeasesRequest) {
+        for partition in self.0.worker_streams.partitions().iter() {
+            partition.yield_to(request);
+        }
+        if request.term.is_none() {
+            self.step_down(request.partition).await;
+        }
+    }
+
+    /// Waits until the replica here has noticed that another one leads.
+    async fn step_down(&self, partition: PartitionId) {
         let stepping_down = self.0.worker_streams.step_down(partition);
         if tokio::time::timeout(STEP_DOWN_TIMEOUT, stepping_down)
             .await

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use longhaul_types::{Feature, HashRange, HubId, NodeId, PartitionId};
+use longhaul_types::{Feature, HubId, NodeId};
 
+use super::LeasesRequest;
 use super::messages::{Ask, Claim, Given, Leased, Notice};
 use crate::Claimed;
 
@@ -36,7 +37,7 @@ pub trait ClaimTransport: Send + Sync + 'static {
     fn tell(&self, leader: LinkId, ask: Ask) -> Sent<()>;
 
     /// Asks a node to report its leases in a partition that this node leads from now on. Returns when it has done so.
-    fn request_leases(&self, node: LinkId, partition: PartitionId, range: HashRange) -> Sent<()>;
+    fn request_leases(&self, node: LinkId, request: LeasesRequest) -> Sent<()>;
 
     /// Sends a notice on the link on which a node claims. Notices keep their order, and are lost only with the link.
     fn notify(&self, caller: LinkId, notice: Notice);

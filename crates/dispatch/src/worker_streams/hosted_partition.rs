@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use longhaul_types::{HashRange, HubId, NodeId, PartitionId};
 
+use crate::claims::LeasesRequest;
 use crate::{
     AbandonDelay, Claimed, Class, Dispatcher, LeaseId, OverdueClass, ReadyCounts, Served, Share,
     StreamLease, StreamState, Takeover, WorkKind,
@@ -52,6 +53,10 @@ pub trait HostedPartition: Send + Sync + 'static {
 
     /// Drains streams of other nodes. Each is identified by its node and its number there.
     fn drain_foreign(&self, streams: &BTreeSet<(NodeId, u64)>);
+
+    /// Hands the leases to the worker streams, and leases nothing more, if the sender of the request
+    /// [supersedes](LeasesRequest::supersedes) the leader here. Does not wait for a disk.
+    fn yield_to(&self, request: &LeasesRequest);
 
     /// Waits until the replica does not lead, and has handed its leases to the worker streams.
     fn until_stepped_down(&self) -> BoxFuture<'_, ()>;

@@ -43,7 +43,7 @@ pub(crate) use self::repeat::WaitingWork;
 pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
-use crate::claims::{Client, Subscription};
+use crate::claims::{Client, LeasesRequest, Subscription};
 use crate::idle_check::CheckState;
 use crate::{
     Backlogs, Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, Profile,
@@ -257,13 +257,16 @@ impl WorkerStreams {
         self.0.client.get().is_some() || !self.0.leases.is_empty()
     }
 
-    /// Asks all nodes to report the leases of their streams in a partition that this node leads now, and takes over
+    /// Asks all nodes to report the leases of their streams in a partition that this node leads in `term`, and takes over
     /// those of streams on this node.
-    pub async fn report_leases(&self, partition: &dyn HostedPartition) {
+    pub async fn report_leases(&self, partition: &dyn HostedPartition, term: u64) {
         if let Some(client) = self.0.client.get() {
-            client
-                .request_leases(partition.id(), partition.range())
-                .await;
+            let request = LeasesRequest {
+                partition: partition.id(),
+                range: Some(partition.range()),
+                term: Some(term),
+            };
+            client.request_leases(request).await;
         }
         let leases = self.0.leases.in_range(partition.range());
         self.0.leases.end(leases.iter().map(|it| it.id.parts().0));

@@ -146,7 +146,7 @@ impl Leader {
                     seq,
                     name,
                     version,
-                } if self.earlier == EarlierLeases::Possible => {
+                } if self.awaits_leases() => {
                     let class = self.activity_class(tables, (&key, seq), name, version)?;
                     let item = Item::Activity(key, seq);
                     self.withheld.extend(self.dispatcher.withhold(item, class));
@@ -166,17 +166,24 @@ impl Leader {
 
     /// Returns whether it is still unknown which activities from before this leadership are leased.
     pub(crate) fn is_withholding(&self) -> bool {
-        self.earlier == EarlierLeases::Possible
-            && (self.unread.is_some() || !self.withheld.is_empty())
+        self.awaits_leases() && (self.unread.is_some() || !self.withheld.is_empty())
     }
 
-    /// Returns whether the nodes have to be asked for the leases of earlier leaders.
+    /// Returns whether the leases of earlier leaders are still missing.
     pub(crate) fn awaits_leases(&self) -> bool {
-        self.earlier == EarlierLeases::Possible
+        self.earlier != EarlierLeases::None
+    }
+
+    /// Returns whether another leader has taken over work of this one.
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.earlier == EarlierLeases::Yielded
     }
 
     /// Offers the activities from before this leadership that are not leased, now and when they are read.
     pub(crate) fn offer_withheld(&mut self, notifications: &mut Notifications) {
+        if self.is_superseded() {
+            return;
+        }
         self.earlier = EarlierLeases::None;
         for offer in std::mem::take(&mut self.withheld) {
             self.dispatcher.offer_withheld(offer);

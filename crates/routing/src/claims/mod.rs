@@ -87,7 +87,7 @@ impl ClaimEndpoint {
         let claims = self.claims.clone();
         async move {
             match wire::decode_request(request) {
-                Ok((partition, range)) => claims.tell_leases(leader, partition, range).await,
+                Ok(request) => claims.tell_leases(leader, request).await,
                 Err(malformed) => {
                     tracing::error!(%leader, %malformed, "could not decode a request for leases");
                 }

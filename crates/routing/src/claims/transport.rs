@@ -8,10 +8,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use longhaul_dispatch::Claimed;
 use longhaul_dispatch::claims::{
-    Ask, Claim, ClaimTransport, Given, Leased, LinkId, NoResponse, Notice, Sent,
+    Ask, Claim, ClaimTransport, Given, Leased, LeasesRequest, LinkId, NoResponse, Notice, Sent,
 };
 use longhaul_peer::{RpcCaller, RpcCallerId, RpcChannel, RpcEndpoint, Versions, WeakRpcEndpoint};
-use longhaul_types::{Feature, FeatureLevel, HashRange, HubId, NodeId, PartitionId};
+use longhaul_types::{Feature, FeatureLevel, HubId, NodeId};
 use parking_lot::Mutex;
 
 use super::Encoder;
@@ -116,8 +116,8 @@ impl ClaimTransport for RpcTransport {
         self.call(leader, wire::encode_ask(ask), |_| Ok(()))
     }
 
-    fn request_leases(&self, node: LinkId, partition: PartitionId, range: HashRange) -> Sent<()> {
-        self.call(node, wire::encode_request(partition, range), |_| Ok(()))
+    fn request_leases(&self, node: LinkId, request: LeasesRequest) -> Sent<()> {
+        self.call(node, wire::encode_request(request), |_| Ok(()))
     }
 
     fn notify(&self, caller: LinkId, notice: Notice) {

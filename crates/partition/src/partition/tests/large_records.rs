@@ -81,7 +81,12 @@ async fn a_new_leader_reads_them_in_small_pages_and_each_once() {
         let earlier = core.leader.take().expect("it leads");
         let term = earlier.term;
         shared.end_leadership(earlier);
-        let begun = shared.begin_leadership(&mut core, term, &mut Notifications::default());
+        let begun = shared.begin_leadership(
+            &mut core,
+            term,
+            shared.earlier_leases(),
+            &mut Notifications::default(),
+        );
         begun.expect("readable");
     });
     while leader_step(&partition, |leader, tables, notifications| {

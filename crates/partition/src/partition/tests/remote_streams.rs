@@ -1,5 +1,7 @@
 //! Tests of both ends of claims, on one node. The test plays the other nodes.
 
+mod superseded;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,15 +10,15 @@ use bytes::Bytes;
 use futures::future::ready;
 use futures::{FutureExt, StreamExt};
 use longhaul_dispatch::claims::{
-    Ask, Claim, ClaimTransport, Claims, Freed, Given, Gone, Leased, LinkId, Notice, PollSeq,
-    Polled, Response, Returned, Sent,
+    Ask, Claim, ClaimTransport, Claims, Freed, Given, Gone, Leased, LeasesRequest, LinkId, Notice,
+    PollSeq, Polled, Response, Returned, Sent,
 };
 use longhaul_dispatch::{
     AbandonDelay, Capabilities, Claimed, EncodedItem, Filters, Profile, WorkKind, WorkerStream,
 };
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
-use longhaul_types::{Feature, HashRange, HubId, InstanceId, NodeId, PartitionId};
+use longhaul_types::{Feature, HashRange, HubId, InstanceId, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -52,7 +54,8 @@ impl ClaimTransport for Recorder {
         response.map(|given| Ok(given.expect("answered"))).boxed()
     }
 
-    fn report_leases(&self, _: LinkId, _: Leased) -> Sent<Vec<u64>> {
+    fn report_leases(&self, _: LinkId, leased: Leased) -> Sent<Vec<u64>> {
+        self.others.lock().push(Ask::Leased(leased));
         ready(Ok(Vec::new())).boxed()
     }
 
@@ -61,7 +64,7 @@ impl ClaimTransport for Recorder {
         ready(Ok(())).boxed()
     }
 
-    fn request_leases(&self, _: LinkId, _: PartitionId, _: HashRange) -> Sent<()> {
+    fn request_leases(&self, _: LinkId, _: LeasesRequest) -> Sent<()> {
         ready(Ok(())).boxed()
     }
 
@@ -93,7 +96,11 @@ struct Peers {
 
 impl Peers {
     fn of(node: &Node) -> Self {
-        let (partitions, recorder) = (&node.partitions, Arc::new(Recorder::default()));
+        Self::around(&node.partitions)
+    }
+
+    fn around(partitions: &crate::Partitions) -> Self {
+        let recorder = Arc::new(Recorder::default());
         let claims = Claims::start(
             partitions.worker_streams(),
             partitions.map(),

@@ -1,4 +1,6 @@
-//! Tests of claims while the leaders of partitions change.
+//! Tests of claims while the leaders of partitions change, and while links are cut.
+
+use longhaul_dispatch::claims::LeasesRequest;
 
 use super::*;
 use crate::testing::{BYSTANDER, Cluster, NoCompletions, REPLICAS, done, partition_of};
@@ -50,7 +52,22 @@ fn open(router: &crate::Router) -> WorkerStream {
 
 impl Leased {
     async fn start() -> Self {
+        Self::on(Cluster::start_with(Arc::new(NoCompletions), Arc::new(Plain)).await).await
+    }
+
+    /// Starts with a cut between the worker's node and the node that `apart` selects from the leader and its successor.
+    async fn start_cut(apart: fn(NodeId, NodeId) -> NodeId) -> Self {
         let cluster = Cluster::start_with(Arc::new(NoCompletions), Arc::new(Plain)).await;
+        let leader = cluster.leader(partition_of("a")).await;
+        let heir = REPLICAS.into_iter().find(|it| *it != leader).expect("two");
+        cluster.links.cut(BYSTANDER, apart(leader, heir));
+        cluster.links.cut(apart(leader, heir), BYSTANDER);
+        // tidy: the clock is paused.
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        Self::on(cluster).await
+    }
+
+    async fn on(cluster: Cluster) -> Self {
         let router = cluster.router(BYSTANDER);
         let mut stream = open(router);
         done(&router.client(&key("a")), create("a")).await;
@@ -168,12 +185,69 @@ async fn a_report_that_comes_too_late_or_twice_does_not_end_a_lease() {
         .claims
         .claims;
     // One of the nodes holds the lease already, and the others do not lead.
+    let request = LeasesRequest {
+        partition: partition_of("a"),
+        range: None,
+        term: None,
+    };
     for node in REPLICAS {
-        claims.tell_leases(node, partition_of("a"), None).await;
+        claims.tell_leases(node, request).await;
         assert!(!router.worker_streams().leases().is_empty(), "{node}");
         until(|| router.worker_streams().out() == 1).await;
     }
     let mut other = open(leased.cluster.router(REPLICAS[0]));
     leased.move_leader().await;
     nothing(&mut other).await;
+}
+
+#[test]
+fn a_request_for_leases_is_decoded_as_it_was_encoded() {
+    let range = Some(longhaul_types::HashRange::around(u64::MAX, 3));
+    for (range, term) in [(range, Some(9)), (range, None), (None, None)] {
+        let request = LeasesRequest {
+            partition: PartitionId(5),
+            range,
+            term,
+        };
+        let decoded = wire::decode_request(wire::encode_request(request).slice(1..));
+        assert_eq!(decoded.expect("valid"), request);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_gets_around_a_cut_link_and_is_not_repeated_when_the_link_is_back() {
+    let leased = Leased::start_cut(|leader, _| leader).await;
+    let mut other = open(leased.cluster.router(REPLICAS[0]));
+    leased.cluster.links.mend();
+    nothing(&mut other).await;
+
+    // The direct link is in use again, because no relay is left.
+    let leader = leased.cluster.leader(partition_of("a")).await;
+    for node in REPLICAS.into_iter().filter(|it| *it != leader) {
+        leased.cluster.links.cut(BYSTANDER, node);
+    }
+    nothing(&mut other).await;
+    leased.answer().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_learns_the_leases_of_a_node_behind_a_cut_link() {
+    let leased = Leased::start_cut(|_, heir| heir).await;
+    let mut other = open(leased.cluster.router(REPLICAS[0]));
+    leased.move_leader().await;
+    nothing(&mut other).await;
+    leased.answer().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_behind_a_cut_link_is_asked_for_its_workers_and_announces_its_stop() {
+    let leased = Leased::start_cut(|leader, _| leader).await;
+    let leader = leased.cluster.leader(partition_of("a")).await;
+    assert_eq!(leased.cluster.router(leader).count_workers(HUB).await, 1);
+
+    let mut other = open(leased.cluster.router(leader));
+    leased.cluster.router(BYSTANDER).announce_stop().await;
+    drop(leased.stream);
+    let waits = timeout(Duration::from_secs(40), other.next()).await;
+    assert!(waits.is_err(), "{waits:?}");
 }

@@ -100,9 +100,13 @@ async fn nothing_that_was_pushed_is_delivered_after_leases_were_reported() {
             exchange().await;
         }
         let claims = &world.node(ONE).handler.claims.claims;
-        // A partition without a replica here, so that the report does not wait for one to step down.
-        let range = Some(longhaul_types::HashRange::around(0, 0));
-        claims.tell_leases(THREE, PartitionId(1), range).await;
+        // A partition without a replica here, so that no leader here yields to it.
+        let request = longhaul_dispatch::claims::LeasesRequest {
+            partition: PartitionId(1),
+            range: Some(longhaul_types::HashRange::around(0, 0)),
+            term: Some(1),
+        };
+        claims.tell_leases(THREE, request).await;
         if !is_pushed_before {
             world.node(TWO).create("a").await;
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use longhaul_dispatch::claims::{Leased, LeasedByStream};
+use longhaul_dispatch::claims::{Leased, LeasedByStream, LeasesRequest};
 use longhaul_dispatch::{LeaseHolder, LeaseId, RECONNECT_MAX, StreamLease, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_proto::routing::v1 as proto;
@@ -15,14 +15,14 @@ use super::{Malformed, kind_of, profile_from_wire, profile_to_wire};
 use crate::claims::LEASES_KIND;
 
 /// Encodes a new leader's request for the leases of its partition, with its first byte.
-pub(in crate::claims) fn encode_request(partition: PartitionId, range: HashRange) -> Bytes {
+pub(in crate::claims) fn encode_request(request: LeasesRequest) -> Bytes {
     let request = proto::LeasesRequest {
-        range: Some(proto::leases_request::Range {
+        range: request.range.map(|range| proto::leases_request::Range {
             first: range.first(),
             bits: range.bits().into(),
         }),
-        partition: partition.0.into(),
-        term: None,
+        partition: request.partition.0.into(),
+        term: request.term,
     };
     let mut out = BytesMut::with_capacity(1 + request.encoded_len());
     out.put_u8(LEASES_KIND);
@@ -31,15 +31,19 @@ pub(in crate::claims) fn encode_request(partition: PartitionId, range: HashRange
 }
 
 /// Decodes such a request, without its first byte.
-pub(in crate::claims) fn decode_request(
-    bytes: Bytes,
-) -> Result<(PartitionId, Option<HashRange>), Malformed> {
+pub(in crate::claims) fn decode_request(bytes: Bytes) -> Result<LeasesRequest, Malformed> {
     let proto::LeasesRequest {
-        partition, range, ..
+        partition,
+        range,
+        term,
     } = proto::LeasesRequest::decode(bytes)?;
     let range =
         range.map(|it| HashRange::around(it.first, u8::try_from(it.bits).unwrap_or(u8::MAX)));
-    Ok((partition_from_wire(partition)?, range))
+    Ok(LeasesRequest {
+        partition: partition_from_wire(partition)?,
+        range,
+        term,
+    })
 }
 
 /// Encodes the numbers of the leases that a leader has not taken over.

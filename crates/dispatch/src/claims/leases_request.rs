@@ -1,0 +1,62 @@
+//! A new leader's request for leases, and what it shows about the leaders on the node that receives it.
+
+use longhaul_types::{HashRange, PartitionId};
+
+/// Asks a node to report the leases of its streams to the new leader of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeasesRequest {
+    /// The partition.
+    pub partition: PartitionId,
+    /// Its hashes. Releases before 0.3 do not send them.
+    pub range: Option<HashRange>,
+    /// The term of its leader. Releases before 0.4 do not send it.
+    pub term: Option<u64>,
+}
+
+impl LeasesRequest {
+    /// Returns whether the sender has taken over work of a replica that still leads `range` in `term`. The sender then leads that
+    /// partition in a later term, or a half of it after a split that the replica has not applied.
+    #[must_use]
+    pub fn supersedes(&self, partition: PartitionId, range: HashRange, term: u64) -> bool {
+        let is_successor = self.partition == partition && self.term > Some(term);
+        let is_part = |theirs: HashRange| range.covers(theirs) && theirs != range;
+        is_successor || self.range.is_some_and(is_part)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_term_or_a_part_of_its_range_supersedes_a_leader() {
+        let [ours, other] = HashRange::around(0, 0).halves();
+        let [lower, upper] = ours.halves();
+        for (sender, partition, range, term, supersedes) in [
+            ("the successor", 0, Some(ours), Some(6), true),
+            ("a deposed leader", 0, Some(ours), Some(4), false),
+            ("a leader of 0.3.0", 0, Some(ours), None, false),
+            ("a leader of 0.2.0", 0, None, None, false),
+            ("another partition", 1, Some(other), Some(6), false),
+            ("the child", 2, Some(upper), Some(1), true),
+            ("the child, with 0.3.0", 2, Some(upper), None, true),
+            ("the lower half, with 0.3.0", 0, Some(lower), None, true),
+            ("a grandchild", 3, Some(upper.halves()[1]), Some(1), true),
+            (
+                "a late parent",
+                1,
+                Some(HashRange::around(0, 0)),
+                Some(6),
+                false,
+            ),
+        ] {
+            let request = LeasesRequest {
+                partition: PartitionId(partition),
+                range,
+                term,
+            };
+            let found = request.supersedes(PartitionId(0), ours, 5);
+            assert_eq!(found, supersedes, "{sender}");
+        }
+    }
+}
