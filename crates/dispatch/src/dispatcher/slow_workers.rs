@@ -87,7 +87,7 @@ impl Dispatcher {
         }
     }
 
-    /// The streams get work again with the next repeated wake-up, in whichever partition it waits.
+    /// The streams get work again with the next repeated wake-up, also from other partitions.
     fn end_stalls(&mut self) {
         self.stalled.retain(|it| !it.is_over(self.now));
     }
