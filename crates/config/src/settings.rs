@@ -279,6 +279,9 @@ settings! {
         /// stored. Both then share one sync, for which the result waits at most 20 ms. What the worker decides has no
         /// effect before the result is committed.
         early_turns: bool = true;
+        /// Whether workers in Python and Java get no more activities than their threads can begin. Without it, they get as
+        /// many as they ask for, and timeouts, pauses and priorities do not reach those that wait inside the SDK.
+        pacing: bool = true;
         /// How many times in a row a work item may be returned by its worker, or be lost with it, before it is parked.
         /// Parking logs a warning and counts in `longhaul_work_items_parked`. 0 for no limit.
         park_after: u32 = 20;

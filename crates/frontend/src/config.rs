@@ -23,6 +23,8 @@ pub struct Config {
     pub health_ping_interval: Duration,
     /// How long a worker that has closed its stream but not its connection may still complete its items.
     pub closed_stream_grace: Duration,
+    /// Whether a worker whose SDK queues items gets no more than its threads can begin.
+    pub pacing: bool,
     /// Maximum number of leased work items of one kind on a stream that requests a limit of 0.
     pub work_items_per_stream: u32,
     /// Maximum size of a work item, in bytes, for workers whose gRPC library limits the messages it receives.
@@ -40,6 +42,7 @@ impl Default for Config {
             message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
             health_ping_interval: HEALTH_PING_INTERVAL_MAX,
             closed_stream_grace: Duration::from_secs(30),
+            pacing: true,
             work_items_per_stream: limits::WORK_ITEMS_PER_STREAM_DEFAULT,
             work_item_bytes_max: limits::RECEIVED_BYTES_DEFAULT,
         }
@@ -59,6 +62,7 @@ impl Config {
             limits,
             default_hub: _,
             closed_stream_grace: _,
+            pacing: _,
             work_item_bytes_max: _,
         } = self;
         if let Some(key) = limits.zero() {

@@ -32,6 +32,7 @@ mod status;
 mod task_hub_service;
 #[cfg(test)]
 mod testing;
+mod thread_pool;
 mod to_proto;
 mod transport_errors;
 mod unserved;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use longhaul_dispatch::{Claimed, WorkKind};
+use longhaul_dispatch::{Claimed, Probe, WorkKind};
 use longhaul_proto::raw::EncodedWorkItem;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_stream::Stream;
@@ -57,7 +57,7 @@ impl<S> WorkItemStream<S> {
             WorkKind::Activity => &self.meters.activities,
             WorkKind::Entity => &self.meters.batches,
         };
-        delivered.increment(1);
+        delivered.increment(Probe::parse(claimed.token()).is_none().into());
         Ok(encode(claimed)?)
     }
 

@@ -17,8 +17,9 @@ use prost::Message;
 use tokio_stream::Stream;
 
 use crate::metadata::ConnectionClosed;
+use crate::work_item::encode_probe;
 
-/// Yields the work items that a worker stream claims.
+/// Yields the work items that a worker stream claims, and its probes.
 pub struct WorkSource {
     /// `None` only while it is dropped.
     session: Option<Session>,
@@ -88,10 +89,14 @@ impl Drop for WorkSource {
 
 impl Session {
     fn poll_claim(&mut self, cx: &mut Context<'_>) -> Poll<Option<Claimed>> {
+        let hub = self.stream.spec().hub;
+        let queues = || self.router.partitions().task_queues().of(hub);
+        if let Some(probe) = self.stream.poll_probe(cx, queues) {
+            return Poll::Ready(Some(Claimed::Encoded(encode_probe(hub, probe))));
+        }
         loop {
             match self.stream.poll_claim(cx) {
                 Poll::Ready(Some(claimed)) if self.stream.is_draining() => {
-                    let hub = self.stream.spec().hub;
                     let (kind, token) = (claimed.kind(), claimed.token().to_owned());
                     tokio::spawn(give_back(self.router.clone(), hub, kind, token));
                 }

@@ -53,6 +53,7 @@ pub(crate) fn service(
         message_bytes_max: config.limits.message.as_usize(),
         work_items_per_stream: config.limits.work_items_per_stream,
         closed_stream_grace: config.work_items.closed_stream_grace,
+        pacing: config.work_items.pacing,
         work_item_bytes_max: config.work_items.message_max.as_u32(),
         ..longhaul_frontend::Config::default()
     };

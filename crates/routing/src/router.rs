@@ -149,6 +149,12 @@ impl Router {
         ))
     }
 
+    /// Returns the id of this node.
+    #[must_use]
+    pub fn node(&self) -> NodeId {
+        self.0.node
+    }
+
     /// Returns the replicas of this node.
     #[must_use]
     pub fn partitions(&self) -> &Partitions {

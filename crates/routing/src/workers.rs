@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
-use longhaul_dispatch::{WorkerName, WorkerStreams};
+use longhaul_dispatch::{Probe, WorkerName, WorkerStreams};
 use longhaul_peer::RpcEndpoint;
 use longhaul_proto::routing::v1 as wire;
 use longhaul_types::{HubId, NodeId};
@@ -85,6 +85,21 @@ impl Router {
         named.len() + nameless
     }
 
+    /// Lets the node that has sent a probe count its result. Returns when the worker's call may end.
+    pub async fn hold_probe(&self, hub: HubId, probe: Probe) {
+        if probe.node == self.0.node {
+            self.worker_streams().hold_probe(hub, probe).await;
+        } else if let Some(cluster) = &self.0.cluster {
+            let request = wire::WorkersRequest {
+                hub_id: hub.0,
+                answered_probe: Some(probe.to_string()),
+                ..Default::default()
+            };
+            // If the call fails, the node finds a thread less, until its next probes.
+            ask(&cluster.rpc, probe.node, &request).await;
+        }
+    }
+
     async fn ask_all(
         &self,
         request: &wire::WorkersRequest,
@@ -138,6 +153,16 @@ fn draining(worker_streams: &WorkerStreams, hub: HubId) -> Vec<u64> {
 /// Handles the request of another node, without its first byte.
 pub(crate) async fn answer(worker_streams: WorkerStreams, caller: NodeId, request: Bytes) -> Bytes {
     let response = match wire::WorkersRequest::decode(request) {
+        Ok(wire::WorkersRequest {
+            hub_id,
+            answered_probe: Some(probe),
+            ..
+        }) => {
+            if let Some(probe) = Probe::parse(&probe) {
+                worker_streams.hold_probe(HubId(hub_id), probe).await;
+            }
+            wire::WorkersResponse::default()
+        }
         Ok(request) if idle_check::is_meant(&request) => {
             idle_check::answer(&worker_streams, caller, request).await
         }

@@ -12,6 +12,7 @@ use super::TaskHubService;
 use super::completion::{self, Completed, CompletionContext};
 use crate::from_proto;
 use crate::validation::fields::ANSWER_ID;
+use crate::work_item::answered_probe;
 
 /// Accepts a stale result without effect: the .NET worker repeats calls whose response was lost, and the Java worker
 /// closes its stream on any error.
@@ -21,7 +22,10 @@ pub(super) async fn call(
 ) -> Result<CompleteTaskResponse, Status> {
     let hub = service.hub(request.metadata()).await?;
     let response = Box::new(request.into_inner());
-    if let Some((client, lease)) = find(service, hub, &response)? {
+    if let Some(probe) = answered_probe(&response) {
+        // Boxed, because it is rare and would enlarge the future of every call.
+        Box::pin(service.dependencies.router.hold_probe(hub, probe)).await;
+    } else if let Some((client, lease)) = find(service, hub, &response)? {
         let (context, task_id) = (&service.completions, response.task_id);
         let id = || InstanceId::trusted(response.instance_id.as_str());
         let without_token = lease.is_none().then(|| InstanceKey::new(hub, id()));

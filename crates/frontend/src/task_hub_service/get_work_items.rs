@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use longhaul_auth::StreamHolder;
-use longhaul_dispatch::{Introduction, StreamSpec};
+use longhaul_dispatch::{Introduction, StreamSpec, ThreadPool};
 use longhaul_proto::sidecar::GetWorkItemsRequest;
 use tonic::{Request, Status};
 
 use super::TaskHubService;
 use crate::from_proto::session_spec;
 use crate::metadata::{self, ClientConnection, ConnectionClosed};
+use crate::thread_pool::thread_pool;
 use crate::user_agent;
 use crate::work_item_stream::WorkItemStream;
 use crate::work_source::WorkSource;
@@ -21,6 +22,8 @@ pub(crate) struct Asked {
     connection: Option<ClientConnection>,
     closed: Option<ConnectionClosed>,
     call: Option<u64>,
+    /// Set if the stream has to be paced.
+    pool: Option<ThreadPool>,
 }
 
 /// Opens a stream for a worker that uses an SDK. It sends decisions, and does not compute turns.
@@ -28,7 +31,10 @@ pub(crate) async fn call(
     service: &TaskHubService,
     request: Request<GetWorkItemsRequest>,
 ) -> Result<WorkItemStream, Status> {
+    let agent = metadata::user_agent(request.metadata());
+    let pool = agent.and_then(|agent| thread_pool(agent, request.get_ref()));
     let mut asked = asked(service, request).await?;
+    asked.pool = pool.filter(|_| service.dependencies.config.pacing);
     let sdk = asked.introduction.sdk.as_deref();
     if sdk.is_some_and(user_agent::drops_results_at_stop) {
         // Its items get no grace after the end of the stream.
@@ -74,12 +80,16 @@ pub(crate) async fn asked(
         connection,
         closed,
         call,
+        pool: None,
     })
 }
 
 pub(crate) fn open(service: &TaskHubService, asked: Asked) -> WorkItemStream {
     let dependencies = &service.dependencies;
-    let session = dependencies.router.worker_streams().open(asked.spec);
+    let mut session = dependencies.router.worker_streams().open(asked.spec);
+    if let Some(pool) = asked.pool {
+        session.pace(pool, dependencies.router.node(), asked.introduction.at);
+    }
     session.introduce(asked.introduction);
     if let Some(connection) = asked.connection {
         session.came_on(connection.number);
