@@ -83,6 +83,7 @@ fn activity(event: bytes::Bytes) -> Claimed {
         key: key(),
         activity: Box::new(activity),
         alias: None,
+        suspicion: longhaul_dispatch::Suspicion::default(),
     }
 }
 
