@@ -40,8 +40,8 @@ impl HostedPartition for Partition {
     fn overdue_classes(&self) -> Vec<OverdueClass> {
         let now = self.shared.now().at;
         let overdue = self.shared.with_leader(|leader, tables, _| {
-            let is_open = tables.partition().seal == Seal::Open;
-            Ok(is_open.then(|| leader.dispatcher.overdue_classes(now)))
+            let is_held = tables.partition().seal != Seal::Open || leader.is_superseded();
+            Ok((!is_held).then(|| leader.dispatcher.overdue_classes(now)))
         });
         overdue.flatten().unwrap_or_default()
     }

@@ -55,7 +55,7 @@ impl WorkerStreams {
         classes.iter().enumerate().filter_map(longest).collect()
     }
 
-    /// Makes a stream of this node claim from a leader's node, whatever this node has heard from there. Returns whether the stream was
+    /// Makes a stream of this node claim from a leader's node, even if that seems to have no work. Returns whether the stream was
     /// waiting to be woken, and has polled. If not, the server has missed nothing: the client reads slowly or not at all.
     pub async fn offer_again(&self, number: u64, leader: NodeId) -> bool {
         let Some(stream) = self.stream(number) else {
