@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use longhaul_dispatch::{
-    Backlog, Filters, HeldWork, NameFilter, StreamView, WorkKind, WorkSelector,
+    Backlog, Filters, HeldWork, MissedWork, NameFilter, StreamAddress, StreamView, WorkKind,
+    WorkSelector,
 };
 use longhaul_partition::Partitions;
 use longhaul_proto::admin::v1 as wire;
@@ -18,8 +19,12 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
     let worker_streams = partitions.worker_streams();
     let draining = worker_streams.is_draining();
     let streams = worker_streams.streams(hub).into_iter();
+    let missed = worker_streams.missed_work().into_iter();
+    let missed = missed.filter(|it| hub.is_none_or(|hub| hub == it.instance.hub));
     let mut work = wire::Work {
         streams: streams.map(|it| stream(node, draining, it)).collect(),
+        missed: missed.map(|it| missed_work(node, it)).collect(),
+        stalled: worker_streams.stalled(node).iter().map(address).collect(),
         recent: hub.map(|hub| recent(partitions, hub)).unwrap_or_default(),
         ..wire::Work::default()
     };
@@ -66,6 +71,8 @@ pub(super) fn together(
             continue;
         };
         all.streams.extend(work.streams);
+        all.missed.extend(work.missed);
+        all.stalled.extend(work.stalled);
         all.partitions.extend(work.partitions);
         all.changes += work.changes;
         all.recent.extend(work.recent);
@@ -159,10 +166,32 @@ fn stream(node: NodeId, draining: bool, view: StreamView) -> wire::WorkerStream 
             .map_or_else(String::new, |it| it.to_string()),
         slots: view.spec.limits.to_vec(),
         used: view.out.to_vec(),
+        windows: view.windows.to_vec(),
         filters: view.spec.filters.map(filters),
         draining: draining || view.draining,
         unresponsive: view.unresponsive,
-        ..wire::WorkerStream::default()
+        unread_ms: view.unread_for.map(super::view::milliseconds),
+    }
+}
+
+fn address(stream: &StreamAddress) -> wire::StreamAddress {
+    wire::StreamAddress {
+        node: stream.node.0,
+        number: stream.stream,
+    }
+}
+
+fn missed_work(node: NodeId, work: MissedWork) -> wire::MissedWork {
+    wire::MissedWork {
+        hub_id: work.instance.hub.0,
+        kind: work.kind as u32,
+        name: work.name.to_string(),
+        version: work.version.as_deref().map(str::to_owned),
+        instance: work.instance.id.as_str().to_owned(),
+        node: node.0,
+        stream: Some(address(&work.stream)),
+        waited_ms: super::view::milliseconds(work.waited),
+        persists: work.persists,
     }
 }
 
