@@ -127,10 +127,7 @@ async fn workers(
     let workers = work.streams.iter().map(|stream| {
         let of = |slots: &[u32], kind: usize| slots.get(kind).copied().unwrap_or(0);
         json!({
-            "workerId": match stream.worker_id.as_str() {
-                "" => format!("stream-{}", stream.number),
-                id => id.to_owned(),
-            },
+            "workerId": longhaul_work_reports::streams::label(stream),
             "activeOrchestrationsCount": of(&stream.used, 0),
             "maxOrchestrationsCount": of(&stream.slots, 0),
             "activeActivitiesCount": of(&stream.used, 1),
