@@ -63,6 +63,17 @@ pub struct Slots {
     pub used: u32,
     /// Number of all slots.
     pub total: u32,
+    /// Number of items that the worker may have now, if it has too few threads for all its slots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<u32>,
+}
+
+impl Slots {
+    /// Returns the window if it keeps further items from the worker.
+    #[must_use]
+    pub fn full_window(self) -> Option<u32> {
+        self.window.filter(|window| self.used >= *window)
+    }
 }
 
 impl SlotsByKind {

@@ -69,7 +69,13 @@ fn workers(found: &Workers, wide: bool, clock: &Clock) -> Document {
     let rows = found.items.iter().map(|worker| {
         let slots = |kind| {
             let slots = worker.slots.of(kind);
-            format!("{}/{}", slots.used, slots.total)
+            let window = slots.full_window().map(|it| format!(" (max {it})"));
+            format!(
+                "{}/{}{}",
+                slots.used,
+                slots.total,
+                window.unwrap_or_default()
+            )
         };
         let node = worker.node_name.clone();
         let mut cells = vec![
@@ -99,6 +105,14 @@ fn workers(found: &Workers, wide: bool, clock: &Clock) -> Document {
             sentence: None,
         },
     );
+    let is_held_back = |it: &Worker| {
+        [it.slots.activity, it.slots.entity]
+            .iter()
+            .any(|it| it.full_window().is_some())
+    };
+    if found.items.iter().any(is_held_back) {
+        text.push("max: the worker gets fewer items than it asks for, because it has no threads for more.\n".to_owned());
+    }
     for node in &found.unreachable_nodes {
         text.push(format!("Node {node} did not report its workers.\n"));
     }

@@ -128,6 +128,11 @@ fn worker(stream: &admin::WorkerStream) -> Worker {
         Slots {
             used: of(&stream.used),
             total: of(&stream.slots),
+            window: stream
+                .windows
+                .get(kind)
+                .copied()
+                .filter(|it| *it < of(&stream.slots)),
         }
     };
     Worker {

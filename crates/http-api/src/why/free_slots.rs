@@ -188,11 +188,20 @@ impl Obstacle {
 }
 
 fn without_threads(wait: &Wait<'_>) -> Reason {
+    let slots = wait
+        .takers
+        .iter()
+        .filter_map(|it| it.slots.get(wait.kind as usize));
+    let items = wait.takers.iter().map(|it| u64::from(used(it, wait.kind)));
     let text = phrase!(
-        "{waited} for a worker: those that accept it have as many items as they have threads for.",
-        waited = &wait.waited
+        "{waited} for a worker: those that accept it have as many items as they have threads for, {items} of the {slots} that they ask for.",
+        waited = &wait.waited,
+        items = items.sum::<u64>(),
+        slots = slots.copied().map(u64::from).sum::<u64>()
     );
-    reason(ReasonKind::WorkersBusy, text).with_advice("add workers, or give them more threads")
+    let advice =
+        "add workers, or give those in Python more threads with maximum_thread_pool_workers";
+    reason(ReasonKind::WorkersBusy, text).with_advice(advice)
 }
 
 fn attention(reason: Reason) -> Reason {

@@ -93,7 +93,8 @@ impl WorkGauges {
             for kind in WorkKind::ALL {
                 let of_kind = &mut hub.by_kind[kind as usize];
                 of_kind.used += u64::from(stream.out[kind as usize]);
-                of_kind.slots += u64::from(stream.spec.limits[kind as usize]);
+                of_kind.slots +=
+                    u64::from(stream.windows[kind as usize].max(stream.out[kind as usize]));
             }
         }
         hubs
