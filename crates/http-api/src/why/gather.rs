@@ -8,7 +8,7 @@ use longhaul_dispatch::TenantFigures;
 use longhaul_engine::history::progress::Progress;
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_http_types::{ChainLink, Concern, Phrase, Reason, ReasonKind, Why, WorkKind, phrase};
-use longhaul_limiter::{Account, HubQueues};
+use longhaul_limiter::{Account, Hold, HubQueues};
 use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
@@ -16,6 +16,7 @@ use longhaul_routing::ReadError;
 use longhaul_types::{HubId, InstanceId};
 use prost::Message;
 
+use super::limits::holders::{KnownHolders, wanted};
 use super::{Call, Facts, explain, reason};
 use crate::history;
 use crate::queues::{self, QueueFacts};
@@ -31,6 +32,9 @@ const CHAIN_MAX: usize = 10;
 const LOCKS_MAX: usize = 10;
 /// Maximum number of tenants whose numbers are read.
 const TENANTS_MAX: usize = 3;
+/// Maximum number of limits whose holders are read, and of the holders of each.
+const LIMITS_MAX: usize = 4;
+const HOLDERS_MAX: usize = 3;
 
 /// Explains why an instance or entity is waiting. If it waits for another one, the explanation follows them to the last
 /// cause.
@@ -121,8 +125,9 @@ async fn one(
         Err(error @ (ReadError::Outdated | ReadError::Fault(_))) => return Err(error.into()),
     };
     let queues = dashboard.queues(hub.id);
-    let (tenants, work, past, holders, mut flags, failure, failed_ancestor) = tokio::join!(
+    let (tenants, places, work, past, holders, mut flags, failure, failed_ancestor) = tokio::join!(
         tenants(dashboard, (hub.id, &queues), &inspection),
+        places(dashboard, (hub.id, &queues), &inspection),
         dashboard.work(Some(hub.id)),
         past(dashboard, &key, &inspection),
         holders(dashboard, &key, &inspection),
@@ -150,6 +155,7 @@ async fn one(
             work: &work,
         },
         tenants,
+        places,
         state_limit,
     };
     Ok(explain(&facts))
@@ -275,12 +281,8 @@ fn read(events: impl Iterator<Item = HistoryEvent>) -> Past {
     past
 }
 
-/// Reads the numbers of the tenants whose items wait for a permit.
-async fn tenants(
-    dashboard: &Dashboard,
-    (hub, queues): (HubId, &HubQueues),
-    inspection: &Inspection,
-) -> BTreeMap<Account, TenantFigures> {
+/// Returns where the items of an instance wait for permits.
+fn holds(inspection: &Inspection) -> Vec<&Hold> {
     let activities = inspection
         .awaited
         .iter()
@@ -288,11 +290,42 @@ async fn tenants(
             Awaited::Activity { standing, .. } => standing.as_ref(),
             _ => None,
         });
-    let accounts = inspection
-        .work
-        .iter()
-        .chain(activities)
-        .filter_map(|it| Some(&it.hold.as_ref()?.account));
+    let items = inspection.work.iter().chain(activities);
+    items.filter_map(|it| it.hold.as_ref()).collect()
+}
+
+/// Reads some holders of the limits for which the items wait. Without them, the explanation is only less precise.
+async fn places(
+    dashboard: &Dashboard,
+    (hub, queues): (HubId, &HubQueues),
+    inspection: &Inspection,
+) -> KnownHolders {
+    let mut limits = BTreeSet::new();
+    for hold in holds(inspection) {
+        if let Some(queue) = queues.get(&hold.account.queue) {
+            limits.extend(wanted(&queue.definition, hold));
+        }
+    }
+    let asked = limits
+        .into_iter()
+        .take(LIMITS_MAX)
+        .map(|(scope, need)| async move {
+            let holders = dashboard
+                .router()
+                .holders((hub, &scope, need), HOLDERS_MAX)
+                .await?;
+            Some(((scope, need), holders))
+        });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Reads the numbers of the tenants whose items wait for a permit.
+async fn tenants(
+    dashboard: &Dashboard,
+    (hub, queues): (HubId, &HubQueues),
+    inspection: &Inspection,
+) -> BTreeMap<Account, TenantFigures> {
+    let accounts = holds(inspection).into_iter().map(|it| &it.account);
     let accounts: BTreeSet<&Account> = accounts
         .filter(|it| {
             queues

@@ -1,6 +1,9 @@
 //! Explains the wait of a work item by a pause, or by a limit of its task queue.
 
+pub(super) mod holders;
+
 use longhaul_dispatch::TenantFigures;
+use longhaul_dispatch::deadlocks::Scope;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
 use longhaul_limiter::{Hold, Limits, Need, Rate};
 
@@ -12,6 +15,8 @@ struct Reached {
     allows: Phrase,
     /// The option that doubles it.
     raised: Phrase,
+    /// Whether instances or items hold it, which is not so for a rate.
+    has_holders: bool,
 }
 
 impl Facts<'_> {
@@ -57,6 +62,11 @@ impl Facts<'_> {
             let advice = "if that lasts, `longhaul cluster health` says why";
             return Some(reason(ReasonKind::Limited, text).with_advice(advice));
         }
+        if *need == Need::Start
+            && let Some(deadlocked) = self.deadlocked(waited, definition, account)
+        {
+            return Some(deadlocked);
+        }
         let (figures, limit) = (
             self.queues.figures(&account.queue)?,
             self.queues.limit_reached(&account.queue, *need)?,
@@ -64,8 +74,15 @@ impl Facts<'_> {
         let waiting = format::count(figures.waiting, "item waits", "items wait");
         let own = self.tenants.get(account).copied().unwrap_or_default();
         let limits = definition.limits_of(&account.tenant);
-        let (text, command) = match of_tenant(limits, own, *need, limit) {
-            Some(Reached { allows, raised }) => {
+        let own_limit = of_tenant(limits, own, *need, limit);
+        let scope = match &own_limit {
+            Some(reached) => reached.has_holders.then(|| Scope::of_tenant(account)),
+            None => describe(definition.limits, limit)?
+                .has_holders
+                .then(|| Scope::of_queue(account)),
+        };
+        let (text, command) = match own_limit {
+            Some(Reached { allows, raised, .. }) => {
                 let tenant = Phrase::name(&account.tenant);
                 let name = match account.tenant.is_empty() {
                     true => "work without a tenant".into(),
@@ -90,17 +107,13 @@ impl Facts<'_> {
                 )
             }
             None => {
-                let Reached { allows, raised } = describe(definition.limits, limit)?;
-                let names = Phrase::names(&figures.holders, ", ");
-                let holders = (limit == "instances" && !names.is_empty())
-                    .then(|| phrase!(" Among those that have begun: {names}.", names));
+                let Reached { allows, raised, .. } = describe(definition.limits, limit)?;
                 let text = phrase!(
-                    "{waited} in task queue {queue}, which allows {allows}. {waiting}.{holders}",
+                    "{waited} in task queue {queue}, which allows {allows}. {waiting}.",
                     waited,
                     queue,
                     allows,
-                    waiting,
-                    holders
+                    waiting
                 );
                 let arguments = phrase!("{queue} {raised}", queue, raised);
                 (
@@ -114,7 +127,11 @@ impl Facts<'_> {
             }
         };
         let advice = phrase!("to raise the limit: {command}", command);
-        Some(reason(ReasonKind::Limited, text).with_advice(advice))
+        let limited = reason(ReasonKind::Limited, text).with_advice(advice);
+        Some(match scope {
+            Some(scope) => self.with_holders(limited, scope, *need),
+            None => limited,
+        })
     }
 }
 
@@ -160,5 +177,9 @@ fn describe(limits: Limits, limit: &str) -> Option<Reached> {
         }
         _ => return None,
     };
-    Some(Reached { allows, raised })
+    Some(Reached {
+        allows,
+        raised,
+        has_holders: limit != "rate",
+    })
 }

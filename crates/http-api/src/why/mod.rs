@@ -68,6 +68,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) queues: QueueFacts<'a>,
     /// The numbers of the tenants whose items wait for a permit, as far as they were looked up.
     pub(crate) tenants: BTreeMap<Account, TenantFigures>,
+    /// Some holders of the limits for which its items wait, as far as they were looked up.
+    pub(crate) places: limits::holders::KnownHolders,
     /// The limit for the state of an entity in bytes. `None` leaves out the entity's size and failures, which are not the reason why
     /// others wait for it.
     pub(crate) state_limit: Option<u64>,

@@ -2,6 +2,7 @@
 
 mod entity_failures;
 mod free_slots;
+mod holders;
 mod limits;
 mod names;
 mod steps;
@@ -163,6 +164,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
             work: &NO_QUEUES.1,
         },
         tenants: BTreeMap::new(),
+        places: BTreeMap::new(),
         state_limit: Some(1_000),
     }
 }
