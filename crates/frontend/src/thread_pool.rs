@@ -3,19 +3,13 @@
 use longhaul_dispatch::ThreadPool;
 use longhaul_proto::sidecar::GetWorkItemsRequest;
 
-use crate::user_agent::is_java;
-
-/// The products in a user agent that name the SDK for Python: with its package for Azure, and without.
-const PYTHON: [&str; 2] = ["durabletask-python/", "grpc-python/"];
+use crate::user_agent::{is_java, is_python};
 
 /// Returns the threads of an SDK that queues the activities for which it has none. The other SDKs begin each item at once.
 ///
 /// Source: Java's worker runs activities on the thread that reads its stream. Python's always sends two limits, each of them 100 for
 /// every core by default, and has four threads more than cores.
 pub(crate) fn thread_pool(agent: &str, request: &GetWorkItemsRequest) -> Option<ThreadPool> {
-    let is_python = agent
-        .split(' ')
-        .any(|product| PYTHON.iter().any(|it| product.starts_with(it)));
     let limits = [
         request.max_concurrent_orchestration_work_items,
         request.max_concurrent_activity_work_items,
@@ -25,7 +19,7 @@ pub(crate) fn thread_pool(agent: &str, request: &GetWorkItemsRequest) -> Option<
             assumed: 1,
             runs_batches: false,
         })
-    } else if is_python && limits.iter().all(|it| *it > 0) {
+    } else if is_python(agent) && limits.iter().all(|it| *it > 0) {
         let defaults = limits.into_iter().filter(|it| it % 100 == 0);
         let cores = defaults.min().map_or(1, |it| it.unsigned_abs() / 100);
         Some(ThreadPool {

@@ -30,6 +30,10 @@ pub(crate) fn is_java(agent: &str) -> bool {
     agent.split(' ').any(|product| names(product, &[JAVA]))
 }
 
+pub(crate) fn is_python(agent: &str) -> bool {
+    agent.split(' ').any(|product| names(product, &[PYTHON]))
+}
+
 /// Returns whether a text begins with the SDK or the gRPC library of one of these languages. A program may put its own name before
 /// that of the library.
 fn names(product: &str, languages: &[&[&str]]) -> bool {
