@@ -61,6 +61,8 @@ pub struct Plan {
     pub watches_workers: bool,
     /// The instances that workers or clients treat in a special way.
     pub quirks: BTreeMap<String, Quirk>,
+    /// By how much the time of an arrival in the trace may differ from that at which its leader has handed it out.
+    pub time_error: Duration,
     /// How often a process of a cluster is checked for new replicas.
     pub hosted_interval: Duration,
     /// Whether turns are handed out before their messages are committed.
@@ -293,6 +295,7 @@ impl Plan {
             retention: rng.millis(0, 20_000),
             watches_workers: false,
             quirks: BTreeMap::new(),
+            time_error: Duration::ZERO,
             hosted_interval: Duration::from_millis(5),
             early_turns: rng.percent(80),
             risks_stale_early_turns: rng.percent(50),

@@ -9,7 +9,7 @@ use longhaul_types::Timestamp;
 use crate::history::{Entry, Operation};
 use crate::world::ProcessId;
 
-/// What a worker does, by its own account.
+/// An action of a worker, by its own account.
 #[derive(Clone, Debug)]
 pub enum AtWorker {
     /// It opens a stream, which lasts as long as the process of its node.

@@ -57,6 +57,13 @@ pub(super) struct Samples {
     next: Duration,
 }
 
+/// Returns whether the run of a seed with a backup sets clocks again and again. With right clocks, time alone mostly gives the
+/// right order of the logs.
+#[must_use]
+pub fn sets_clocks_often(seed: u64) -> bool {
+    seed % 4 == 3
+}
+
 /// Runs the plan of a seed with a backup; `echo` prints the trace.
 #[must_use]
 pub fn run_with_backup(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
@@ -69,6 +76,10 @@ pub fn run_with_backup(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
         log_max: ByteCount(rng.pick(&[1, 1 << 30, 1 << 30])),
         store: SimStore::new(rng),
     });
+    if sets_clocks_often(seed) {
+        plan.troubles = vec![Trouble::Clock, Trouble::Clock, Trouble::Transfer];
+        plan.between = 400;
+    }
     // Its check compares whole states, which differ in the progress of the upload.
     plan.last_blackout = false;
     run_plan(plan, work, sabotage, echo)

@@ -43,6 +43,8 @@ pub struct Costs {
     pub raft_frames: f64,
     /// Claims that have got no work item.
     pub empty_claims: f64,
+    /// Times that the nodes have found an item waiting beside an idle stream.
+    pub missed_items: f64,
     /// Log entries, each counted once.
     pub entries: f64,
     /// Syncs of logs.
@@ -81,6 +83,7 @@ pub fn costs(nodes: u16) -> [Costs; 3] {
                 forward_frames: each(&format!("{FRAMES} forward")),
                 raft_frames: each(&format!("{FRAMES} raft")),
                 empty_claims: each("longhaul_claims_total empty"),
+                missed_items: each("longhaul_work_missed_total"),
                 entries: each("longhaul_partition_entries_applied_total")
                     / simulation.plan.replicas as f64,
                 syncs: each("longhaul_wal_batches_total"),

@@ -6,7 +6,7 @@ use longhaul_cluster::catalog::MemberState;
 use longhaul_limiter::Pause;
 
 use super::long_plan::{self, LongFault, LongPlan};
-use super::network::HostId;
+use super::network::{HostId, LostNotices};
 use super::placement;
 use super::simulation::{Simulation, run_plan};
 use crate::Outcome;
@@ -19,9 +19,6 @@ const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// For how long [`LongFault::Changes`] changes task queues several times in a second. After that, each change lasts.
 const RAPID_CHANGES: Duration = Duration::from_secs(15);
-
-/// The least time between two notices that one link loses. So the next one for the same work arrives.
-const LOST_NOTICES_APART: Duration = Duration::from_secs(10);
 
 /// Runs the long plan of a seed; `echo` prints the trace.
 #[must_use]
@@ -107,7 +104,7 @@ impl Simulation {
                     self.slow_disk(host, 400);
                 }
             }
-            LongFault::LostNotices => self.net.lose_notices(Some(LOST_NOTICES_APART)),
+            LongFault::LostNotices => self.net.lose_notices(LostNotices::EverySecond),
             LongFault::Outage => {
                 self.end(host.index(), Ending::PowerLost);
                 self.hosts[host.index()].starts = Some(origin + long.ends);
@@ -124,7 +121,7 @@ impl Simulation {
             LongFault::Cut => self.mend(cut),
             LongFault::SlowDisk | LongFault::StalledDisk => self.slow_disk(long.host, 0),
             LongFault::LostNotices => {
-                self.net.lose_notices(None);
+                self.net.lose_notices(LostNotices::None);
                 if self.net.lost_notices() > 0 {
                     self.world.count("notice lost");
                 }

@@ -15,6 +15,7 @@ use longhaul_limiter::{Definition, Limits, Rate};
 
 use super::network::HostId;
 use super::plan::ClusterPlan;
+use super::simulation::QUIET_TICK;
 use crate::invariants::{JOBS, MAILS, PAYMENTS};
 use crate::orchestrations::{ACTIVITIES, CHARGE, JOB, MAIL, ORCHESTRATIONS};
 use crate::plan::{ClientOp, ClientScript, Plan, Quirk};
@@ -45,7 +46,7 @@ pub enum LongFault {
     Refusals,
     /// Syncs take so long that the log counts as stalled.
     StalledDisk,
-    /// Links lose single notices of work.
+    /// Links lose every second notice of work.
     LostNotices,
     /// A node is without power.
     Outage,
@@ -124,6 +125,8 @@ pub(super) fn of(seed: u64) -> (ClusterPlan, Plan) {
         quirks: scripts.quirks,
         entities: vec![],
         watches_workers: true,
+        // One step in transit, and one that the clock of the trace advances at once.
+        time_error: 2 * QUIET_TICK,
         hosted_interval: Duration::from_millis(200),
         ..Plan::small(seed)
     };

@@ -75,6 +75,15 @@ impl HostId {
     }
 }
 
+/// The notices of work that a link loses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LostNotices {
+    None,
+    /// Every second one for each profile and kind of work.
+    EverySecond,
+    All,
+}
+
 /// The network. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Net(Arc<Inner>);
@@ -102,8 +111,7 @@ struct State {
     /// Additional delay in milliseconds of all frames to and from a node.
     slow: BTreeMap<HostId, u64>,
     links: Vec<Live>,
-    /// Set while notices of work are lost: the least time between two losses on one link.
-    loses_notices: Option<Duration>,
+    lost: LostNotices,
     lost_notices: u64,
 }
 
@@ -134,7 +142,7 @@ impl Net {
                 silent: BTreeSet::new(),
                 slow: BTreeMap::new(),
                 links: Vec::new(),
-                loses_notices: None,
+                lost: LostNotices::None,
                 lost_notices: 0,
             }),
             changed: Notify::new(),
@@ -174,9 +182,9 @@ impl Net {
         });
     }
 
-    /// Lets each link lose a notice of work if it has lost none for the time `apart`. `None` ends that.
-    pub(crate) fn lose_notices(&self, apart: Option<Duration>) {
-        self.0.state.lock().loses_notices = apart;
+    /// Sets which notices of work are lost from now on.
+    pub(crate) fn lose_notices(&self, lost: LostNotices) {
+        self.0.state.lock().lost = lost;
     }
 
     /// Returns the number of notices that were lost.
@@ -386,7 +394,7 @@ impl Net {
                 rng: Rng::new(rng.roll(), "way"),
                 ends,
                 class,
-                keeps_notices_until: Instant::now(),
+                lost_last: BTreeSet::new(),
                 frames: metrics::counter!(FRAMES, "class" => class.to_string()),
                 receiver,
                 sender,
@@ -437,7 +445,8 @@ struct Pump {
     rng: Rng,
     ends: (HostId, HostId),
     class: Class,
-    keeps_notices_until: Instant,
+    /// The profiles and kinds of work whose last notice was lost.
+    lost_last: BTreeSet<(u64, u32)>,
     /// Counts the frames of the link's class.
     frames: metrics::Counter,
     receiver: LinkReceiver,
@@ -481,28 +490,34 @@ impl Pump {
 
     fn without_lost_notices(&mut self, frame: Bytes) -> Bytes {
         let mut state = self.net.0.state.lock();
-        let Some(apart) = state.loses_notices.filter(|_| self.class == Class::Forward) else {
+        if state.lost == LostNotices::None || self.class != Class::Forward {
             return frame;
-        };
+        }
         let mut decoded = Messages::decode(frame).expect("a frame of messages");
         decoded.messages.retain(|message| {
-            let is_lost = is_notice_of_work(message.content.as_ref())
-                && self.keeps_notices_until <= Instant::now();
-            if is_lost {
-                self.keeps_notices_until = Instant::now() + apart;
-                state.lost_notices += 1;
+            let Some(subject) = subject_of_notice(message.content.as_ref()) else {
+                return true;
+            };
+            if state.lost == LostNotices::EverySecond && self.lost_last.remove(&subject) {
+                return true;
             }
-            !is_lost
+            self.lost_last.insert(subject);
+            state.lost_notices += 1;
+            false
         });
         decoded.encode_to_vec().into()
     }
 }
 
-fn is_notice_of_work(content: Option<&Content>) -> bool {
-    let Some(Content::Notice(notice)) = content else {
-        return false;
+/// Returns the profile and the kind of work, if a message is a notice of work.
+fn subject_of_notice(content: Option<&Content>) -> Option<(u64, u32)> {
+    let Content::Notice(notice) = content? else {
+        return None;
     };
-    ClaimNotice::decode(notice.clone()).is_ok_and(|it| matches!(it.notice, Some(Notice::Ready(_))))
+    match ClaimNotice::decode(notice.clone()).ok()?.notice? {
+        Notice::Ready(ready) => Some((ready.profile, ready.kind)),
+        _ => None,
+    }
 }
 
 async fn arrival(net: &Net, from: HostId, to: HostId, due: Option<Instant>) {

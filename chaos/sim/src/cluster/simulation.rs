@@ -12,7 +12,7 @@ use tracing_subscriber::EnvFilter;
 use super::backups::Samples;
 use super::host::{self, Host, State};
 use super::nemesis::Nemesis;
-use super::network::{HostId, Net};
+use super::network::{HostId, LostNotices, Net};
 use super::operator::Operator;
 use super::plan::{ClusterPlan, Trouble};
 use super::process::Process;
@@ -34,7 +34,7 @@ use crate::world::{Machine, ProcessId, World};
 const ROUND: Duration = Duration::from_millis(20);
 
 /// Duration of a step in a long run, once nothing has happened for [`QUIET_AFTER`]. A frame takes at least one step.
-const QUIET_TICK: Duration = Duration::from_millis(40);
+pub(super) const QUIET_TICK: Duration = Duration::from_millis(40);
 const QUIET_AFTER: Duration = Duration::from_millis(100);
 
 /// Time in which a cluster must form.
@@ -139,7 +139,7 @@ impl Simulation {
         let net_rng = Rng::new(rng.roll(), "network");
         let net = Net::new(network.handle().clone(), net_rng, plan.latency);
         if world.sabotage() == Sabotage::LostNotices {
-            net.lose_notices(Some(Duration::ZERO));
+            net.lose_notices(LostNotices::All);
         }
         let nodes = plan.nodes;
         let stories = world.plan().stories.len();

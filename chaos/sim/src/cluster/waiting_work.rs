@@ -1,5 +1,6 @@
 //! Asks the leaders which work waits, for the promises about idle streams.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::simulation::Simulation;
@@ -22,7 +23,11 @@ impl Simulation {
             return;
         }
         let (mut work, mut has_leaders) = (vec![], true);
-        for id in self.partitions() {
+        // Also the new half of a split that has not ended.
+        let replicas = self
+            .processes()
+            .flat_map(|(_, it)| it.partitions().all_hosted());
+        for id in BTreeSet::from_iter(replicas.map(|it| it.id())) {
             let Some((host, backlog)) = self.world.leader(id).and_then(|leader| {
                 let host = self.hosts.iter().find(|it| it.id.0 == leader.node)?;
                 let partition = host.process()?.partitions().hosted(id)?;

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use super::Invariant;
 use super::situation::{Rule, Situation, checked, queue_of};
+use crate::plan::Plan;
 use crate::trace_event::{Arrival, AtWorker, TraceEvent};
 
 /// How long a permit is valid. The guarantee for the rate allows for that.
-const PERMIT_SECONDS: f64 = 0.35;
+const PERMIT_LIFETIME: Duration = Duration::from_millis(350);
 
-pub(super) fn all() -> [Box<dyn Invariant>; 5] {
+pub(super) fn all(plan: &Plan) -> [Box<dyn Invariant>; 5] {
     [
         checked(OfArrival(
             "the concurrency of a task queue holds",
@@ -22,7 +23,10 @@ pub(super) fn all() -> [Box<dyn Invariant>; 5] {
         checked(OfArrival("activities stay with their workers", runs_once)),
         checked(OfArrival("a paused task queue hands out nothing", pause)),
         checked(Instances::default()),
-        checked(Rate::default()),
+        checked(Rate {
+            slack: PERMIT_LIFETIME + plan.time_error,
+            ..Rate::default()
+        }),
     ]
 }
 
@@ -129,6 +133,8 @@ impl Rule for Instances {
 /// One task queue of a run has a rate. Its burst is 1.
 #[derive(Default)]
 struct Rate {
+    /// How much later than its token an item may arrive.
+    slack: Duration,
     /// When the last item has arrived.
     last: Duration,
     /// The most by which the items in any time that ends then exceed the rate.
@@ -150,7 +156,7 @@ impl Rule for Rate {
         };
         let passed = situation.now - std::mem::replace(&mut self.last, situation.now);
         self.excess = (self.excess - passed.div_duration_f64(interval)).max(0.0) + 1.0;
-        if self.excess > 1.0 + PERMIT_SECONDS / interval.as_secs_f64() {
+        if self.excess > 1.0 + self.slack.div_duration_f64(interval) {
             let excess = self.excess;
             return Err(format!("{excess:.1} items more than one in {interval:?}"));
         }

@@ -79,7 +79,7 @@ pub fn all(plan: &Plan) -> Vec<Box<dyn Invariant>> {
     ];
     if plan.watches_workers {
         all.push(situation::checked(leaders::Elections::default()));
-        all.extend(limits::all());
+        all.extend(limits::all(plan));
         all.extend(idle_streams::all());
     }
     all

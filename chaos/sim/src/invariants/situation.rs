@@ -1,4 +1,4 @@
-//! What the promises about task queues and waiting work know of a run: the items at workers, the settings of the task
+//! The state of a run that the promises about task queues and waiting work need: the items at workers, the settings of the task
 //! queues, and the faults.
 
 use std::collections::BTreeMap;

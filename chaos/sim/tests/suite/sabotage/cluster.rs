@@ -30,7 +30,7 @@ const SEEDS: u64 = 400;
 /// Returns those seeds. For bugs that few of them catch, begins with the one that has last done so, which saves minutes.
 fn seeds_for(sabotage: Sabotage) -> impl Iterator<Item = u64> {
     let first = match sabotage {
-        Sabotage::ReusedNodeId => 7,
+        Sabotage::ReusedNodeId => 17,
         Sabotage::NeverSent => 8,
         Sabotage::SnapshotWithoutTimers => 66,
         _ => 0,
@@ -135,7 +135,9 @@ fn half_a_snapshot_that_is_taken_for_a_whole() {
 
 #[test]
 fn a_snapshot_without_what_is_due_later() {
-    check_moves(Sabotage::SnapshotWithoutTimers, &LOSS);
+    // The assertions of the storage may notice the loss first.
+    let promises = [&LOSS[..], &["nothing panics"]].concat();
+    check_moves(Sabotage::SnapshotWithoutTimers, &promises);
 }
 
 /// Does the same for bugs in splits. The model in `longhaul-storage` has those that need a rarer order of messages.
@@ -220,10 +222,9 @@ fn permits_that_are_used_twice() {
     check_limit(Sabotage::PermitsTwice, Counted::Rate, promise);
 }
 
-/// Expects that a restore without one of its rules is caught. With right clocks, time alone mostly gives the right order.
+/// Expects that a restore without one of its rules is caught.
 fn check_cut(sabotage: Sabotage) {
-    // The seeds before this one only take time.
-    let seeds = (9..SEEDS).filter(|seed| cluster::has_trouble(*seed, &[Trouble::Clock]));
+    let seeds = (0..SEEDS).filter(|seed| cluster::sets_clocks_often(*seed));
     let promise = "a restored state is one that the cluster could have been in";
     expect_caught(cluster::run_with_backup, seeds, sabotage, &[promise]);
 }
