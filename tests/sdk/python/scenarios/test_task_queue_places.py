@@ -101,6 +101,10 @@ def finding(node: Node, kind: str) -> str:
     return json.dumps(found) if found else ""
 
 
+def reports(node: Node, kind: str, text: str) -> None:
+    eventually(lambda: text in finding(node, kind), what=f"{text} in {kind}", every=0.2)
+
+
 def begin_together(hub: Hub, roots: dict[str, list[str]]) -> None:
     """Lets each root take its place before any of them calls the rest of its path."""
     for instance_id, (name, *path) in roots.items():
@@ -124,16 +128,16 @@ def test_a_circle_of_task_queues_is_reported_and_ends_by_the_advice(nodes: list[
     begin_together(hub, {"a": ["imports", "exports"], "b": ["exports", "imports"]})
 
     def listed() -> list[str]:
-        return sorted(row["instanceId"] for row in get(nodes[2], "hubs/default/orchestrations", q="attention:deadlocked")["items"])
+        page = get(nodes[2], "hubs/default/orchestrations", q="attention:deadlocked")
+        return sorted(row["instanceId"] for row in page["items"])
     eventually(lambda: listed() == ["a:exports", "b:imports"], what="both children in the list", every=0.2)
     for node in nodes:
-        eventually(lambda node=node: "need places in exports and imports" in finding(node, "places-deadlocked"), what="the finding",
-                   every=0.2)
-        assert why(node, "a")["severity"] == "attention"
+        reports(node, "places-deadlocked", "need places in exports and imports")
+        eventually(lambda node=node: why(node, "a")["severity"] == "attention", what="the severity", every=0.2)
 
-    advice = eventually(lambda: re.search("end the deadlock: `longhaul (.*?)`", why(nodes[0], "a:exports")["reasons"][0].get("advice", "")),
-                        what="the advice", every=0.2)
-    run(nodes[0], advice[1])
+    def command() -> re.Match[str] | None:
+        return re.search("end the deadlock: `longhaul (.*?)`", why(nodes[0], "a:exports")["reasons"][0].get("advice", ""))
+    run(nodes[0], eventually(command, what="the advice", every=0.2)[1])
     for root in "ab":
         hub.completed(root)
     assert listed() == []
@@ -152,7 +156,7 @@ def test_the_activity_of_a_terminated_instance_is_named_with_its_worker(nodes: l
     hub.ended("monday")
     hub.purge("monday")
     for node in nodes:
-        eventually(lambda node=node: f"restart worker {worker}" in finding(node, "activities-orphaned"), what="the finding", every=0.2)
+        reports(node, "activities-orphaned", f"restart worker {worker}")
         eventually(lambda node=node: why(node, "tuesday")["severity"] == "attention", what="the severity", every=0.2)
         assert f"export of monday, which has ended, on {worker}" in why(node, "tuesday")["summary"]
         assert f"export of the ended instance monday on {worker}" in run(node, "queue get exports")
