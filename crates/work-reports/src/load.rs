@@ -40,7 +40,10 @@ pub fn load(
         let name = selected.name.as_ref().filter(|_| it.name.is_empty());
         selected.selects(kind_of(it.kind), name.unwrap_or(&it.name))
     });
-    load.recent = whole_items(recent.map(|it| it.mean_out).sum());
+    // Finished work is a reason to keep workers, but not to start one.
+    if load.workers > 0 {
+        load.recent = whole_items(recent.map(|it| it.mean_out).sum());
+    }
     load.total = load.recent.max(load.pending + load.active);
     Some(load)
 }
@@ -104,7 +107,8 @@ mod tests {
             name: name.to_owned(),
             mean_out,
         };
-        let work = admin::Work {
+        let mut work = admin::Work {
+            streams: vec![admin::WorkerStream::default()],
             waiting: vec![admin::WaitingWork {
                 name: "Order".to_owned(),
                 queued: 3,
@@ -131,5 +135,11 @@ mod tests {
             let found = load(&work, 0, &selected, Time::new(9, 0)).expect("complete");
             assert_eq!((found.recent, found.total), expected, "{selected:?}");
         }
+        work.streams.clear();
+        let without_workers = load(&work, 0, &WorkSelector::default(), Time::new(9, 0));
+        assert_eq!(
+            without_workers.map(|it| (it.recent, it.total)),
+            Some((0, 3))
+        );
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use longhaul_dispatch::{WorkKind, whole_items};
+use longhaul_dispatch::WorkKind;
 use longhaul_partition::{Clock, Partitions};
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName, Timestamp};
@@ -110,8 +110,11 @@ impl Counted {
             let age = counted.oldest.map(|since| now.since(since).as_secs_f64());
             gauge!(PENDING, &labels).set(counted.pending as f64);
             gauge!(INFLIGHT, &labels).set(counted.inflight as f64);
-            let load = whole_items(counted.recent).max(counted.pending + counted.inflight);
-            gauge!(LOAD, &labels).set(load as f64);
+            // The mean is not rounded, because the values of all nodes and kinds are added.
+            let load = counted
+                .recent
+                .max((counted.pending + counted.inflight) as f64);
+            gauge!(LOAD, &labels).set(load);
             gauge!(OLDEST, &labels).set(age.unwrap_or(0.0));
             for (state, slots) in [
                 ("used", counted.used),

@@ -90,14 +90,15 @@ async fn begin(client: &Client, id: &str) {
     client.start(request).await.expect("started");
 }
 
-/// Completes as many orchestrations as there are.
-async fn complete(client: &Client, count: usize) {
+/// Completes as many orchestrations as there are. Returns the worker's stream, which is still open.
+async fn complete(client: &Client, count: usize) -> impl Send {
     let request = GetWorkItemsRequest::default();
     let mut items = client.work_items(request).await.expect("connected");
     for _ in 0..count {
         let turn = next_turn(&mut items).await.expect("open");
         complete_turn(client, turn).await;
     }
+    items
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,7 +130,7 @@ async fn workers_are_wanted_from_the_first_work_item_to_the_last() {
     assert_eq!(activities.poll().await.expect("answered").1, 0.0);
     assert_eq!(others.poll().await.expect("answered").1, 0.0);
 
-    complete(&orders, 3).await;
+    let worker = complete(&orders, 3).await;
     // The work of the last seconds keeps the workers that took it.
     let named = Keda::connect(&node, &[("name", "order")]).await;
     for keda in [&keda, &named] {
@@ -141,6 +142,7 @@ async fn workers_are_wanted_from_the_first_work_item_to_the_last() {
     }
     assert_eq!(next(&mut stream).await.expect("open"), Some(false));
     assert_eq!(keda.poll().await.expect("answered"), (2.0, 0.0, false));
+    drop(worker);
     node.stop().await;
     // KEDA connects again soon after an end without an error.
     assert_eq!(next(&mut stream).await.expect("no error"), None);
@@ -235,11 +237,12 @@ async fn every_node_of_a_cluster_answers_for_the_whole_task_hub() {
         let found = keda.poll().await.expect("answered");
         assert_eq!(found, (2.0, 12.0, true));
     }
-    complete(&orders, INSTANCES).await;
+    let worker = complete(&orders, INSTANCES).await;
     for keda in &triggers {
         let (_, value, is_active) = keda.poll().await.expect("answered");
         assert!(value >= 1.0 && is_active, "{value}");
     }
+    drop(worker);
     for (keda, stream) in triggers.iter().zip(&mut streams) {
         assert_eq!(next(stream).await.expect("open"), Some(false));
         let found = keda.poll().await.expect("answered");
