@@ -202,13 +202,18 @@ function slots(kind: WorkKind, title: string): Column<Worker> {
   };
 }
 
-/** Used and total slots of a worker for one kind of work. */
-function Slots({ used, total }: { used: number; total: number }) {
+/** Used and total slots of a worker for one kind of work, and its window if that is full. */
+function Slots({ used, total, window: most }: Worker["slots"][WorkKind]) {
   if (total === 0) return <span className="faint">none</span>;
   return (
     <span className="slots">
-      <Gauge part={used / total} />
+      <Gauge part={Math.min(1, used / (most ?? total))} />
       {compact(used)} of {compact(total)}
+      {most != null && used >= most && (
+        <span className="soft" title="It gets fewer items than it asks for, because it has no threads for more.">
+          (max {compact(most)})
+        </span>
+      )}
     </span>
   );
 }
