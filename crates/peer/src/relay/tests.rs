@@ -32,6 +32,7 @@ impl Links for Watched {
         if to == TWO && self.is_refused.load(Ordering::Relaxed) {
             let refusal = Refusal::Certificate(TWO);
             let refused = ready(Err(OpenError::Refused { to, refusal }));
+            // tidy: the clock is paused.
             return time::sleep(MINUTE / 12).then(|()| refused).boxed();
         }
         self.links.open(to, class)
@@ -71,6 +72,7 @@ impl Mesh {
             }
             nodes.insert(id, links);
         }
+        // tidy: the clock is paused.
         time::sleep(2 * SEARCH_AFTER + Duration::from_secs(1)).await;
         Self {
             direct,
@@ -146,6 +148,7 @@ async fn exchange(one: &mut Link, other: &mut Link, time: Duration) {
         };
         let receiving = async {
             for frame in frames() {
+                // tidy: the clock is paused.
                 time::sleep(PACE).await;
                 assert_eq!(receiver.next().await, Ok(Some(frame)));
             }
@@ -198,6 +201,7 @@ async fn the_search_finds_the_only_node_that_reaches_both() {
             cut(&hub, node, TWO);
         }
         let _link = mesh.link(Duration::from_secs(3)).await.expect("a link");
+        // tidy: the clock is paused.
         time::sleep(SEARCH_AFTER).await;
         assert_eq!(mesh.nodes[&ONE].relays(), BTreeMap::from([(TWO, relay)]));
     }
@@ -240,6 +244,7 @@ async fn a_relayed_link_ends_with_either_leg_and_another_relay_takes_over() {
         let (mesh, hub) = Mesh::in_memory(4).await;
         cut(&hub, ONE, TWO);
         let (here, there) = mesh.link(MINUTE).await.expect("a link");
+        // tidy: the clock is paused.
         time::sleep(SEARCH_AFTER).await;
         let first = mesh.nodes[&ONE].relays()[&TWO];
         cut(&hub, end, first);
@@ -288,8 +293,10 @@ async fn a_node_that_is_down_costs_each_other_one_a_question_every_few_seconds()
     assert!((15..=34).contains(&per_node), "{per_node} in a minute");
 
     hub.reconnect(TWO);
+    // tidy: the clock is paused.
     time::sleep(MINUTE).await;
     let before = mesh.relay_attempts();
+    // tidy: the clock is paused.
     time::sleep(MINUTE).await;
     assert_eq!(mesh.relay_attempts(), before);
 }
