@@ -549,7 +549,7 @@ fn losing_leadership_frees_every_slot() {
 
 #[test]
 fn a_stream_leaves_others_their_share() {
-    let share = |free, takers, ready| Share::new(free, takers).of(ready);
+    let share = |free, streams, ready| Share::new(free, streams).of(ready);
     assert_eq!(share(100, 1, 20), 20);
     assert_eq!(share(100, 2, 20), 10);
     assert_eq!(share(3, 2, 20), 3);
