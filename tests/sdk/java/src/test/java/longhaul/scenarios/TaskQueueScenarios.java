@@ -90,6 +90,26 @@ class TaskQueueScenarios extends SharedHub {
         assertEquals("attempt 2", outputAfterTimeout("persistent", attempts, releases.get(1)));
     }
 
+    @Test
+    void no_activity_times_out_because_it_waits_for_the_only_thread() {
+        var runs = new AtomicInteger();
+        hub.worker(w -> w
+                .orchestration("look", ctx -> {})
+                .orchestration("order", ctx -> ctx.allOf(IntStream.range(0, 20)
+                        .mapToObj(n -> ctx.callActivity("pack", Integer.class))
+                        .toList()).await())
+                .activity("pack", ctx -> Waiting.uninterrupted(() -> {
+                    // Together they take longer than the timeout.
+                    Thread.sleep(250);
+                    return runs.incrementAndGet();
+                })));
+        hub.ended(hub.start("look"));
+        longhaul("queue", "set", "packing", "--activities", "pack", "--timeout", "3s");
+
+        hub.completed(hub.start("order"), Object.class);
+        assertEquals(20, runs.get());
+    }
+
     /**
      * Runs an orchestration, and releases its activity once that has timed out: until then the worker runs no turn. The
      * late result has no completion token, and must be ignored nevertheless.
