@@ -39,6 +39,7 @@ impl Busy {
         let leader = cluster.leader(&[0, 1, 2]).await;
         let member = &cluster.members[leader];
         let (partitions, partition) = (&member.partitions, member.partition());
+        let peers = Peers::around(partitions);
         let mut stream = partitions.worker_streams().open(StreamSpec {
             hub: HUB,
             worker_id: None,
@@ -63,7 +64,6 @@ impl Busy {
         for half in halves() {
             create(id_in(half, "queued")).await;
         }
-        let peers = Peers::around(partitions);
         peers.claims.link_opened(TWO);
         Self {
             cluster,
@@ -90,9 +90,9 @@ impl Busy {
         leases.map(|lease| lease.id).collect()
     }
 
-    /// Claims turns for another node, and returns their instances.
+    /// Claims turns for another node until none is left, and returns their instances.
     fn claim(&self) -> Vec<String> {
-        let items = self.peers.claim(THREE, 10).0.into_iter();
+        let items = std::iter::from_fn(|| self.peers.claim(THREE, 1).0.pop());
         items.map(|item| item.key.id.to_string()).collect()
     }
 }
