@@ -78,9 +78,12 @@ async fn a_trickle_of_other_work_hides_nothing() {
     let world = World::start(|_| ());
     let worker = world.worker(OTHER).await;
     world.lead(|it| it.create("a", "A"));
+    world.check_for(3).await;
+    // A stream that is woken at the very moment of a round does not count as waiting.
+    tokio::time::advance(Duration::from_millis(500)).await;
     for _ in 0..10 {
         worker.hand_turn_of_third_node();
-        world.check_for(1).await;
+        pass(1).await;
     }
     assert!(worker.instances().contains(&"a".to_owned()));
     assert_eq!(world.missed().len(), 1);
