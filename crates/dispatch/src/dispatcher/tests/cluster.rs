@@ -2,6 +2,7 @@
 
 mod backlogs;
 mod deliveries;
+mod fan_outs;
 mod idle_check;
 mod repeats;
 mod settings;
