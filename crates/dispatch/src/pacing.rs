@@ -23,8 +23,9 @@ use tokio::time::Instant;
 use self::probing::{PROBES_MAX, Probing};
 use crate::WorkKind;
 
-/// Spare items are those that the worker would begin within this time, at its recent rate.
-const SPARE_TIME: Duration = Duration::from_millis(100);
+/// Spare items are those that the worker would begin within this time, at its recent rate. They also make turns wait, so that a turn
+/// takes many results of a fan-out at once. Without them, a busy worker replays the orchestration for every few results.
+const SPARE_TIME: Duration = Duration::from_millis(500);
 
 /// Maximum number of spare items in a task hub with task queues. They go before urgent work and other tenants.
 const FEW_SPARE: u32 = 16;
