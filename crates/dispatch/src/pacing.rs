@@ -1,7 +1,8 @@
 //! Gives a worker no more items than it can begin, if its SDK would put the others into a queue of its own.
 //!
 //! Python's SDK asks for 100 activities per core and has a few threads, and Java's runs one at a time. Timeouts, pauses, priorities
-//! and other workers cannot reach an item that waits inside the SDK. So such a stream has a *window*, which replaces its limit:
+//! and other workers cannot reach an item that waits inside the SDK. So in a task hub with task queues, such a stream has a
+//! *window*, which replaces its limit:
 //!
 //! ```text
 //!   window = the worker's threads + spare items, while its work is short
@@ -46,7 +47,8 @@ pub(crate) enum Spare {
     None,
     /// Up to [`FEW_SPARE`].
     Few,
-    /// Any number.
+    /// Any number, because the task hub has no task queues. Its streams have no windows and get no probes: programs can notice
+    /// these, and an orchestration is replayed more often if its turns do not wait behind its activities.
     Any,
 }
 
@@ -137,7 +139,12 @@ impl Pace {
     /// Returns how many items of a kind the stream may have: at least one, and at most its limit.
     pub(crate) fn window(&self, kind: WorkKind, now: Instant) -> u32 {
         let limit = self.limits[kind as usize];
-        if !self.paces(kind) || self.probing.is_ignored() {
+        if !self.paces(kind) || self.spare == Spare::Any || self.probing.is_ignored() {
+            return limit;
+        }
+        // Probes need slots for activities. If the threads can fill all of these, no further thread may ever be found.
+        let activity = WorkKind::Activity;
+        if self.usable_threads(activity) >= self.limits[activity as usize] {
             return limit;
         }
         let threads = self.usable_threads(kind);

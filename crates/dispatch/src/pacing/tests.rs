@@ -201,7 +201,7 @@ fn a_worker_has_as_many_long_items_as_threads() {
         (JAVA, 1),
         (JAVA, 16),
     ] {
-        for spare in [Spare::None, Spare::Few, Spare::Any] {
+        for spare in [Spare::None, Spare::Few] {
             for takes in [SECOND, 300 * SECOND, HOUR] {
                 let backlog = vec![takes; 4 * threads as usize];
                 let model = Model::new(pool, threads, spare, &backlog).run();
@@ -216,7 +216,7 @@ fn a_worker_has_as_many_long_items_as_threads() {
 #[test]
 fn a_large_pool_is_filled_within_a_second_although_nothing_ends() {
     for pool in [PYTHON, JAVA] {
-        for spare in [Spare::None, Spare::Any] {
+        for spare in [Spare::None, Spare::Few] {
             let model = Model::new(pool, 1_000, spare, &[HOUR; LIMIT as usize]).run();
             assert!(model.last_begin() < SECOND, "{:?}", model.last_begin());
         }
@@ -224,9 +224,25 @@ fn a_large_pool_is_filled_within_a_second_although_nothing_ends() {
 }
 
 #[test]
+fn a_worker_gets_what_it_asks_for_and_no_probes_without_task_queues() {
+    for pool in [PYTHON, JAVA] {
+        let model = Model::new(pool, pool.assumed, Spare::Any, &[SECOND; 400]).run();
+        assert_eq!((model.most_leased, model.probes), (LIMIT, 0));
+    }
+}
+
+#[test]
+fn batches_are_not_paced_if_activities_leave_no_slot_for_probes() {
+    let now = Instant::now();
+    let pace = Pace::new(PYTHON, [LIMIT, 1, LIMIT], 0, now);
+    let windows = WorkKind::ALL.map(|kind| pace.window(kind, now));
+    assert_eq!(windows, [LIMIT, 1, LIMIT]);
+}
+
+#[test]
 fn timeouts_do_not_rely_on_the_default_number_of_threads() {
     let most_leased = |spare| Model::new(PYTHON, 2, spare, &[HOUR; 20]).run().most_leased;
-    assert_eq!((most_leased(Spare::None), most_leased(Spare::Any)), (2, 6));
+    assert_eq!((most_leased(Spare::None), most_leased(Spare::Few)), (2, 6));
 }
 
 #[test]
@@ -242,12 +258,12 @@ fn short_work_gets_spare_items_and_keeps_the_threads_busy() {
 
 #[test]
 fn probes_are_rare_while_they_find_nothing() {
-    let busy = Model::new(PYTHON, 6, Spare::Any, &[SECOND; 3_600]).run();
+    let busy = Model::new(PYTHON, 6, Spare::Few, &[SECOND; 3_600]).run();
     let rounds = busy.last_begin().as_secs() / PAUSE_MAX.as_secs() + 8;
     assert!(u64::from(busy.probes) <= 12 * rounds, "{}", busy.probes);
-    let blocked = Model::new(PYTHON, 6, Spare::Any, &[24 * HOUR; 7]).run();
+    let blocked = Model::new(PYTHON, 6, Spare::Few, &[24 * HOUR; 7]).run();
     assert!(blocked.probes <= 12 * 13, "{}", blocked.probes);
-    let with_room = Model::new(PYTHON, 6, Spare::Any, &[HOUR; 5]).run();
+    let with_room = Model::new(PYTHON, 6, Spare::Few, &[HOUR; 5]).run();
     assert_eq!(with_room.probes, 0);
 }
 
@@ -309,7 +325,7 @@ fn batches_are_paced_only_if_they_share_the_pool() {
     let now = Instant::now();
     for (pool, window, probes) in [(PYTHON, 6, Some((1, 0..12))), (JAVA, LIMIT, None)] {
         let mut pace = Pace::new(pool, [LIMIT; 3], 0, now);
-        pace.set_spare(Spare::Any, now);
+        pace.set_spare(Spare::Few, now);
         assert_eq!(pace.window(WorkKind::Entity, now), window);
         assert_eq!(pace.begin_round([0, 0, 6], now), probes);
     }

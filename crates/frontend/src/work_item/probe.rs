@@ -12,8 +12,9 @@ use prost::Message;
 /// The name of an activity that no worker has registered.
 const NAME: &str = "longhaul.probe";
 
-/// The context of a trace that is not sampled, so that the failure of a probe causes no span.
-const NOT_SAMPLED: &str = "00-00000000000000000000000000000001-0000000000000001-00";
+/// The context of a trace that is not sampled, so that the failure of a probe causes no span. Samplers that keep a ratio of
+/// the traces drop it, too, because they keep the lowest ids.
+const NOT_SAMPLED: &str = "00-00000000000000007fffffffffffffff-0000000000000001-00";
 
 /// Returns the work item of a probe.
 pub(crate) fn encode_probe(hub: HubId, probe: Probe) -> EncodedItem {

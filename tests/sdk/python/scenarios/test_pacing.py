@@ -145,6 +145,7 @@ def test_a_pause_reaches_all_activities_that_have_not_begun(own_server: Server, 
 
 
 def test_a_pause_reaches_all_batches_that_have_not_begun(own_server: Server, shop: Hub) -> None:
+    run(own_server, "queue set accounts --entities account")
     worker = Worker(shop)
     for number in range(40):
         shop.client.signal_entity(EntityInstanceId("account", str(number)), "open", input=str(number))
@@ -171,6 +172,7 @@ def test_a_small_tenant_and_urgent_work_pass_a_backlog(own_server: Server, shop:
 
 
 def test_why_and_the_list_of_workers_say_that_threads_are_missing(own_server: Server, shop: Hub) -> None:
+    run(own_server, "queue set payments --activities charge")
     worker = Worker(shop)
     try:
         instance_id = shop.start("order", input="10")
@@ -184,11 +186,14 @@ def test_why_and_the_list_of_workers_say_that_threads_are_missing(own_server: Se
         worker.opened.set()
 
 
-def test_without_pacing_a_worker_gets_what_it_asks_for(tmp_path: Path) -> None:
-    server = Server(tmp_path, environment={"LONGHAUL_WORK_ITEMS__PACING": "false"}).start()
+@pytest.mark.parametrize(("pacing", "has_task_queue"), [("false", True), ("true", False)])
+def test_without_pacing_or_task_queues_a_worker_gets_what_it_asks_for(tmp_path: Path, pacing: str, has_task_queue: bool) -> None:
+    server = Server(tmp_path, environment={"LONGHAUL_WORK_ITEMS__PACING": pacing}).start()
     hub = Hub(server.address)
     worker = Worker(hub)
     try:
+        if has_task_queue:
+            run(server, "queue set payments --activities charge")
         hub.start("order", input="40")
         eventually(lambda: slots(server) == [{"used": 40, "total": SLOTS}], what="all activities at the worker", every=0.1)
     finally:

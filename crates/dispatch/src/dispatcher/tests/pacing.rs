@@ -30,7 +30,8 @@ fn paced(fixture: &Fixture) -> WorkerStream {
     stream
 }
 
-fn with_timeout(timeout: Option<Duration>) -> Arc<HubQueues> {
+/// Returns one task queue, with or without a timeout.
+pub(super) fn with_timeout(timeout: Option<Duration>) -> Arc<HubQueues> {
     let name = queue_name("payments").expect("valid");
     let definition = Definition {
         timeout,
@@ -99,7 +100,7 @@ async fn the_window_follows_the_task_queues() {
     let mut stream = paced(&fixture);
     let timeout = with_timeout(Some(Duration::from_secs(9)));
     for (queues, free) in [
-        (Arc::default(), 194),
+        (Arc::default(), 200),
         (with_timeout(None), 22),
         (timeout, 1),
     ] {
@@ -114,7 +115,7 @@ async fn the_window_follows_the_task_queues() {
 
 #[tokio::test(start_paused = true)]
 async fn a_closed_stream_gets_no_probes() {
-    let (mut fixture, queues) = (Fixture::new(), Arc::default());
+    let (mut fixture, queues) = (Fixture::new(), with_timeout(None));
     fan_out(&mut fixture, "a", 50);
     let mut stream = paced(&fixture);
     probes(&mut stream, &queues).await;

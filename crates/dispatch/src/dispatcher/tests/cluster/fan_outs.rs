@@ -4,6 +4,7 @@ use std::task::{Context, Waker};
 
 use super::*;
 use crate::ThreadPool;
+use crate::dispatcher::tests::pacing::with_timeout;
 
 /// Opens a stream with 200 slots for activities at each of the first nodes, and lets it ask the other nodes for work.
 async fn idle_streams(
@@ -39,7 +40,7 @@ async fn take(
     let cx = &mut Context::from_waker(Waker::noop());
     for _ in 0..ticks {
         for (stream, taken) in streams.iter_mut().zip(&mut taken) {
-            while stream.poll_probe(cx, Arc::default).is_some() {}
+            while stream.poll_probe(cx, || with_timeout(None)).is_some() {}
             taken.extend(std::iter::from_fn(|| stream.next().now_or_never()?));
         }
         cluster.tick().await;
