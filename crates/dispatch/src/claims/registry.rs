@@ -88,6 +88,8 @@ struct SlotReservations {
     held: ByKind<i64>,
     /// Number of pushed items that have got no slot, and whose leases have not ended.
     without_slot: ByKind<u32>,
+    /// Number of the received items that were returned. Their ends are not answers of the worker.
+    returned: ByKind<u32>,
 }
 
 /// A claim to send.
@@ -446,7 +448,11 @@ impl Registry {
                 let (slots, unanswered) =
                     (reservation.freed(freed.slots), [0, freed.unanswered, 0]);
                 for kind in WorkKind::ALL {
-                    let ends = Ends::of(slots[kind as usize], unanswered[kind as usize]);
+                    let index = kind as usize;
+                    let returned = reservation.returned[index].min(slots[index]);
+                    reservation.returned[index] -= returned;
+                    stream.state.free_slots(kind, returned);
+                    let ends = Ends::of(slots[index] - returned, unanswered[index]);
                     stream.state.end_items(kind, ends);
                 }
             }

@@ -110,16 +110,12 @@ impl Registry {
             }
             self.reminder.arm();
         }
-        (!tokens.is_empty()).then(|| {
-            (
-                node.link,
-                Returned {
-                    stream,
-                    kind,
-                    tokens,
-                },
-            )
-        })
+        let returned = Returned {
+            stream,
+            kind,
+            tokens,
+        };
+        (!returned.tokens.is_empty()).then_some((node.link, returned))
     }
 
     /// Hands a stream the pushed items that are within its limits. Returns whether some are left.
@@ -187,6 +183,10 @@ impl Registry {
     fn give_up(&mut self, mut goes: impl FnMut(&mut Waiting) -> bool) -> Vec<Return> {
         let mut tokens: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for (stream, Waiting { node, item, .. }) in self.pushes.remove(|_, it| goes(it)) {
+            let leader = self.nodes.get_mut(&node);
+            if let Some(reservation) = leader.and_then(|it| it.reservations.get_mut(&stream)) {
+                reservation.returned[item.kind as usize] += 1;
+            }
             let of = (node, stream, item.kind);
             tokens.entry(of).or_default().push(item.token);
         }
