@@ -132,8 +132,13 @@ impl Member {
         port: Box<dyn PeerPort>,
         components: &Components,
     ) -> anyhow::Result<Connections> {
+        let allows_relays = port.allows_relays();
         let direct = port.into_links(self.identity, self.addresses.clone(), &self.formation)?;
-        let links: Arc<dyn Links> = Arc::new(RelayedLinks::start(self.identity.node, direct));
+        let links: Arc<dyn Links> = if allows_relays {
+            Arc::new(RelayedLinks::start(self.identity.node, direct))
+        } else {
+            direct
+        };
         let network = Network::remote(self.identity.node, links.clone(), components.remote.clone());
         Ok(Connections { links, network })
     }

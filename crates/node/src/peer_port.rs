@@ -32,6 +32,11 @@ pub trait PeerPort: Send {
     fn settle<'a>(&'a mut self, formation: &'a Formation)
     -> BoxFuture<'a, anyhow::Result<Settled>>;
 
+    /// Returns whether links may go through third nodes.
+    fn allows_relays(&self) -> bool {
+        true
+    }
+
     /// Opens links with the members at `addresses`, and keeps answering the calls of `formation`.
     ///
     /// # Errors
@@ -90,6 +95,10 @@ impl PeerPort for GrpcPeerPort {
     ) -> BoxFuture<'a, anyhow::Result<Settled>> {
         let settling = self.port.serve(formation.routes(), formation.settle());
         async { Ok(settling.await?) }.boxed()
+    }
+
+    fn allows_relays(&self) -> bool {
+        !identifies_each_node(&self.security)
     }
 
     fn into_links(
@@ -187,5 +196,31 @@ pub fn security(config: &Config) -> Security {
         Some(files) => Security::Tls(files),
         None if config.cluster.plaintext => Security::PlainText,
         None => Security::PlainTextOnLoopback,
+    }
+}
+
+/// Returns whether a certificate is valid for one node only. A relay could pose as another node, because it names the opener of a link.
+fn identifies_each_node(security: &Security) -> bool {
+    matches!(security, Security::Tls(files) if files.name.contains("{node}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_certificates_that_name_their_node_identify_it() {
+        let tls = |name: &str| {
+            Security::Tls(TlsFiles {
+                certificate: "node.pem".into(),
+                key: "node.key".into(),
+                authorities: "ca.pem".into(),
+                name: name.to_owned(),
+                check_interval: CERTIFICATES_CHECK,
+            })
+        };
+        assert!(identifies_each_node(&tls("node-{node}.example")));
+        assert!(!identifies_each_node(&tls("nodes.example")));
+        assert!(!identifies_each_node(&Security::PlainText));
     }
 }
