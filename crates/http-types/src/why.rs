@@ -140,7 +140,7 @@ pub enum ReasonKind {
     WorkersBusy,
     /// The work item is leased to a worker.
     AtWorker,
-    /// A worker with a free slot is about to get the work item.
+    /// The work item waits although a worker has a free slot.
     Queued,
     /// A worker returned the work item or was lost. It is offered again later.
     Retrying,

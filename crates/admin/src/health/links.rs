@@ -50,7 +50,7 @@ impl Observed<'_> {
                 relays,
             ),
             phrase!(
-                "repair the network or the firewall between these nodes, and keep {relays} running until then",
+                "repair the network or the firewall between these nodes, or their certificates if their logs say so, and keep {relays} running until then",
                 relays
             ),
         ))

@@ -119,7 +119,9 @@ impl Facts<'_> {
                 times = wait.setbacks
             );
             return Some(
-                reason(ReasonKind::Retrying, text).with_advice("check the logs of the workers"),
+                reason(ReasonKind::Retrying, text).with_advice(
+                    "check the logs of the workers; a further worker would take it now",
+                ),
             );
         }
         let is_for_them = |row: &&WaitingWork| {

@@ -125,18 +125,32 @@ impl Facts<'_> {
             deadlocks.find(|it| it.tenant.as_deref().is_none_or(|it| it == &*account.tenant))?;
         let (queue, tenant) = (Phrase::name(&account.queue), Phrase::name(&account.tenant));
         let own = definition.tenants.get(&*account.tenant);
-        let (scope, arguments) = match (&deadlock.tenant, own.and_then(|it| it.limits.instances)) {
+        let hub = Phrase::name(self.hub);
+        let (scope, command) = match (&deadlock.tenant, own.and_then(|it| it.limits.instances)) {
             (None, _) => (
                 Scope::of_queue(account),
-                phrase!("set {queue} --instances", queue),
+                phrase!(
+                    "`longhaul queue set {queue} --instances none --hub {hub}`",
+                    queue,
+                    hub
+                ),
             ),
             (Some(_), None) => (
                 Scope::of_tenant(account),
-                phrase!("set {queue} --tenant-instances", queue),
+                phrase!(
+                    "`longhaul queue set {queue} --tenant-instances none --hub {hub}`",
+                    queue,
+                    hub
+                ),
             ),
             (Some(_), Some(_)) => (
                 Scope::of_tenant(account),
-                phrase!("tenant {queue} {tenant} --instances", queue, tenant),
+                phrase!(
+                    "`longhaul queue tenant {queue} {tenant} --instances none --hub {hub}`",
+                    queue,
+                    tenant,
+                    hub
+                ),
             ),
         };
         let text = phrase!(
@@ -152,10 +166,9 @@ impl Facts<'_> {
             holders = self.instances_in(scope),
         );
         let advice = phrase!(
-            "to end the deadlock: `longhaul queue {arguments} none --hub {hub}`; to prevent it, list all orchestrations that call \
+            "to end the deadlock: {command}; to prevent it, list all orchestrations that call \
              each other in one task queue",
-            arguments,
-            hub = Phrase::name(self.hub),
+            command,
         );
         Some(Reason {
             severity: Concern::Attention,
