@@ -34,6 +34,12 @@ def words(output: str) -> list[str]:
     return VARYING.sub("N", output).split()
 
 
+def shows(output: str, transcript: str) -> bool:
+    """Compares an output with a transcript, in which `…` stands for text that is left out."""
+    parts = " ".join(words(transcript)).split("…")
+    return re.fullmatch(".+".join(map(re.escape, parts)), " ".join(words(output))) is not None
+
+
 class Reader:
     """Follows the page, with a worker whose payment provider answers only when the test lets it."""
 
@@ -78,7 +84,7 @@ class Reader:
 
         def is_shown() -> bool:
             seen.append(self.run(line))
-            return words(seen[-1]) == words(expected)
+            return shows(seen[-1], expected)
 
         eventually(is_shown, what=lambda: f"the page's output of `{line}`, instead of\n{seen[-1]}")
 
