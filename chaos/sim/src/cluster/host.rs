@@ -59,7 +59,7 @@ pub(crate) struct Pause {
 
 enum Boot {
     Starting,
-    Up(Process),
+    Up(Box<Process>),
     Failed(String),
 }
 
@@ -118,7 +118,7 @@ impl Host {
                 prepared.start(port).await
             };
             state.send_replace(match started {
-                Ok(node) => Boot::Up(Process::new(node)),
+                Ok(node) => Boot::Up(Box::new(Process::new(node))),
                 Err(reason) => Boot::Failed(reason),
             });
         });
@@ -148,7 +148,7 @@ impl Host {
         let running = self.running.as_ref()?;
         match &*running.boot.borrow() {
             Boot::Up(process) if running.paused.is_none() && running.stopping.is_none() => {
-                Some(process.clone())
+                Some(Process::clone(process))
             }
             _ => None,
         }
@@ -206,7 +206,7 @@ impl Running {
         async move {
             let booted = boot.wait_for(|boot| !matches!(boot, Boot::Starting)).await;
             match &*booted.ok()? {
-                Boot::Up(process) => Some(process.clone()),
+                Boot::Up(process) => Some(Process::clone(process)),
                 Boot::Starting | Boot::Failed(_) => None,
             }
         }
@@ -217,7 +217,7 @@ impl Running {
         let boot = self.boot.clone();
         let stopping = async move {
             let process = match &*boot.borrow() {
-                Boot::Up(process) => Some(process.clone()),
+                Boot::Up(process) => Some(Process::clone(process)),
                 _ => None,
             };
             if let Some(process) = process {

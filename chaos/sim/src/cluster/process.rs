@@ -50,6 +50,11 @@ pub(super) fn boot(
     components.group.keeps_log = plan.keeps_log;
     components.group.holds_log = plan.holds_log;
     components.group.snapshot_timeout = Duration::from_secs(10);
+    if plan.long.is_some() {
+        // Servers align their beats by the wall clock, which keeps their campaigns apart. Simulated beats begin at any time, so
+        // they drift instead. Otherwise two voters could take each other's votes for as long as the fault lasts.
+        components.remote.beat += Duration::from_millis(id.node);
+    }
     components.controller.steady_after = STEADY_AFTER;
     components.controller = controller::with_bug(world.sabotage(), components.controller.clone());
     boot

@@ -33,7 +33,8 @@ use crate::world::{Machine, ProcessId, World};
 /// How often the simulation checks hosts, links and clients.
 const ROUND: Duration = Duration::from_millis(20);
 
-/// Duration of a step in a long run, once nothing has happened for [`QUIET_AFTER`]. A frame takes at least one step.
+/// Duration of a step in a long run, once nothing has happened for [`QUIET_AFTER`]. A frame takes at least one step, so
+/// elections need shorter ones.
 pub(super) const QUIET_TICK: Duration = Duration::from_millis(40);
 const QUIET_AFTER: Duration = Duration::from_millis(100);
 
@@ -226,7 +227,7 @@ impl Simulation {
 
     /// Advances the simulation by one step.
     pub(super) fn step(&mut self) {
-        let is_quiet = self.plan.long.is_some() && self.world.quiet_for() >= QUIET_AFTER;
+        let is_quiet = self.waiting.has_leaders && self.world.quiet_for() >= QUIET_AFTER;
         let tick = if is_quiet { QUIET_TICK } else { self.plan.tick };
         self.now += tick;
         self.time.advance(tick);

@@ -13,7 +13,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct WaitingWork {
     next: Duration,
     work: Vec<Waiting>,
-    has_leaders: bool,
+    /// Whether all partitions have a leader. Only long runs find that out.
+    pub(super) has_leaders: bool,
 }
 
 impl Simulation {

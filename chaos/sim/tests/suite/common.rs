@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::thread;
 
 use longhaul_sim::{Outcome, Sabotage};
+
+/// A search uses several cores only if each gets this many seeds. Shorter ones run beside other tests.
+const SEEDS_OF_THREAD_MIN: usize = 500;
 
 /// Returns the one seed to run, with a trace: `LONGHAUL_SIM_SEED`.
 pub(crate) fn chosen_seed() -> Option<u64> {
@@ -45,6 +49,34 @@ pub(crate) type Run = fn(u64, Sabotage, bool) -> Outcome;
 pub(crate) fn expect_kept(run: Run, seeds: &[u64], enough: u64, must_happen: &[&str]) {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     let mut failed = vec![];
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let per_thread = seeds.len().div_ceil(cores).max(SEEDS_OF_THREAD_MIN);
+    thread::scope(|scope| {
+        let parts = seeds.chunks(per_thread);
+        let parts = Vec::from_iter(parts.map(|part| scope.spawn(move || search(run, part))));
+        for part in parts {
+            let (failed_there, counts_there) = part.join().expect("a run catches its panics");
+            failed.extend(failed_there);
+            for (name, count) in counts_there {
+                *counts.entry(name).or_default() += count;
+            }
+        }
+    });
+    println!("{} seeds: {counts:?}", seeds.len());
+    assert!(
+        failed.is_empty(),
+        "a promise is not kept with these seeds, of which LONGHAUL_SIM_SEED runs one again with a trace: {failed:?}"
+    );
+    if seeds.len() as u64 >= enough {
+        for name in must_happen {
+            assert!(counts.contains_key(name), "in no seed: {name}");
+        }
+    }
+}
+
+/// Runs seeds one after the other. Returns those that have broken a promise, and how often each kind of event has happened.
+fn search(run: Run, seeds: &[u64]) -> (Vec<u64>, BTreeMap<&'static str, u64>) {
+    let (mut failed, mut counts) = (vec![], BTreeMap::new());
     for seed in seeds {
         let outcome = run(*seed, Sabotage::None, chosen_seed().is_some());
         if let Some(violation) = &outcome.violation {
@@ -58,16 +90,7 @@ pub(crate) fn expect_kept(run: Run, seeds: &[u64], enough: u64, must_happen: &[&
             *counts.entry(name).or_default() += count;
         }
     }
-    println!("{} seeds: {counts:?}", seeds.len());
-    assert!(
-        failed.is_empty(),
-        "a promise is not kept with these seeds, of which LONGHAUL_SIM_SEED runs one again with a trace: {failed:?}"
-    );
-    if seeds.len() as u64 >= enough {
-        for name in must_happen {
-            assert!(counts.contains_key(name), "in no seed: {name}");
-        }
-    }
+    (failed, counts)
 }
 
 /// Runs seeds with a bug until one is caught. Expects that one of `promises` is broken.

@@ -32,6 +32,8 @@ fn seeds_for(sabotage: Sabotage) -> impl Iterator<Item = u64> {
     let first = match sabotage {
         Sabotage::ReusedNodeId => 17,
         Sabotage::NeverSent => 8,
+        Sabotage::CutByTimeAlone | Sabotage::CutIgnoresSenders => 11,
+        Sabotage::CutIgnoresReceivers => 39,
         Sabotage::SnapshotWithoutTimers => 66,
         _ => 0,
     };
@@ -224,7 +226,7 @@ fn permits_that_are_used_twice() {
 
 /// Expects that a restore without one of its rules is caught.
 fn check_cut(sabotage: Sabotage) {
-    let seeds = (0..SEEDS).filter(|seed| cluster::sets_clocks_often(*seed));
+    let seeds = seeds_for(sabotage).filter(|seed| cluster::sets_clocks_often(*seed));
     let promise = "a restored state is one that the cluster could have been in";
     expect_caught(cluster::run_with_backup, seeds, sabotage, &[promise]);
 }
