@@ -16,6 +16,7 @@ const FURTHER_SEEDS: &str = "40";
 /// Seeds of the soak: of a node, and of a cluster, whose seeds take seconds each.
 const SOAK_SEEDS_OF_NODE: &str = "10000";
 const SOAK_SEEDS_OF_CLUSTER: &str = "2000";
+const SOAK_SEEDS_OF_LONG_FAULTS: &str = "10000";
 
 /// The test program of the simulation, and the parts of the names of its tests that search seeds and that plant bugs.
 const SIMULATION: &str = "sim/suite";
@@ -144,6 +145,10 @@ pub(super) fn soak_node(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn soak_cluster(run: &Run, log: &mut Log) -> Result<Counts> {
     soak_seeds(run, log, "cluster", SOAK_SEEDS_OF_CLUSTER)
+}
+
+pub(super) fn soak_long_faults(run: &Run, log: &mut Log) -> Result<Counts> {
+    soak_seeds(run, log, "long", SOAK_SEEDS_OF_LONG_FAULTS)
 }
 
 fn soak_seeds(run: &Run, log: &mut Log, module: &str, seeds: &str) -> Result<Counts> {
