@@ -11,7 +11,7 @@
 //!
 //! A record names only its parent, so the rule that a sub-orchestration does not count beside its parent misses other ancestors.
 //! The search knows them. In a deadlock, each holder *lends* its place to one descendant that waits in the same task queue. No
-//! instance of another tree gets in, and a limit that causes no deadlock is never exceeded.
+//! instance of another tree gets in. Timers and events are ignored, so a holder that one of these would wake may lend, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Counts the failures in a row of each activity and sub-orchestration, whatever the inputs of the calls are.
+//! Counts the failures in a row of each activity and sub-orchestration, also if the inputs of the calls differ.
 //!
 //! A failure lengthens a streak only if its call was scheduled after the previous failure of the streak. So the calls of one
 //! fan-out count once, however many of them fail. Any success of the name ends its streak.
