@@ -80,9 +80,11 @@ fn first_test_line(text: &Text, lines: &[&str]) -> usize {
     {
         return 0;
     }
+    // The declaration of a file with tests can stand among the other modules.
+    let begins_tests = |pair: &[&str]| pair[0].trim() == "#[cfg(test)]" && pair[1] != "mod tests;";
     lines
-        .iter()
-        .position(|line| line.trim() == "#[cfg(test)]")
+        .windows(2)
+        .position(begins_tests)
         .unwrap_or(lines.len())
 }
 
@@ -111,6 +113,8 @@ mod tests {
     fn sleep_is_a_violation_in_tests_only() {
         let check = |path, content: &str| unexplained_sleeps(&[text(path, content)]).len();
         assert_eq!(check("crates/a/src/lib.rs", SLEEPS), 0);
+        let declared = format!("#[cfg(test)]\nmod tests;\n{SLEEPS}");
+        assert_eq!(check("crates/a/src/lib.rs", &declared), 0);
         assert_eq!(check("crates/a/tests/b.rs", SLEEPS), 1);
         assert_eq!(check("crates/a/src/b/tests.rs", SLEEPS), 1);
         assert_eq!(
