@@ -123,11 +123,13 @@ def test_activities_time_out_although_all_threads_hang(own_server: Server, shop:
     worker = Worker(shop)
     try:
         instance_id = shop.start("order", input=str(THREADS))
-        eventually(lambda: run(own_server, f"instance history {instance_id} -o json").count("ActivityTimeout") >= THREADS,
-                   what="the timeouts", every=0.2)
+        worker.begins(THREADS)
+        # The history has the timeouts only after the next turn, which needs a thread.
+        eventually(lambda: slots(own_server)[0]["used"] == 0, what="the end of all leases", every=0.2)
     finally:
         worker.opened.set()
     shop.completed(instance_id)
+    assert run(own_server, f"instance history {instance_id} -o json").count("ActivityTimeout") >= THREADS
 
 
 @pytest.mark.parametrize("what", ["queue {} payments", "hub {} default"])

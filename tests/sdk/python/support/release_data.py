@@ -84,7 +84,8 @@ def _finish_some(hub: Hub, gate: str) -> None:
     ]
     hub.start("marked", instance_id="marked", input='{"starts": "started-by-an-entity"}')
     for instance_id in started:
-        hub.ended(instance_id)
+        # The worker replays the long history 200 times.
+        hub.ended(instance_id, within=80)
     eventually(lambda: hub.state("started-by-an-entity") is not None, what="the instance that an entity starts")
     hub.completed("started-by-an-entity")
     schedules = ScheduledTaskClient(hub.client)
