@@ -23,7 +23,7 @@ use super::{EncodedItem, Item, StreamState, WorkKind, fingerprint};
 /// Identifies a lease of a work item within its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LeaseId {
-    /// Counts the leases of one leader. The bits above [`LeaseId::COUNTER_BITS`] identify the leader.
+    /// Counts the leases of one leader. The upper bits identify the leader.
     pub number: u64,
     /// Random, except for an activity. Then it is the activity's fingerprint, by which later leaders recognise it.
     pub nonce: u64,

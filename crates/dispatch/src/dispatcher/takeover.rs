@@ -169,7 +169,7 @@ impl Dispatcher {
     }
 
     /// Ends the leadership, and frees the slots of all leases. Returns the leases that no other node can report to the
-    /// next leader: see [`Dispatcher::leases_known_here`].
+    /// next leader: see `leases_known_here`.
     pub fn release_all(&mut self) -> Vec<StreamLease> {
         self.ready.clear();
         let known_here = self.leases_known_here();
