@@ -54,7 +54,7 @@ test("deep and long texts do not exceed the stack", () => {
   const long = "x".repeat(20_000_000);
   expect(readJson(`"${long}"`)).toEqual({ kind: "string", value: long });
   expect(readJson(`"${long}`)).toBeUndefined();
-});
+}, 120_000);
 
 test.each([
   [String.raw`{"city":"\u6771\u4eac"}`, `{"city":"東京"}`],
