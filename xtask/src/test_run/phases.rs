@@ -28,7 +28,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Quick, "build", Compiles, "compiles the Rust tests and a server with assertions", Call(rust_tests::build)).after(&["sources"]),
     Phase::new(Prerequisite, "release", Compiles, "compiles the optimised server", Call(work::release)).after(&["sources"]),
     Phase::new(Prerequisite, "released-builds", Compiles, "finds or compiles the servers of earlier releases", Call(work::released_builds)),
-    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2390),
+    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2540),
     Phase::new(Quick, "clippy", Compiles, "lints of Rust", Cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(7),
     Phase::new(Quick, "readme", Waits, "the README's program", Call(work::readme)).after(&[SERVER]).needs(PYTHON),
@@ -36,7 +36,7 @@ pub(super) const PHASES: &[Phase] = &[
 
     suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(348)
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
-    suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(574),
+    suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(590),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
         .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
             "tests/sdk/java/pom.xml", "tests/sdk/javascript/modules.sh"]),
@@ -73,7 +73,7 @@ pub(super) const PHASES: &[Phase] = &[
         .inputs(&["chaos/sim/"]),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27)
         .inputs(&["proto/", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),
-    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(86).inputs(&["deploy/chart/monitoring/"]),
+    suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(89).inputs(&["deploy/chart/monitoring/"]),
     suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript, Go and workflows; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(10),
     Phase::new(Always, "server-alone", Compiles, "lints the server as users build it, without the features for tests", Cargo(&["clippy", "--package=longhaul-server", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Always, "published-docs", Compiles, "the documentation of the published crates, and its examples", Call(work::published_docs)).after(&["build"]).checks(12),
