@@ -1,4 +1,4 @@
-"""The places of a task queue come back, and their holders are named, whichever nodes lead them."""
+"""The places of a task queue come back, and their holders are named, also in partitions of other nodes."""
 
 import json
 import re
