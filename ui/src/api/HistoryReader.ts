@@ -63,7 +63,9 @@ export class HistoryReader {
     }
   }
 
+  /** Aborts the running request, and drops the one that was to follow it. */
   stop(): void {
+    this.again = false;
     this.abort.abort();
   }
 

@@ -17,7 +17,8 @@ afterAll(async () => {
 });
 
 const status = (page: Page, word: string) => page.locator(".instance-line .status", { hasText: word }).waitFor();
-const calm = () => expect(here.complaints).toEqual([]);
+/** Takes the complaints, so that one of them fails only its own test. */
+const calm = () => expect(here.complaints.splice(0)).toEqual([]);
 
 async function act(name: string, fill: Record<string, string> = {}, verb = name): Promise<void> {
   const { page } = here;
