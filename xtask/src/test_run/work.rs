@@ -151,13 +151,14 @@ pub(super) fn soak_long_faults(run: &Run, log: &mut Log) -> Result<Counts> {
     soak_seeds(run, log, "long", SOAK_SEEDS_OF_LONG_FAULTS)
 }
 
+/// Searches with an optimised build of the simulation, which saves more time than it takes to compile.
 fn soak_seeds(run: &Run, log: &mut Log, module: &str, seeds: &str) -> Result<Counts> {
-    let tests = Tests {
-        args: &[&format!("{module}::{SEARCH}")],
-        variables: &[("LONGHAUL_SIM_SEEDS", seeds)],
-        ..SIMULATION_TESTS
-    };
-    tests.run(run, log)
+    let mut cargo = run.copy.cargo(&["test", "--profile=soak"]);
+    cargo
+        .args(["--package=longhaul-sim", "--test=suite"])
+        .arg(format!("{module}::{SEARCH}"))
+        .env("LONGHAUL_SIM_SEEDS", seeds);
+    log.rust_tests(cargo)
 }
 
 pub(super) fn soak_properties(run: &Run, log: &mut Log) -> Result<Counts> {
