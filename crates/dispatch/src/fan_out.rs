@@ -1,17 +1,20 @@
 //! Shares the long activities of a fan-out between the workers of all nodes.
 //!
-//! A stream takes the work of its own node first, because that needs no messages between nodes. A worker with many slots would so
-//! get a whole fan-out, while the workers at other nodes stay idle. That is right only for short activities.
+//! A worker with many slots would get most of a fan-out: its stream claims again at once, and the work of its own node first. That
+//! is right only for short activities. So a leader counts the long ones that each stream has just got, and holds a stream back that
+//! has its share. After a pause, that stream takes the activities that are still there.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::HashSet;
+use tokio::time::Instant;
 
 /// An instance with this many open activities has a fan-out.
 pub(crate) const FAN_OUT_MIN: usize = 4;
 
-/// How long a stream claims no activities after it has left some to other nodes. It then takes those that are still there.
+/// How long other streams have to take their shares. An activity that has waited this long goes to any stream, and one that a stream
+/// has got this long ago no longer counts against its share.
 pub(crate) const FAN_OUT_PAUSE: Duration = Duration::from_millis(50);
 
 /// An activity that ends within this time is short: sharing it could cost more than it saves.
@@ -19,6 +22,46 @@ const SHORT_MAX: Duration = Duration::from_millis(250);
 
 /// Maximum number of names that a stream remembers. If there are more, all of them are forgotten.
 const NAMES_MAX: usize = 256;
+
+/// The long activities of fan-outs that the streams of one task hub have lately got on this node.
+#[derive(Debug, Default)]
+pub(crate) struct FanOutShares(Vec<Taken>);
+
+#[derive(Debug)]
+struct Taken {
+    stream: u64,
+    activities: u32,
+    /// When the stream got the first of them.
+    since: Instant,
+}
+
+impl FanOutShares {
+    /// Returns how many of `ready` activities a stream may take if they are long ones of a fan-out, so that each of `streams` gets
+    /// the same number.
+    pub(crate) fn left_for(&mut self, stream: u64, ready: usize, streams: u32) -> u32 {
+        let (mut all, mut own) = (u32::try_from(ready).unwrap_or(u32::MAX), 0);
+        if !self.0.is_empty() {
+            let now = Instant::now();
+            self.0.retain(|it| now - it.since < FAN_OUT_PAUSE);
+        }
+        for taken in &self.0 {
+            all = all.saturating_add(taken.activities);
+            own += u32::from(taken.stream == stream) * taken.activities;
+        }
+        all.div_ceil(streams).saturating_sub(own)
+    }
+
+    pub(crate) fn record(&mut self, stream: u64, activities: u32) {
+        match self.0.iter_mut().find(|it| it.stream == stream) {
+            Some(taken) => taken.activities = taken.activities.saturating_add(activities),
+            None => self.0.push(Taken {
+                stream,
+                activities,
+                since: Instant::now(),
+            }),
+        }
+    }
+}
 
 /// The names of the activities whose last run in a fan-out was short, on one stream. All others count as long.
 #[derive(Debug, Default)]

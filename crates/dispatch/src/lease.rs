@@ -193,7 +193,7 @@ pub struct Lease {
     pub(crate) owes_answer: bool,
     /// Whether the worker of an activity is known to have got [`Lease::task_alias`] instead of the task id.
     pub(crate) has_alias: bool,
-    /// Whether it is an activity of a [fan-out](crate::fan_out) that streams of other nodes could have got.
+    /// Whether it is an activity of a [fan-out](crate::fan_out) that other streams could have got.
     pub(crate) is_of_fan_out: bool,
     pub parts: Parts<Answer>,
     /// Parts of a completion in encoded form, from a client that computes turns.

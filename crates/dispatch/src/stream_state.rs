@@ -71,8 +71,8 @@ pub struct Share {
     pub(crate) free: u32,
     /// Number of streams that share the ready items, including this one.
     pub(crate) streams: u32,
-    /// Number of streams of other nodes that share the long activities of a [fan-out](crate::fan_out), too.
-    pub(crate) streams_elsewhere: u32,
+    /// Number of long activities of [fan-outs](crate::fan_out) after which the claim ends; `None` if these are not shared.
+    pub(crate) fan_out_max: Option<u32>,
     /// Items of other tiers are left, because the stream takes the tiers of all partitions one after the other.
     pub(crate) tier: Tier,
     /// Items with a later priority are left, because other partitions may have some with an earlier one.
@@ -84,7 +84,7 @@ impl Share {
         Self {
             free,
             streams,
-            streams_elsewhere: 0,
+            fan_out_max: None,
             tier: Tier::All,
             last_priority: Priority::LAST,
         }
@@ -94,15 +94,6 @@ impl Share {
     pub(crate) fn of(self, ready: usize) -> u32 {
         let share = ready.div_ceil(self.streams as usize);
         self.free.min(u32::try_from(share).unwrap_or(u32::MAX))
-    }
-
-    /// Returns how many of them it may take if they are long activities of a fan-out.
-    pub(crate) fn of_fan_out(self, ready: usize) -> u32 {
-        Self::new(
-            u32::MAX,
-            self.streams.saturating_add(self.streams_elsewhere),
-        )
-        .of(ready)
     }
 }
 

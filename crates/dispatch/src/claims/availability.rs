@@ -200,6 +200,7 @@ mod tests {
             more,
             unsent: 0,
             refused: false,
+            has_left_fan_out: false,
             waited: Duration::ZERO,
             priority: Priority::DEFAULT,
         })

@@ -14,6 +14,7 @@ use super::LeasesRequest;
 use super::messages::{Ask, ByKind, Given, Leased, Notice};
 use super::registry::{Outgoing, Registry, Return, Takeover, Ticket, Unsubscribe};
 use super::transport::{ClaimTransport, LinkId, NoResponse, Sent};
+use crate::fan_out::FAN_OUT_PAUSE;
 use crate::{EncodedItem, LeaseHolder, StreamLease, StreamLeases, StreamState, Urgency};
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
@@ -100,11 +101,17 @@ impl Client {
     }
 
     async fn given(&self, ticket: Ticket, given: Given) {
-        let is_refused = given.kinds.iter().flatten().any(|it| it.refused);
+        let kinds = given.kinds.iter().flatten();
+        let pause = if kinds.clone().any(|it| it.has_left_fan_out) {
+            Some(FAN_OUT_PAUSE)
+        } else {
+            let is_refused = kinds.clone().any(|it| it.refused);
+            (is_refused && self.0.transport.has_older_nodes()).then_some(REFUSAL_PAUSE)
+        };
         let message = self.0.registry.lock().given(ticket, given);
         self.unsubscribe(message);
-        if is_refused && self.0.transport.has_older_nodes() {
-            tokio::time::sleep(REFUSAL_PAUSE).await;
+        if let Some(pause) = pause {
+            tokio::time::sleep(pause).await;
             self.0.registry.lock().end_refusal(ticket);
         }
     }

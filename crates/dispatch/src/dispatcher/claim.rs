@@ -12,7 +12,7 @@ use longhaul_types::{Feature, HubId};
 use super::load_item::{overlong, take};
 use super::{Dispatcher, Queued, instant};
 use crate::fair_queue::Taken;
-use crate::fan_out::FAN_OUT_MIN;
+use crate::fan_out::{FAN_OUT_MIN, FAN_OUT_PAUSE};
 use crate::history_fetch::HistoryFetch;
 use crate::lease::{Charge, Lease};
 use crate::tiers::Tier;
@@ -45,7 +45,9 @@ pub struct Served {
     pub(crate) backlog_waited: Duration,
     /// Whether it has ended because it has spent its [`ReadBudget`].
     pub(crate) has_spent_budget: bool,
-    /// Whether it has ended because the stream has its share of a long [fan-out](crate::fan_out).
+    /// Number of the items that are long activities of shared [fan-outs](crate::fan_out).
+    pub(crate) of_fan_outs: u32,
+    /// Whether the stream has left items to other streams, because it has its share of such activities.
     pub(crate) has_left_fan_out: bool,
 }
 
@@ -202,7 +204,6 @@ impl Dispatcher {
                 && (class.is_spoken_by(capabilities) || !has_native(class))
         };
         let (mut left, mut served) = (limit, Served::default());
-        let mut left_of_fan_out = share.of_fan_out(ready);
         let budget = ReadBudget::begin(tables);
         while left > 0 && !stream.is_stalled() {
             if budget.is_spent(tables) {
@@ -307,15 +308,15 @@ impl Dispatcher {
                 }
                 _ => HistoryFetch::NotNeeded,
             };
-            let is_of_fan_out = share.streams_elsewhere > 0
+            let is_of_fan_out = share.fan_out_max.is_some()
                 && self
                     .tracker
                     .activities(item.key())
                     .nth(FAN_OUT_MIN - 1)
                     .is_some();
-            if is_of_fan_out && !stream.short_activities.lock().contains(&class.name) {
-                left_of_fan_out = left_of_fan_out.saturating_sub(1);
-                served.has_left_fan_out = left_of_fan_out == 0;
+            let is_new = ready_for.is_none_or(|it| it < FAN_OUT_PAUSE);
+            if is_of_fan_out && is_new && !stream.short_activities.lock().contains(&class.name) {
+                served.of_fan_outs += 1;
             }
             self.add_lease(Lease {
                 stream: Some(stream.clone()),
@@ -329,7 +330,7 @@ impl Dispatcher {
             out.push_back(claimed);
             served.waited = waited;
             left -= 1;
-            if served.has_left_fan_out {
+            if share.fan_out_max == Some(served.of_fan_outs) {
                 break;
             }
         }

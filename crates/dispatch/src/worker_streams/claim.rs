@@ -16,6 +16,13 @@ use crate::waits::{ByPartition, Waits};
 use crate::{Claimed, Served, Share, StreamState, WorkKind};
 
 impl HubStreams {
+    /// Returns the number of streams of this node that have a free slot. Stops counting where their share of `ready` items is one.
+    fn streams_with_slot(&self, kind: WorkKind, ready: usize) -> u32 {
+        let streams = self.streams.iter().filter(|it| it.free(kind) > 0);
+        u32::try_from(streams.take(ready.max(2)).count()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the number of streams of other nodes whose last claim was not filled.
     fn unfilled_streams(&self, kind: WorkKind) -> u32 {
         let streams = self
             .subscriptions
@@ -32,7 +39,6 @@ struct Claim<'a> {
     worker_streams: &'a WorkerStreams,
     stream: &'a Arc<StreamState>,
     kind: WorkKind,
-    shares_fan_outs: bool,
     /// Number of the slots that are left.
     free: u32,
     out: &'a mut VecDeque<Claimed>,
@@ -90,7 +96,7 @@ impl Claim<'_> {
         let ordinary = ordinary
             .map(|it| self.take_ordinary(it, (priority, Tier::Ordinary)))
             .sum();
-        // A stream that has left a part of a fan-out to other nodes claims again after a pause.
+        // A stream that has left a part of a fan-out to others claims again after a pause.
         if !self.served.has_left_fan_out {
             backlog += self.take_backlogs(partitions, (priority, Tier::All), self.free);
         }
@@ -152,17 +158,18 @@ impl Claim<'_> {
             return (0, None);
         }
         let ready = partition.ready().count(self.kind);
-        let streams_elsewhere = if self.shares_fan_outs && ready >= FAN_OUT_MIN {
-            self.worker_streams.unfilled_streams(self.stream, self.kind)
-        } else {
-            0
-        };
+        let streams = self
+            .worker_streams
+            .sharing_streams(self.stream, self.kind, ready);
+        let fan_out_max = self.fan_out_max(ready, streams);
+        if fan_out_max == Some(0) {
+            self.served.has_left_fan_out = true;
+            return (0, None);
+        }
         let share = Share {
             free: self.free.min(max),
-            streams: self
-                .worker_streams
-                .sharing_streams(self.stream, self.kind, ready),
-            streams_elsewhere,
+            streams,
+            fan_out_max,
             tier,
             last_priority: priority,
         };
@@ -172,23 +179,55 @@ impl Claim<'_> {
         self.free = self.free.saturating_sub(items);
         self.served.left_to_others |= here.left_to_others;
         self.served.has_spent_budget |= here.has_spent_budget;
-        self.served.has_left_fan_out |= here.has_left_fan_out;
+        if here.of_fan_outs > 0 {
+            let has_share = fan_out_max == Some(here.of_fan_outs);
+            self.served.has_left_fan_out |= has_share && ready > items as usize;
+            self.count_of_fan_outs(here.of_fan_outs);
+        }
         if tier != Tier::Passing {
             self.served.waited = self.served.waited.max(here.waited);
             self.has_seen_wait = true;
         }
         (items, Some(here))
     }
+
+    /// Returns how many long activities of [fan-outs](crate::fan_out) the stream may take, if it shares other items among `streams`.
+    fn fan_out_max(&self, ready: usize, streams: u32) -> Option<u32> {
+        if self.kind != WorkKind::Activity || ready < FAN_OUT_MIN {
+            return None;
+        }
+        let by_hub = self.worker_streams.0.by_hub.read();
+        let of_hub = by_hub.get(&self.stream.spec.hub)?;
+        let here = match self.stream.origin {
+            None => streams,
+            Some(_) => of_hub.streams_with_slot(self.kind, ready),
+        };
+        let elsewhere = of_hub.subscriptions.iter().map(|it| it.fan_out_streams());
+        let streams = elsewhere.fold(here, u32::saturating_add);
+        let left = || {
+            of_hub
+                .fan_outs
+                .lock()
+                .left_for(self.stream.id, ready, streams)
+        };
+        (streams > 1).then(left)
+    }
+
+    fn count_of_fan_outs(&mut self, activities: u32) {
+        self.served.of_fan_outs += activities;
+        let by_hub = self.worker_streams.0.by_hub.read();
+        if let Some(of_hub) = by_hub.get(&self.stream.spec.hub) {
+            of_hub.fan_outs.lock().record(self.stream.id, activities);
+        }
+    }
 }
 
 impl WorkerStreams {
-    /// Leases up to `slots` items to a stream. Reports the longest wait that it has seen. With `shares_fan_outs`, leaves a part of a long
-    /// [fan-out](crate::fan_out) to the streams of other nodes.
+    /// Leases up to `slots` items to a stream. Reports the longest wait that it has seen.
     pub(crate) fn claim(
         &self,
         stream: &Arc<StreamState>,
         (kind, slots): (WorkKind, u32),
-        shares_fan_outs: bool,
         partitions: &[Arc<dyn HostedPartition>],
         out: &mut VecDeque<Claimed>,
     ) -> Served {
@@ -200,7 +239,6 @@ impl WorkerStreams {
             worker_streams: self,
             stream,
             kind,
-            shares_fan_outs,
             free: slots,
             out,
             served: Served::default(),
@@ -229,14 +267,6 @@ impl WorkerStreams {
         served
     }
 
-    /// Returns the number of streams of other nodes whose last claim was not filled.
-    fn unfilled_streams(&self, stream: &StreamState, kind: WorkKind) -> u32 {
-        let by_hub = self.0.by_hub.read();
-        by_hub
-            .get(&stream.spec.hub)
-            .map_or(0, |it| it.unfilled_streams(kind))
-    }
-
     /// Returns among how many streams a stream shares `ready` items: those of this node that have a free slot, and for a
     /// stream of another node also those of nodes whose last claim was not filled. Stops counting where the share is one.
     pub(crate) fn sharing_streams(
@@ -249,8 +279,7 @@ impl WorkerStreams {
         let Some(of_hub) = by_hub.get(&stream.spec.hub) else {
             return 1;
         };
-        let here = of_hub.streams.iter().filter(|it| it.free(kind) > 0);
-        let mut count = u32::try_from(here.take(ready.max(2)).count()).unwrap_or(u32::MAX);
+        let mut count = of_hub.streams_with_slot(kind, ready);
         if stream.origin.is_some() {
             count = count.saturating_add(of_hub.unfilled_streams(kind));
         }

@@ -44,6 +44,7 @@ pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
 use crate::claims::{Client, LeasesRequest, Subscription};
+use crate::fan_out::FanOutShares;
 use crate::idle_check::CheckState;
 use crate::{
     Backlogs, Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, Profile,
@@ -90,6 +91,7 @@ struct HubStreams {
     streams: Vec<Arc<StreamState>>,
     /// Subscriptions for streams of other nodes.
     subscriptions: Vec<Arc<Subscription>>,
+    fan_outs: Mutex<FanOutShares>,
     /// Work for which callers of [`WorkerStreams::arrival`] wait.
     awaited: Vec<Arc<AwaitedWork>>,
     /// The stream and the subscription that are woken next, by kind.

@@ -36,10 +36,17 @@ pub struct WorkerStream {
     /// Runs after items were left to other streams.
     pub(super) pause: Option<Pin<Box<Sleep>>>,
     pub(super) remote_suspects: RemoteSuspects,
-    /// Runs after a part of a [fan-out](crate::fan_out) was left to streams of other nodes.
+    /// Wakes the stream for the rest of a [fan-out](crate::fan_out) that it has left to other streams.
     pub(super) fan_out_pause: Option<Pin<Box<Sleep>>>,
     /// Set if the stream is paced.
     pub(super) pacer: Option<Pacer>,
+}
+
+/// Polls the new pause at once. If nothing was claimed, only its end wakes the stream.
+fn begin_pause(time: Duration, cx: &mut Context<'_>) -> Pin<Box<Sleep>> {
+    let mut pause = Box::pin(tokio::time::sleep(time));
+    let _ = pause.as_mut().poll(cx);
+    pause
 }
 
 impl std::fmt::Debug for WorkerStream {
@@ -142,10 +149,7 @@ impl WorkerStream {
             poller.poll([Urgency::MIN; 3]);
         }
         if left_for_others {
-            let mut pause = Box::pin(tokio::time::sleep(SHARE_PAUSE));
-            // Polled at once. If nothing was claimed, only the end of the pause wakes this stream.
-            let _ = pause.as_mut().poll(cx);
-            self.pause = Some(pause);
+            self.pause = Some(begin_pause(SHARE_PAUSE, cx));
         }
         self.claimed
             .pop_front()
@@ -180,27 +184,17 @@ impl WorkerStream {
         partitions: &[Arc<dyn HostedPartition>],
         cx: &mut Context<'_>,
     ) -> bool {
-        let mut shares_fan_outs = kind == WorkKind::Activity && self.remote_poller.is_some();
-        if shares_fan_outs && let Some(pause) = &mut self.fan_out_pause {
-            if pause.as_mut().poll(cx).is_pending() {
-                return false;
-            }
-            (self.fan_out_pause, shares_fan_outs) = (None, false);
-        }
+        self.fan_out_pause
+            .take_if(|pause| kind == WorkKind::Activity && pause.as_mut().poll(cx).is_ready());
         if self.state.free(kind) == 0 {
             return false;
         }
         let slots = (kind, self.state.free(kind));
-        let served = self.worker_streams.claim(
-            &self.state,
-            slots,
-            shares_fan_outs,
-            partitions,
-            &mut self.claimed,
-        );
-        if served.has_left_fan_out {
-            // The stream has got items, so it polls again, and the pause with it.
-            self.fan_out_pause = Some(Box::pin(tokio::time::sleep(FAN_OUT_PAUSE)));
+        let served = self
+            .worker_streams
+            .claim(&self.state, slots, partitions, &mut self.claimed);
+        if served.has_left_fan_out && self.fan_out_pause.is_none() {
+            self.fan_out_pause = Some(begin_pause(FAN_OUT_PAUSE, cx));
         }
         if self.state.free(kind) == 0 || served.has_left_fan_out {
             // Other nodes were not told about the remaining items, because this stream was expected to take them.

@@ -106,6 +106,7 @@ fn encode_given(given: Given) -> Bytes {
             refused,
             waited,
             priority,
+            has_left_fan_out,
         } = polled?;
         Some(proto::ClaimedKind {
             kind: kind as u32,
@@ -115,6 +116,7 @@ fn encode_given(given: Given) -> Bytes {
             refused,
             waited_millis: u32::try_from(waited.as_millis()).unwrap_or(u32::MAX),
             priority: priority.number(),
+            has_left_fan_out,
         })
     });
     let claimed = proto::Claimed {
@@ -149,6 +151,7 @@ pub(super) fn decode_given(
             refused: polled.refused,
             waited: Duration::from_millis(polled.waited_millis.into()),
             priority: Priority::new(polled.priority).unwrap_or_default(),
+            has_left_fan_out: polled.has_left_fan_out,
         });
     }
     let unsaid = |(slots, said): (&u32, &Option<_>)| *slots > 0 && said.is_none();

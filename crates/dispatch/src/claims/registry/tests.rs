@@ -64,6 +64,7 @@ impl Fixture {
             more: false,
             unsent: 0,
             refused: false,
+            has_left_fan_out: false,
             waited: std::time::Duration::ZERO,
         };
         let given = Given {

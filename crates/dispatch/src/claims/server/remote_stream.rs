@@ -12,8 +12,8 @@ use crate::claims::messages::Polled;
 use crate::claims::transport::LinkId;
 use crate::worker_streams::first_priority;
 use crate::{
-    AbandonDelay, Claimed, Foreign, Profile, Share, StreamLease, StreamSpec, StreamState, Tokens,
-    WorkKind, WorkerStreams,
+    AbandonDelay, Claimed, Foreign, HostedPartition, Profile, Share, StreamLease, StreamSpec,
+    StreamState, Tokens, WorkKind, WorkerStreams,
 };
 
 /// A stream that is open on another node. When it is dropped, the stream is lost, and its items are offered again.
@@ -73,25 +73,26 @@ impl RemoteStream {
     ) -> (VecDeque<Claimed>, Polled) {
         let (poll, mut items) = (subscription.announce_poll(kind), VecDeque::new());
         let partitions = self.worker_streams.partitions();
-        let served =
-            self.worker_streams
-                .claim(&self.state, (kind, slots), false, &partitions, &mut items);
+        let served = self
+            .worker_streams
+            .claim(&self.state, (kind, slots), &partitions, &mut items);
         let priority = first_priority(&self.state, kind, &partitions).unwrap_or_default();
         subscription.set_priority(kind, priority);
         let is_filled = items.len() >= slots as usize;
-        if is_filled {
+        // A stream that has got a part of its share of a fan-out comes for the rest, which other streams must leave.
+        if is_filled && served.of_fan_outs == 0 {
             subscription.note_filled(kind);
         }
+        let has_left_fan_out = served.has_left_fan_out && !is_filled;
+        let has_refused = |it: &Arc<dyn HostedPartition>| it.has_refused(kind, &self.state);
         let polled = Polled {
             poll,
-            more: is_filled || served.left_to_others,
+            more: is_filled || (served.left_to_others && !has_left_fan_out),
             unsent: 0,
-            refused: !is_filled
-                && partitions
-                    .iter()
-                    .any(|it| it.has_refused(kind, &self.state)),
+            refused: has_left_fan_out || (!is_filled && partitions.iter().any(has_refused)),
             waited: served.waited,
             priority,
+            has_left_fan_out,
         };
         if polled.refused {
             subscription.note_refusal(kind, poll, &self.state);

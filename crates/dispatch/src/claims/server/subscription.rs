@@ -34,6 +34,11 @@ pub(crate) struct Subscription {
     unfilled: ByKind<AtomicBool>,
     /// Number of the node's streams that had a free slot at the last claim.
     streams: ByKind<AtomicU32>,
+    /// The largest such number for activities since the last notice. A single claim misses the streams that have reserved their
+    /// slots for claims of their own.
+    fan_out_streams: AtomicU32,
+    /// Whether no claim of activities has followed the last notice of them.
+    is_notified_of_activities: AtomicBool,
     /// The number of the first priority here, as far as the node knows it.
     priorities: ByKind<AtomicU32>,
     /// Whether work that passes has become ready since the last poll or notice.
@@ -71,6 +76,8 @@ impl Subscription {
             looking: Default::default(),
             unfilled: Default::default(),
             streams: [1; 3].map(AtomicU32::new),
+            fan_out_streams: AtomicU32::new(1),
+            is_notified_of_activities: AtomicBool::new(false),
             priorities: [Priority::DEFAULT.number(); 3].map(AtomicU32::new),
             passes: Default::default(),
             polls: AtomicU64::new(0),
@@ -83,6 +90,15 @@ impl Subscription {
     pub(super) fn note_claim(&self, kind: WorkKind, streams: u32) {
         self.streams[kind as usize].store(streams.max(1), Ordering::Relaxed);
         self.unfilled[kind as usize].store(true, Ordering::Relaxed);
+        if kind == WorkKind::Activity {
+            if self
+                .is_notified_of_activities
+                .swap(false, Ordering::Relaxed)
+            {
+                self.fan_out_streams.store(1, Ordering::Relaxed);
+            }
+            self.fan_out_streams.fetch_max(streams, Ordering::Relaxed);
+        }
     }
 
     /// Records that a poll has filled all its slots.
@@ -94,6 +110,12 @@ impl Subscription {
     pub(crate) fn unfilled_streams(&self, kind: WorkKind) -> u32 {
         let is_unfilled = self.unfilled[kind as usize].load(Ordering::Relaxed);
         u32::from(is_unfilled) * self.streams[kind as usize].load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of the node's streams that share a long [fan-out](crate::fan_out).
+    pub(crate) fn fan_out_streams(&self) -> u32 {
+        let is_unfilled = self.unfilled[WorkKind::Activity as usize].load(Ordering::Relaxed);
+        u32::from(is_unfilled) * self.fan_out_streams.load(Ordering::Relaxed)
     }
 
     /// Notifies the node of new work if it waits for work of this class. Returns whether it waits, and its streams can replay
@@ -132,6 +154,10 @@ impl Subscription {
 
     fn send_ready(&self, kind: WorkKind) {
         metrics::counter!(NOTICES, "content" => "ready").increment(1);
+        if kind == WorkKind::Activity {
+            self.is_notified_of_activities
+                .store(true, Ordering::Relaxed);
+        }
         let notice = Notice::Ready {
             profile: self.number,
             kind,

@@ -125,7 +125,7 @@ async fn a_closed_stream_gets_no_probes() {
 }
 
 #[test]
-fn a_fan_out_is_shared_with_other_nodes_unless_its_activities_are_known_to_be_short() {
+fn a_fan_out_is_shared_unless_its_activities_are_known_to_be_short() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(200, None);
     // The activities of the fan-out, how long they take, and how many of them the stream gets at first.
@@ -144,7 +144,7 @@ fn a_fan_out_is_shared_with_other_nodes_unless_its_activities_are_known_to_be_sh
             stream: &stream.state,
             kind: ACTIVITY,
             share: Share {
-                streams_elsewhere: 2,
+                fan_out_max: Some(12),
                 ..Share::new(200, 1)
             },
             now: fixture.now.into(),
@@ -154,7 +154,7 @@ fn a_fan_out_is_shared_with_other_nodes_unless_its_activities_are_known_to_be_sh
         let served = fixture
             .dispatcher
             .claim(tables, &request, &mut || 0, &mut claimed);
-        let has_left = served.expect("memory does not break").has_left_fan_out;
+        let has_left = served.expect("memory does not break").of_fan_outs == 12;
         assert_eq!(
             (claimed.len(), has_left),
             (share, share < activities),

@@ -389,6 +389,7 @@ fn given(items: Vec<EncodedItem>) -> Given {
         more: false,
         unsent: 0,
         refused: false,
+        has_left_fan_out: false,
         waited: Duration::ZERO,
         priority: Priority::DEFAULT,
     };

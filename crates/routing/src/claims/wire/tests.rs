@@ -170,6 +170,7 @@ fn polled(poll: u64, more: bool, unsent: u32) -> Polled {
         more,
         unsent,
         refused: unsent > 1,
+        has_left_fan_out: more && unsent == 0,
         waited: Duration::from_millis(poll.0 % 100_000),
     }
 }

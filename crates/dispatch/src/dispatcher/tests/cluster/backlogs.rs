@@ -156,7 +156,6 @@ async fn a_node_reports_the_wait_of_a_backlog_from_its_last_turn() {
             let served = node.claim(
                 &worker.stream.state,
                 slots,
-                false,
                 &node.partitions(),
                 &mut VecDeque::new(),
             );
