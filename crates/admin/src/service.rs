@@ -219,6 +219,7 @@ impl Admin for Service {
             version: report.message.version.clone(),
             disk_bytes: report.message.disk_bytes,
             disk_free_bytes: report.message.disk_free_bytes,
+            relays: report.message.relays.clone(),
         });
         Ok(Response::new(wire::HealthReport {
             findings,

@@ -23,7 +23,8 @@ pub(super) async fn execute(
         Some(name) => node::find(&cluster, &name)?.id,
         None => cluster.answered_by,
     };
-    let reasons = reasons_against(&cluster, id);
+    let mut reasons = reasons_against(&cluster, id);
+    reasons.extend(relayed_link(&cluster, &started, id));
     let name = tables::name_of(&cluster, id);
     let table = || match &reasons[..] {
         [] => format!("{name} can be restarted"),
@@ -74,6 +75,21 @@ fn reasons_against(cluster: &wire::Cluster, node: u64) -> Vec<String> {
         ));
     }
     reasons
+}
+
+/// Names a cut link that goes through the node. Without the node, both ends may take each other for down.
+fn relayed_link(
+    cluster: &wire::Cluster,
+    conditions: &[wire::NodeCondition],
+    node: u64,
+) -> Option<String> {
+    let links = conditions.iter().flat_map(|from| {
+        let relayed = from.relays.iter().filter(|(_, via)| **via == node);
+        relayed.map(|(to, _)| (from.node, *to))
+    });
+    let (from, to) = links.min()?;
+    let [from, to] = [from, to].map(|id| tables::name_of(cluster, id));
+    Some(format!("{from} reaches {to} through it"))
 }
 
 /// Returns the numbers of the partitions that match `of` as text, or `None` if no partition matches.

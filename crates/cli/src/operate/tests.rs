@@ -211,6 +211,36 @@ async fn a_restart_is_safe_while_majorities_remain() {
 }
 
 #[tokio::test]
+async fn the_relay_of_a_cut_link_must_not_be_restarted() {
+    let mut cluster = cluster();
+    cluster.change(|it| {
+        it.nodes[1].contact = it.nodes[0].contact;
+        it.partitions[1].leader = Some(1);
+    });
+    for (relays, code, says) in [
+        (
+            [vec![(2, 3)], vec![(1, 3)], vec![]],
+            10,
+            "n3 must not be restarted now: n1 reaches n2 through it\n",
+        ),
+        (
+            [vec![(3, 2)], vec![], vec![(1, 2)]],
+            0,
+            "n3 can be restarted\n",
+        ),
+    ] {
+        let conditions = (1..).zip(relays).map(|(node, relays)| wire::NodeCondition {
+            node,
+            relays: relays.into_iter().collect(),
+            ..wire::NodeCondition::default()
+        });
+        cluster.report(conditions.collect());
+        let ended = against(&cluster, &["cluster", "safe-to-restart", "n3"]).await;
+        assert_eq!((ended.code(), &*ended.results), (code, says));
+    }
+}
+
+#[tokio::test]
 async fn a_closed_port_is_reported_as_unreachable() {
     let unused = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await

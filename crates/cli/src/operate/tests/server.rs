@@ -17,6 +17,7 @@ struct Play {
     /// The states that the next calls of `GetCluster` return, in order.
     next: VecDeque<wire::Cluster>,
     findings: Vec<wire::Finding>,
+    conditions: Vec<wire::NodeCondition>,
     refusal: Option<Status>,
     asked: Vec<wire::SetNodeStateRequest>,
     parts: Vec<wire::BackupPart>,
@@ -91,6 +92,7 @@ pub(crate) fn cluster() -> FakeCluster {
         now,
         next: VecDeque::new(),
         findings: Vec::new(),
+        conditions: Vec::new(),
         refusal: None,
         asked: Vec::new(),
         parts: Vec::new(),
@@ -113,6 +115,10 @@ impl FakeCluster {
 
     pub(crate) fn find(&mut self, findings: Vec<wire::Finding>) {
         self.0.lock().expect("not poisoned").findings = findings;
+    }
+
+    pub(crate) fn report(&mut self, conditions: Vec<wire::NodeCondition>) {
+        self.0.lock().expect("not poisoned").conditions = conditions;
     }
 
     pub(crate) fn refuse(&mut self, refusal: Status) {
@@ -157,10 +163,10 @@ impl Admin for FakeCluster {
         &self,
         _: Request<wire::HealthRequest>,
     ) -> Result<Response<wire::HealthReport>, Status> {
-        let findings = self.0.lock().expect("not poisoned").findings.clone();
+        let play = self.0.lock().expect("not poisoned");
         Ok(Response::new(wire::HealthReport {
-            findings,
-            conditions: Vec::new(),
+            findings: play.findings.clone(),
+            conditions: play.conditions.clone(),
         }))
     }
 
