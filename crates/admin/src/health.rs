@@ -221,7 +221,7 @@ impl Observed<'_> {
         let partitions = self.cluster.partitions.iter().filter(|it| of(it));
         let voters = partitions.flat_map(|partition| &partition.voters);
         let down: BTreeSet<u64> = voters.copied().filter(|node| self.is_down(*node)).collect();
-        Phrase::join(down.into_iter().map(|node| self.name(node)), " and ")
+        Phrase::list(down.into_iter().map(|node| self.name(node)))
     }
 
     /// Returns the ids of the partitions that `of` selects as text, with the verb "is" or "are"; `None` if there are

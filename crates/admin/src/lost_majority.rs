@@ -48,7 +48,8 @@ pub(crate) fn explain(
 
 fn names(cluster: &wire::Cluster, is_named: impl Fn(NodeId) -> bool) -> Phrase {
     let nodes = cluster.nodes.iter().filter(|it| is_named(NodeId(it.id)));
-    Phrase::names(BTreeSet::from_iter(nodes.map(|it| &*it.name)), " and ")
+    let names = BTreeSet::from_iter(nodes.map(|it| &*it.name));
+    Phrase::list(names.into_iter().map(Phrase::name))
 }
 
 fn second_cluster(

@@ -38,7 +38,7 @@ pub(super) fn finding(first_nodes: &[String], catalog: &Catalog) -> Option<Findi
         "node-missing",
         phrase!(
             "{names} of cluster.peers {have} never joined the cluster; partitions have {copies} of {wanted} replicas",
-            names = Phrase::names(names, " and "),
+            names = Phrase::list(names.into_iter().map(Phrase::name)),
             have,
             copies,
             wanted = catalog.spec.replicas,

@@ -105,6 +105,17 @@ impl Phrase {
         joined
     }
 
+    /// Joins phrases as in `a, b and c`.
+    #[must_use]
+    pub fn list(phrases: impl IntoIterator<Item = Self>) -> Self {
+        let mut phrases = Vec::from_iter(phrases);
+        let Some(last) = phrases.pop() else {
+            return Self::default();
+        };
+        let first = (!phrases.is_empty()).then(|| Self::join(phrases, ", "));
+        Self::join(first.into_iter().chain([last]), " and ")
+    }
+
     /// Creates the phrase that a node has sent through the Admin service, from the kinds and texts of its parts.
     #[must_use]
     pub fn received<'a>(parts: impl IntoIterator<Item = impl Into<(&'a str, &'a str)>>) -> Self {

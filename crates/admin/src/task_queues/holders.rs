@@ -88,7 +88,7 @@ fn deadlocked(hub: &Hub, queue: &wire::QueueWork) -> Option<wire::Finding> {
         name,
         tenant,
         hub,
-        queues = Phrase::names(&deadlock.queues, " and "),
+        queues = Phrase::list(deadlock.queues.iter().map(Phrase::name)),
     );
     let advice = phrase!(
         "`longhaul instance why {id} --hub {hub}` says how to end the deadlock",

@@ -131,3 +131,10 @@ fn texts_of_earlier_releases_and_kinds_of_later_ones_are_no_commands() {
     assert_eq!(serde_json::from_value(later).ok(), Some(Phrase::quote("a")));
     assert_eq!(Phrase::received([("link", "a")]), Phrase::quote("a"));
 }
+
+#[test]
+fn a_list_has_commas_and_one_and() {
+    let names = ["a", "b", "c"].map(Phrase::name);
+    let lists = [0, 1, 2, 3].map(|len| Phrase::list(names[..len].to_vec()).plain());
+    assert_eq!(lists, ["", "a", "a and b", "a, b and c"]);
+}

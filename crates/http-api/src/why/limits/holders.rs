@@ -162,7 +162,7 @@ impl Facts<'_> {
                 .tenant
                 .is_some()
                 .then(|| phrase!(" for tenant {tenant}", tenant)),
-            queues = Phrase::names(&deadlock.queues, " and "),
+            queues = Phrase::list(deadlock.queues.iter().map(Phrase::name)),
             holders = self.instances_in(scope),
         );
         let advice = phrase!(
