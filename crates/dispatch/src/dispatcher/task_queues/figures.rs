@@ -81,7 +81,9 @@ impl Totals {
             .dispatched
             .iter()
             .filter(|(second, _)| whole.contains(second));
-        counts.map(|(_, count)| f64::from(*count)).sum::<f64>() / RATE_SECONDS as f64
+        // The sum of no floats would be a negative zero, which is printed with its sign.
+        let items = counts.fold(0.0, |sum, (_, count)| sum + f64::from(*count));
+        items / RATE_SECONDS as f64
     }
 }
 
