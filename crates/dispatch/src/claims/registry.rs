@@ -459,17 +459,19 @@ impl Registry {
         }
     }
 
-    /// Returns the number of a stream's slots that are taken for items which it has not been handed: by open claims, and by pushed
-    /// items.
+    /// Returns the number of a stream's slots that are taken for items which it has not been handed: by open claims, by pushed
+    /// items, and by those that have gone back.
     pub(super) fn unsent(&self, id: u64) -> ByKind<u32> {
         let reservations = || {
             self.nodes
                 .values()
-                .filter_map(|it| it.reservations.get(&id)?.reserved)
+                .filter_map(|it| it.reservations.get(&id))
         };
         WorkKind::ALL.map(|kind| {
-            let reserved: u32 = reservations().map(|it| it[kind as usize]).sum();
-            reserved + self.pushes.count(id, kind)
+            let index = kind as usize;
+            let of_node =
+                |it: &SlotReservations| it.reserved.unwrap_or_default()[index] + it.returned[index];
+            reservations().map(of_node).sum::<u32>() + self.pushes.count(id, kind)
         })
     }
 

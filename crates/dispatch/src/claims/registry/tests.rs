@@ -5,7 +5,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_types::{HubId, InstanceId};
 
 use super::*;
-use crate::claims::messages::Polled;
+use crate::claims::messages::{Polled, Pushed};
 use crate::{Capabilities, EncodedItem, StreamSpec};
 
 const HUB: HubId = HubId(1);
@@ -17,6 +17,16 @@ const FIRST: LinkId = LinkId {
 const SECOND: LinkId = LinkId { number: 2, ..FIRST };
 const ANY: ByKind<Urgency> = [Urgency::MIN; 3];
 const KIND: WorkKind = WorkKind::Activity;
+
+fn item() -> EncodedItem {
+    EncodedItem {
+        kind: KIND,
+        token: "token".to_owned(),
+        key: InstanceKey::new(HUB, InstanceId::trusted("a")),
+        bytes: Bytes::new(),
+        suspicion: crate::Suspicion::default(),
+    }
+}
 
 /// A stream with three slots, a node, and an open claim.
 struct Fixture {
@@ -51,13 +61,6 @@ impl Fixture {
     }
 
     fn give(&mut self, items: usize) -> Option<Unsubscribe> {
-        let item = EncodedItem {
-            kind: KIND,
-            token: "token".to_owned(),
-            key: InstanceKey::new(HUB, InstanceId::trusted("a")),
-            bytes: Bytes::new(),
-            suspicion: crate::Suspicion::default(),
-        };
         let polled = Polled {
             priority: Priority::DEFAULT,
             poll: PollSeq(1),
@@ -68,7 +71,7 @@ impl Fixture {
             waited: std::time::Duration::ZERO,
         };
         let given = Given {
-            items: vec![item; items],
+            items: vec![item(); items],
             kinds: [None, Some(polled), None],
             tells_ended: true,
         };
@@ -95,6 +98,26 @@ fn slots_of_items_are_taken_and_the_rest_is_free() {
     assert_eq!(fixture.stream.free(KIND), 2);
     fixture.freed(5);
     assert_eq!(fixture.stream.free(KIND), 3, "no more than were taken");
+}
+
+#[test]
+fn items_that_have_gone_back_do_not_count_as_sent_to_the_worker() {
+    let mut fixture = Fixture::new();
+    fixture.give(1);
+    let sent = |it: &Fixture| it.stream.leased()[1] - it.registry.unsent(it.stream.id)[1];
+    let pushed = Pushed {
+        stream: fixture.stream.id,
+        hub: HUB,
+        kind: KIND,
+        items: vec![item(); 2],
+        unsent: 0,
+    };
+    assert!(fixture.registry.pushed(THERE, pushed).is_none());
+    assert_eq!((fixture.stream.free(KIND), sent(&fixture)), (0, 1));
+    assert_eq!(fixture.registry.pause_pushes().len(), 1);
+    assert_eq!((fixture.stream.free(KIND), sent(&fixture)), (0, 1));
+    fixture.freed(2);
+    assert_eq!((fixture.stream.free(KIND), sent(&fixture)), (2, 1));
 }
 
 #[test]
