@@ -35,20 +35,37 @@ struct Taken {
     since: Instant,
 }
 
+/// The share of one stream in the long activities of fan-outs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FanOutShare {
+    /// Number of the streams of all nodes that share them, including this one.
+    pub(crate) streams: u32,
+    /// Number of those that all streams have lately got, and that this one has.
+    pub(crate) taken: u32,
+    pub(crate) own: u32,
+}
+
+impl FanOutShare {
+    /// Returns how many of `ready` activities the stream may take, so that all streams get the same number.
+    pub(crate) fn of(self, ready: usize) -> u32 {
+        let ready = u32::try_from(ready).unwrap_or(u32::MAX);
+        let share = ready.saturating_add(self.taken).div_ceil(self.streams);
+        share.saturating_sub(self.own)
+    }
+}
+
 impl FanOutShares {
-    /// Returns how many of `ready` activities a stream may take if they are long ones of a fan-out, so that each of `streams` gets
-    /// the same number.
-    pub(crate) fn left_for(&mut self, stream: u64, ready: usize, streams: u32) -> u32 {
-        let (mut all, mut own) = (u32::try_from(ready).unwrap_or(u32::MAX), 0);
+    pub(crate) fn of(&mut self, stream: u64, streams: u32) -> FanOutShare {
         if !self.0.is_empty() {
             let now = Instant::now();
             self.0.retain(|it| now - it.since < FAN_OUT_PAUSE);
         }
-        for taken in &self.0 {
-            all = all.saturating_add(taken.activities);
-            own += u32::from(taken.stream == stream) * taken.activities;
+        let own = self.0.iter().find(|it| it.stream == stream);
+        FanOutShare {
+            streams,
+            taken: self.0.iter().map(|it| it.activities).sum(),
+            own: own.map_or(0, |it| it.activities),
         }
-        all.div_ceil(streams).saturating_sub(own)
     }
 
     pub(crate) fn record(&mut self, stream: u64, activities: u32) {

@@ -127,7 +127,7 @@ impl Pace {
         }
     }
 
-    /// Returns whether items of this kind wait for the pool. Turns do, but they are short and have no effects.
+    /// Returns whether the number of items of this kind follows the threads. Turns are short and have no effects.
     fn paces(&self, kind: WorkKind) -> bool {
         match kind {
             WorkKind::Orchestration => false,
@@ -136,15 +136,42 @@ impl Pace {
         }
     }
 
-    /// Returns how many items of a kind the stream may have: at least one, and at most its limit.
-    pub(crate) fn window(&self, kind: WorkKind, now: Instant) -> u32 {
-        let limit = self.limits[kind as usize];
-        if !self.paces(kind) || self.spare == Spare::Any || self.probing.is_ignored() {
-            return limit;
-        }
+    fn has_windows(&self) -> bool {
         // Probes need slots for activities. If the threads can fill all of these, no further thread may ever be found.
         let activity = WorkKind::Activity;
-        if self.usable_threads(activity) >= self.limits[activity as usize] {
+        let can_probe = self.usable_threads(activity) < self.limits[activity as usize];
+        self.spare != Spare::Any && !self.probing.is_ignored() && can_probe
+    }
+
+    /// Returns how many items of each kind the stream may have while it has these `activities`. If long ones occupy all threads, it
+    /// gets no turns or batches. These would wait inside the worker, although another one may be idle.
+    pub(crate) fn windows(&self, activities: u32, now: Instant) -> [u32; 3] {
+        let is_occupied = self.is_occupied(activities, now);
+        WorkKind::ALL.map(|kind| match kind {
+            WorkKind::Orchestration if is_occupied => 0,
+            WorkKind::Entity if is_occupied && self.pool.runs_batches => 0,
+            _ => self.window(kind, now),
+        })
+    }
+
+    fn is_occupied(&self, activities: u32, now: Instant) -> bool {
+        let activity = WorkKind::Activity;
+        // Until a probe is answered, the worker may not be the SDK for which it is taken, and its threads may never be counted.
+        let threads = match self.probing.is_answered() {
+            true => self.usable_threads(activity),
+            false => self.pool.assumed,
+        };
+        // Without a slot for probes, further threads would not be found.
+        let occupying = threads..self.limits[activity as usize];
+        self.has_windows()
+            && occupying.contains(&activities)
+            && self.answers[activity as usize].count(now) == 0
+    }
+
+    /// Returns how many items of a kind the worker has threads for: at least one, and at most its limit.
+    fn window(&self, kind: WorkKind, now: Instant) -> u32 {
+        let limit = self.limits[kind as usize];
+        if !self.paces(kind) || !self.has_windows() {
             return limit;
         }
         let threads = self.usable_threads(kind);

@@ -14,7 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::fair_queue::Class;
-use super::fan_out::ShortActivities;
+use super::fan_out::{FanOutShare, ShortActivities};
 use super::idle_check::Idleness;
 use super::pacing::{Ends, Pace};
 use super::suspicion::{Suspects, Suspicion};
@@ -71,8 +71,8 @@ pub struct Share {
     pub(crate) free: u32,
     /// Number of streams that share the ready items, including this one.
     pub(crate) streams: u32,
-    /// Number of long activities of [fan-outs](crate::fan_out) after which the claim ends; `None` if these are not shared.
-    pub(crate) fan_out_max: Option<u32>,
+    /// Its share of long [fan-outs](crate::fan_out), with which the claim ends; `None` if no other stream shares these.
+    pub(crate) fan_out: Option<FanOutShare>,
     /// Items of other tiers are left, because the stream takes the tiers of all partitions one after the other.
     pub(crate) tier: Tier,
     /// Items with a later priority are left, because other partitions may have some with an earlier one.
@@ -84,7 +84,7 @@ impl Share {
         Self {
             free,
             streams,
-            fan_out_max: None,
+            fan_out: None,
             tier: Tier::All,
             last_priority: Priority::LAST,
         }
@@ -233,9 +233,10 @@ impl StreamState {
         WorkKind::ALL.map(|kind| self.windows[kind as usize].load(Ordering::Relaxed))
     }
 
-    pub(crate) fn set_windows(&self, pace: &Pace, now: Instant) {
-        for (kind, window) in WorkKind::ALL.into_iter().zip(&self.windows) {
-            window.store(pace.window(kind, now), Ordering::Relaxed);
+    /// Sets the windows of a stream whose worker runs this number of activities.
+    pub(crate) fn set_windows(&self, pace: &Pace, activities: u32, now: Instant) {
+        for (window, size) in self.windows.iter().zip(pace.windows(activities, now)) {
+            window.store(size, Ordering::Relaxed);
         }
     }
 
@@ -373,7 +374,8 @@ impl StreamState {
     fn note_ends(&self, kind: WorkKind, ends: Ends) -> Option<MutexGuard<'_, Pace>> {
         let (mut pace, now) = (self.pace.get()?.lock(), Instant::now());
         pace.note_ends(kind, ends, now);
-        self.set_windows(&pace, now);
+        // The stream is woken, and finds out whether its worker still has no thread for turns.
+        self.set_windows(&pace, 0, now);
         Some(pace)
     }
 

@@ -207,7 +207,7 @@ function Slots({ used, total, window: most }: Worker["slots"][WorkKind]) {
   if (total === 0) return <span className="faint">none</span>;
   return (
     <span className="slots">
-      <Gauge part={Math.min(1, used / (most ?? total))} />
+      <Gauge part={most === 0 ? 1 : Math.min(1, used / (most ?? total))} />
       {compact(used)} of {compact(total)}
       {most != null && used >= most && (
         <span className="soft" title="It gets fewer items than it asks for, because it has no threads for more.">

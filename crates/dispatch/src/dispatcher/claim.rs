@@ -204,8 +204,10 @@ impl Dispatcher {
                 && (class.is_spoken_by(capabilities) || !has_native(class))
         };
         let (mut left, mut served) = (limit, Served::default());
+        let fan_out = share.fan_out.filter(|_| ready >= FAN_OUT_MIN);
+        let fan_out_max = fan_out.map(|it| it.of(ready));
         let budget = ReadBudget::begin(tables);
-        while left > 0 && !stream.is_stalled() {
+        while left > 0 && fan_out_max != Some(served.of_fan_outs) && !stream.is_stalled() {
             if budget.is_spent(tables) {
                 (served.has_spent_budget, served.left_to_others) = (true, true);
                 return Ok(served);
@@ -308,7 +310,7 @@ impl Dispatcher {
                 }
                 _ => HistoryFetch::NotNeeded,
             };
-            let is_of_fan_out = share.fan_out_max.is_some()
+            let is_of_fan_out = fan_out.is_some()
                 && self
                     .tracker
                     .activities(item.key())
@@ -330,10 +332,9 @@ impl Dispatcher {
             out.push_back(claimed);
             served.waited = waited;
             left -= 1;
-            if share.fan_out_max == Some(served.of_fan_outs) {
-                break;
-            }
         }
+        let has_rest = ((limit - left) as usize) < ready;
+        served.has_left_fan_out = fan_out_max == Some(served.of_fan_outs) && has_rest;
         served.left_to_others = left == 0 && limit < share.free && (limit as usize) < ready;
         Ok(served)
     }

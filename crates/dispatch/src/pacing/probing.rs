@@ -108,6 +108,10 @@ impl Probing {
         self.response == Response::Ignores
     }
 
+    pub(super) fn is_answered(&self) -> bool {
+        self.response == Response::Answers
+    }
+
     /// Ends the pause, because the next round may find more threads.
     pub(super) fn hurry(&mut self, now: Instant) {
         (self.paused_until, self.next_pause) = (now, PAUSE_MIN);

@@ -10,7 +10,7 @@ use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
 use super::{HostedPartition, HubStreams, WorkerStreams};
-use crate::fan_out::FAN_OUT_MIN;
+use crate::fan_out::{FAN_OUT_MIN, FanOutShare};
 use crate::tiers::{Quota, Tier};
 use crate::waits::{ByPartition, Waits};
 use crate::{Claimed, Served, Share, StreamState, WorkKind};
@@ -161,15 +161,10 @@ impl Claim<'_> {
         let streams = self
             .worker_streams
             .sharing_streams(self.stream, self.kind, ready);
-        let fan_out_max = self.fan_out_max(ready, streams);
-        if fan_out_max == Some(0) {
-            self.served.has_left_fan_out = true;
-            return (0, None);
-        }
         let share = Share {
             free: self.free.min(max),
             streams,
-            fan_out_max,
+            fan_out: self.fan_out_share(ready, streams),
             tier,
             last_priority: priority,
         };
@@ -179,9 +174,8 @@ impl Claim<'_> {
         self.free = self.free.saturating_sub(items);
         self.served.left_to_others |= here.left_to_others;
         self.served.has_spent_budget |= here.has_spent_budget;
+        self.served.has_left_fan_out |= here.has_left_fan_out;
         if here.of_fan_outs > 0 {
-            let has_share = fan_out_max == Some(here.of_fan_outs);
-            self.served.has_left_fan_out |= has_share && ready > items as usize;
             self.count_of_fan_outs(here.of_fan_outs);
         }
         if tier != Tier::Passing {
@@ -191,8 +185,8 @@ impl Claim<'_> {
         (items, Some(here))
     }
 
-    /// Returns how many long activities of [fan-outs](crate::fan_out) the stream may take, if it shares other items among `streams`.
-    fn fan_out_max(&self, ready: usize, streams: u32) -> Option<u32> {
+    /// Returns the stream's share of long [fan-outs](crate::fan_out), if it shares other items among `streams`.
+    fn fan_out_share(&self, ready: usize, streams: u32) -> Option<FanOutShare> {
         if self.kind != WorkKind::Activity || ready < FAN_OUT_MIN {
             return None;
         }
@@ -204,13 +198,7 @@ impl Claim<'_> {
         };
         let elsewhere = of_hub.subscriptions.iter().map(|it| it.fan_out_streams());
         let streams = elsewhere.fold(here, u32::saturating_add);
-        let left = || {
-            of_hub
-                .fan_outs
-                .lock()
-                .left_for(self.stream.id, ready, streams)
-        };
-        (streams > 1).then(left)
+        (streams > 1).then(|| of_hub.fan_outs.lock().of(self.stream.id, streams))
     }
 
     fn count_of_fan_outs(&mut self, activities: u32) {

@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{WorkerStream, WorkerStreams};
-use crate::ThreadPool;
+use crate::claims::RemotePoller;
 use crate::pacing::{Pace, Spare};
+use crate::{StreamState, ThreadPool, WorkKind};
 
 /// The beginning of a [`Probe`] as a text.
 const PROBE_PREFIX: &str = "longhaul-probe-";
@@ -87,6 +88,17 @@ impl Pacer {
     }
 }
 
+/// Returns the number of activities that the worker has got. Slots that are reserved for open claims are subtracted only if a window
+/// is full, because that needs a lock. Must be called without the lock of the pace.
+fn sent_activities(state: &StreamState, poller: Option<&RemotePoller>) -> u32 {
+    let kind = WorkKind::Activity as usize;
+    let (mut sent, window) = (state.leased()[kind], state.windows()[kind]);
+    if let Some(poller) = poller.filter(|_| sent >= window && window < state.spec.limits[kind]) {
+        poller.visit_unsent(|unsent| sent = state.leased()[kind].saturating_sub(unsent[kind]));
+    }
+    sent
+}
+
 impl WorkerStream {
     /// Gives the stream no more items than the threads of its worker can begin. From now on, [`WorkerStream::poll_probe`] has to be
     /// called before each [`WorkerStream::poll_claim`]. `node` is this node.
@@ -95,7 +107,7 @@ impl WorkerStream {
         let round = u64::try_from(opened_at.since(Timestamp::EPOCH).as_millis()).unwrap_or(0);
         let (state, now) = (&self.state, Instant::now());
         let pace = Pace::new(pool, state.spec.limits, round, now);
-        state.set_windows(&state.pace.get_or_init(|| Mutex::new(pace)).lock(), now);
+        state.set_windows(&state.pace.get_or_init(|| Mutex::new(pace)).lock(), 0, now);
         self.pacer = Some(Pacer {
             node,
             round,
@@ -117,13 +129,14 @@ impl WorkerStream {
         }
         let shared = state.pace.get().filter(|_| self.claimed.is_empty())?;
         state.waker.register(cx.waker());
+        let activities = sent_activities(state, self.remote_poller.as_ref());
         let (queues, now) = (queues(), Instant::now());
         let mut pace = shared.lock();
         if pacer.revision.replace(queues.revision()) != Some(queues.revision()) {
             pace.set_spare(Spare::of(&queues), now);
         }
         pace.advance(now);
-        state.set_windows(&pace, now);
+        state.set_windows(&pace, activities, now);
         let takes_work = !state.is_held() && !self.worker_streams.is_draining();
         let leased = if takes_work { state.leased() } else { [0; 3] };
         let mut step = pace.next_step(leased, now);

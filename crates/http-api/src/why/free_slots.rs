@@ -195,12 +195,20 @@ fn without_threads(wait: &Wait<'_>) -> Reason {
         .iter()
         .filter_map(|it| it.slots.get(wait.kind as usize));
     let items = wait.takers.iter().map(|it| u64::from(used(it, wait.kind)));
-    let text = phrase!(
-        "{waited} for a worker: those that accept it have as many items as they have threads for, {items} of the {slots} that they ask for.",
-        waited = &wait.waited,
-        items = items.sum::<u64>(),
-        slots = slots.copied().map(u64::from).sum::<u64>()
-    );
+    let is_closed = |it: &&WorkerStream| it.windows.get(wait.kind as usize) == Some(&0);
+    let text = if wait.takers.iter().all(is_closed) {
+        phrase!(
+            "{waited} for a worker: those that accept it run activities on all their threads.",
+            waited = &wait.waited
+        )
+    } else {
+        phrase!(
+            "{waited} for a worker: those that accept it have as many items as they have threads for, {items} of the {slots} that they ask for.",
+            waited = &wait.waited,
+            items = items.sum::<u64>(),
+            slots = slots.copied().map(u64::from).sum::<u64>()
+        )
+    };
     let advice =
         "add workers, or give those in Python more threads with maximum_thread_pool_workers";
     reason(ReasonKind::WorkersBusy, text).with_advice(advice)

@@ -53,6 +53,8 @@ class Worker:
 
 
 def order(ctx: task.OrchestrationContext, cards: int) -> Steps:
+    if cards == 0:
+        return
     retry = task.RetryPolicy(first_retry_interval=timedelta(milliseconds=10), max_number_of_attempts=3)
     yield task.when_all([
         ctx.call_activity("charge", input=f"{ctx.instance_id}/{card}", retry_policy=retry) for card in range(cards)])
@@ -171,6 +173,24 @@ def test_a_small_tenant_and_urgent_work_pass_a_backlog(own_server: Server, shop:
     worker.opened.set()
     shop.completed(small)
     assert worker.calls.index("small-1/0") <= 50
+
+
+def test_turns_and_batches_wait_in_the_server_while_all_threads_run_activities(own_server: Server, shop: Hub) -> None:
+    run(own_server, "queue set payments --activities charge --timeout 1h")
+    busy = Worker(shop)
+    try:
+        shop.start("order", input=str(THREADS))
+        busy.begins(THREADS)
+        empty = shop.start("order", input="0")
+        shop.client.signal_entity(EntityInstanceId("account", "1"), "open", input="account")
+        assert "run activities on all their threads" in " ".join(run(own_server, f"instance why {empty}").split())
+        idle = Worker(shop)
+        idle.opened.set()
+        shop.completed(empty)
+        idle.begins(1)
+        assert idle.calls == ["account"]
+    finally:
+        busy.opened.set()
 
 
 def test_why_and_the_list_of_workers_say_that_threads_are_missing(own_server: Server, shop: Hub) -> None:

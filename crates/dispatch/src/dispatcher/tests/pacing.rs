@@ -8,6 +8,7 @@ use longhaul_limiter::{Change, Definition, HubQueues, queue_name};
 use longhaul_types::NodeId;
 
 use super::*;
+use crate::fan_out::FanOutShare;
 use crate::{Probe, ThreadPool};
 
 const ACTIVITY: WorkKind = WorkKind::Activity;
@@ -114,6 +115,28 @@ async fn the_window_follows_the_task_queues() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_worker_whose_threads_all_run_long_activities_gets_no_turns() {
+    for (queues, occupied) in [(with_timeout(None), [0, 6, 0]), (Arc::default(), [200; 3])] {
+        let mut fixture = Fixture::new();
+        fan_out(&mut fixture, "a", 6);
+        let mut stream = paced(&fixture);
+        probes(&mut stream, &queues).await;
+        let claimed = fixture.claim(&stream, ACTIVITY);
+        probes(&mut stream, &queues).await;
+        assert_eq!(stream.state.windows(), occupied);
+
+        fixture.finish(lease_of(&claimed[0]));
+        assert_eq!(stream.state.windows()[0], 200, "a thread is free");
+        stream.state.take_slot(ACTIVITY);
+        probes(&mut stream, &queues).await;
+        assert_eq!(stream.state.windows()[0], 200, "the work may be short");
+        tokio::time::advance(Duration::from_secs(1)).await;
+        probes(&mut stream, &queues).await;
+        assert_eq!(stream.state.windows(), occupied);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_closed_stream_gets_no_probes() {
     let (mut fixture, queues) = (Fixture::new(), with_timeout(None));
     fan_out(&mut fixture, "a", 50);
@@ -144,7 +167,11 @@ fn a_fan_out_is_shared_unless_its_activities_are_known_to_be_short() {
             stream: &stream.state,
             kind: ACTIVITY,
             share: Share {
-                fan_out_max: Some(12),
+                fan_out: Some(FanOutShare {
+                    streams: 3,
+                    taken: 0,
+                    own: 0,
+                }),
                 ..Share::new(200, 1)
             },
             now: fixture.now.into(),
@@ -154,7 +181,7 @@ fn a_fan_out_is_shared_unless_its_activities_are_known_to_be_short() {
         let served = fixture
             .dispatcher
             .claim(tables, &request, &mut || 0, &mut claimed);
-        let has_left = served.expect("memory does not break").of_fan_outs == 12;
+        let has_left = served.expect("memory does not break").has_left_fan_out;
         assert_eq!(
             (claimed.len(), has_left),
             (share, share < activities),
