@@ -152,9 +152,13 @@ impl Fixture {
     }
 
     fn start(&mut self, id: &str, name: &str, reuse: ReusePolicy) -> Reply {
+        self.start_at(Self::key(id), name, reuse)
+    }
+
+    fn start_at(&mut self, key: InstanceKey, name: &str, reuse: ReusePolicy) -> Reply {
         self.nonce += 1;
         let creation = Creation {
-            execution: ExecutionId::new(format!("execution {} of {id}", self.nonce)),
+            execution: ExecutionId::new(format!("execution {} of {}", self.nonce, key.id)),
             name: name.into(),
             version: None,
             input: None,
@@ -165,7 +169,7 @@ impl Fixture {
             request_fingerprint: 0,
         };
         let create = CreateInstance {
-            key: Self::key(id),
+            key,
             creation,
             reuse,
             retry_window: Duration::ZERO,

@@ -239,11 +239,10 @@ impl Limited {
         let holders = dispatcher
             .holders((HUB, &scope(), Need::Start), usize::MAX, HERE)
             .instances;
-        let counted: u64 = dispatcher
-            .queue_figures(None)
-            .values()
-            .map(|it| it.instances)
-            .sum();
+        let figures = dispatcher.queue_figures(None);
+        let counted: u64 = figures.values().map(|it| it.instances).sum();
+        // A negative zero would be printed with its sign.
+        assert!(figures.values().all(|it| it.per_second.is_sign_positive()));
         assert_eq!(counted, holders.len() as u64);
         holders.iter().map(|(id, _)| id.to_string()).collect()
     }

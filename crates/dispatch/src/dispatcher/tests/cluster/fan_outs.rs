@@ -143,6 +143,30 @@ async fn fan_outs_that_begin_during_a_pause_are_shared() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_activities_of_another_task_hub_do_not_enlarge_a_share() {
+    let mut cluster = Cluster::new(1, 1);
+    let (hub, leader) = (HubId(HUB.0 + 1), cluster.leaders[0].0.clone());
+    let key = InstanceKey::new(hub, Fixture::key("other").id);
+    leader.with(|it| it.start_at(key, "Import", ReusePolicy::Default));
+    let mut turns = cluster.nodes[0].open(StreamSpec {
+        hub,
+        worker_id: None,
+        limits: [1, 0, 0],
+        filters: None,
+        capabilities: Capabilities::default(),
+    });
+    let turn = turns.next().await.expect("the first turn");
+    let lease = Tokens::named_lease(turn.token()).expect("ours");
+    leader.with(|it| it.answer(lease, vec![activity("Parse"); 100]));
+
+    let specs = [0; 3].into_iter().map(|node| (node, None));
+    let mut streams = idle_streams_at(&mut cluster, specs, None).await;
+    begin_fan_out(&mut cluster, "a", 36).await;
+    let shares = counts(&take(&mut cluster, &mut streams, 50).await);
+    assert!(shares.iter().all(|it| (9..=15).contains(it)), "{shares:?}");
+}
+
 fn other_work() -> Option<Filters> {
     Some(Filters {
         activities: vec![NameFilter {
