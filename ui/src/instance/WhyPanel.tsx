@@ -50,29 +50,36 @@ function Chain({ hub, links }: { hub: string; links: ChainLink[] }) {
   const last = links.at(-1)!;
   const isCircle = links.findIndex(({ instanceId }) => instanceId === last.instanceId) < links.length - 1;
   return (
-    <ol className="chain" aria-label="Chain of causes">
-      {links.map((link, index) => (
-        <li key={index} title={link.text}>
-          <InstanceLink hub={hub} id={link.instanceId} />
+    <>
+      <ol className="chain" aria-label="Chain of causes">
+        {links.map((link, index) => (
+          <li key={index} title={link.text}>
+            <InstanceLink hub={hub} id={link.instanceId} />
+          </li>
+        ))}
+        <li>
+          {isCircle ? (
+            <strong>They wait for each other.</strong>
+          ) : last.work ? (
+            <Link to="/hubs/$hub/workers" params={{ hub }}>
+              <Phrase text={last.text} parts={last.textParts} />
+            </Link>
+          ) : (
+            <Link
+              to={last.kind === "entity" ? "/hubs/$hub/entities/$id" : "/hubs/$hub/orchestrations/$id"}
+              params={{ hub, id: last.instanceId }}
+            >
+              <Phrase text={last.text} parts={last.textParts} />
+            </Link>
+          )}
         </li>
-      ))}
-      <li>
-        {isCircle ? (
-          <strong>They wait for each other.</strong>
-        ) : last.work ? (
-          <Link to="/hubs/$hub/workers" params={{ hub }}>
-            <Phrase text={last.text} parts={last.textParts} />
-          </Link>
-        ) : (
-          <Link
-            to={last.kind === "entity" ? "/hubs/$hub/entities/$id" : "/hubs/$hub/orchestrations/$id"}
-            params={{ hub, id: last.instanceId }}
-          >
-            <Phrase text={last.text} parts={last.textParts} />
-          </Link>
-        )}
-      </li>
-    </ol>
+      </ol>
+      {last.advice && !isCircle && (
+        <p className="why-advice">
+          <Advice text={last.advice} parts={last.adviceParts} hub={hub} />
+        </p>
+      )}
+    </>
   );
 }
 

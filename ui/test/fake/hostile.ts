@@ -94,7 +94,7 @@ export function hostileInstances(now: number): Instance[] {
         summaryParts: [{ kind: "name", text }],
         chain: [
           { instanceId: text, kind: "orchestration", text },
-          { instanceId: `@${text}`, kind: "entity", text },
+          { instanceId: `@${text}`, kind: "entity", text, advice: text, adviceParts: [{ kind: "quote", text }] },
         ],
         waiting: false,
         severity: "attention",

@@ -234,6 +234,7 @@ function showcase(now: number): Instance[] {
               instanceId: "order-9",
               kind: "orchestration",
               text: "activity Pay: no worker accepts it",
+              advice: "start a worker that has registered it",
               work: "activity",
             },
           ],

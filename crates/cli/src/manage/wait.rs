@@ -52,10 +52,7 @@ fn reasons(why: &Why) -> Document {
             let error = Some(error).filter(is_missing);
             said.extend(error.map(|it| ("error", Phrase::quote(it).for_terminal())));
         }
-        if let Some(advice) = &reason.advice {
-            let advice = Phrase::from("→ ") + reason.advice_parts.or_plain(advice);
-            said.push(("", advice.for_terminal()));
-        }
+        said.extend(advised(reason.advice.as_deref(), &reason.advice_parts));
     }
     if let Some(more) = why.more {
         said.push(("", format!("and {more} more")));
@@ -64,11 +61,18 @@ fn reasons(why: &Why) -> Document {
     for link in why.chain.iter().flatten().skip(1) {
         let cause = Phrase::name(&link.instance_id) + ": " + link.text_parts.or_plain(&link.text);
         said.push(("because", cause.for_terminal()));
+        said.extend(advised(link.advice.as_deref(), &link.advice_parts));
     }
     match said.is_empty() {
         true => one_line(&why.summary_parts.or_plain(&why.summary).for_terminal()).into(),
         false => Document::sentences(said),
     }
+}
+
+/// Returns the line with an advice, which has no label.
+fn advised(plain: Option<&str>, parts: &Phrase) -> Option<(&'static str, String)> {
+    let advice = Phrase::from("→ ") + parts.or_plain(plain?);
+    Some(("", advice.for_terminal()))
 }
 
 /// Returns whether the instance at the API path `path` has ended.

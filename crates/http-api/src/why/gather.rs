@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use longhaul_dispatch::TenantFigures;
+use longhaul_dispatch::deadlocks::Scope;
+use longhaul_engine::attention::Reason as Flagged;
 use longhaul_engine::history::progress::Progress;
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_http_types::{ChainLink, Concern, Phrase, Reason, ReasonKind, Why, WorkKind, phrase};
-use longhaul_limiter::{Account, Hold, HubQueues};
+use longhaul_limiter::{Account, Hold, HubQueues, Need};
 use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
@@ -16,7 +18,7 @@ use longhaul_routing::ReadError;
 use longhaul_types::{HubId, InstanceId};
 use prost::Message;
 
-use super::limits::holders::{KnownHolders, wanted};
+use super::limits::holders::{KnownHolders, instances_in, wanted};
 use super::{Call, Facts, explain, reason};
 use crate::history;
 use crate::queues::{self, QueueFacts};
@@ -71,19 +73,19 @@ fn link(id: &InstanceId, why: &Why) -> ChainLink {
             ReasonKind::NoWorker | ReasonKind::NotTaken | ReasonKind::WorkersBusy
         )
     };
+    let first = why.reasons.first();
     ChainLink {
         instance_id: id.as_str().to_owned(),
-        kind: match id.is_entity() {
-            true => WorkKind::Entity,
-            false => WorkKind::Orchestration,
+        kind: if id.is_entity() {
+            WorkKind::Entity
+        } else {
+            WorkKind::Orchestration
         },
         text: why.summary.clone(),
         text_parts: why.summary_parts.clone(),
-        work: why
-            .reasons
-            .first()
-            .filter(lacks_worker)
-            .and_then(|it| it.work),
+        advice: first.and_then(|it| it.advice.clone()),
+        advice_parts: first.map(|it| it.advice_parts.clone()).unwrap_or_default(),
+        work: first.filter(lacks_worker).and_then(|it| it.work),
     }
 }
 
@@ -136,6 +138,12 @@ async fn one(
         failed_ancestor(dashboard, &key, &inspection),
     );
     let work = work?;
+    let queues = QueueFacts {
+        hub: hub.id,
+        queues: &queues,
+        work: &work,
+    };
+    let flagged_holders = flagged_holders(dashboard, &queues, &inspection, &places).await;
     let facts = Facts {
         hub: &hub.name,
         id: &key.id,
@@ -149,13 +157,10 @@ async fn one(
         failed_ancestor,
         calls: past.calls,
         holders,
-        queues: QueueFacts {
-            hub: hub.id,
-            queues: &queues,
-            work: &work,
-        },
+        queues,
         tenants,
         places,
+        flagged_holders,
         state_limit,
     };
     Ok(explain(&facts))
@@ -317,6 +322,26 @@ async fn places(
             Some(((scope, need), holders))
         });
     join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Finds out which of the known holders of the place that the instance waits for need attention.
+async fn flagged_holders(
+    dashboard: &Dashboard,
+    queues: &QueueFacts<'_>,
+    inspection: &Inspection,
+    places: &KnownHolders,
+) -> BTreeMap<InstanceId, Flagged> {
+    let hold = inspection.work.as_ref().and_then(|it| it.hold.as_ref());
+    let Some(Hold { account, .. }) = hold.filter(|it| it.need == Need::Start) else {
+        return BTreeMap::new();
+    };
+    let scopes = [Scope::of_queue(account), Scope::of_tenant(account)];
+    let holders = scopes
+        .into_iter()
+        .flat_map(|scope| instances_in(queues, places, scope));
+    let keys = Vec::from_iter(holders.map(|id| InstanceKey::new(queues.hub, id)));
+    let flags = dashboard.router().flags(&keys).await.into_iter();
+    flags.map(|(key, flag)| (key.id, flag.reason)).collect()
 }
 
 /// Reads the numbers of the tenants whose items wait for a permit.

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use longhaul_dispatch::TenantFigures;
 use longhaul_engine::Status;
-use longhaul_engine::attention::Flag;
+use longhaul_engine::attention::{Flag, Reason as Flagged};
 use longhaul_engine::history::progress::Progress;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, Time, Why, WorkKind, phrase};
 use longhaul_limiter::Account;
@@ -70,6 +70,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) tenants: BTreeMap<Account, TenantFigures>,
     /// Some holders of the limits for which its items wait, as far as they were looked up.
     pub(crate) places: limits::holders::KnownHolders,
+    /// Those holders of places that need attention, each with the reason.
+    pub(crate) flagged_holders: BTreeMap<InstanceId, Flagged>,
     /// The limit for the state of an entity in bytes. `None` leaves out the entity's size and failures, which are not the reason why
     /// others wait for it.
     pub(crate) state_limit: Option<u64>,

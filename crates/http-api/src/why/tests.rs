@@ -165,6 +165,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
         },
         tenants: BTreeMap::new(),
         places: BTreeMap::new(),
+        flagged_holders: BTreeMap::new(),
         state_limit: Some(1_000),
     }
 }

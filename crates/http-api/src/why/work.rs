@@ -291,10 +291,19 @@ impl<'a> WorkerPool<'a> {
                 attempt = setbacks + 1
             ),
         };
-        Reason {
-            worker,
-            ..reason(ReasonKind::AtWorker, text)
-        }
+        let stream = holder.and_then(|it| stream_at(self.facts.streams, it));
+        let running = if stream.is_some_and(|it| it.unresponsive) {
+            let advice =
+                "if its process is frozen, end it, and another worker gets the item at once";
+            reason(
+                ReasonKind::AtWorker,
+                text + " That worker answers no pings.",
+            )
+            .with_advice(advice)
+        } else {
+            reason(ReasonKind::AtWorker, text)
+        };
+        Reason { worker, ..running }
     }
 }
 
@@ -375,11 +384,14 @@ impl<'a> Group<'a> {
     }
 }
 
+fn stream_at<'a>(streams: &'a [WorkerStream], address: &StreamAddress) -> Option<&'a WorkerStream> {
+    let mut streams = streams.iter();
+    streams.find(|it| (it.node, it.number) == (address.node.0, address.stream))
+}
+
 /// Returns the worker that holds a lease, with the id that the worker list shows.
 pub(crate) fn worker_ref(streams: &[WorkerStream], holder: &StreamAddress) -> WorkerRef {
-    let stream = streams
-        .iter()
-        .find(|stream| (stream.node, stream.number) == (holder.node.0, holder.stream));
+    let stream = stream_at(streams, holder);
     let text = |field: fn(&WorkerStream) -> &String| {
         let text = stream.map(field).filter(|text| !text.is_empty());
         text.cloned()

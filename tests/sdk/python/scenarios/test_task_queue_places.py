@@ -136,12 +136,24 @@ def test_a_circle_of_task_queues_is_reported_and_ends_by_the_advice(nodes: list[
         eventually(lambda node=node: why(node, "a")["severity"] == "attention", what="the severity", every=0.2)
 
     def command() -> re.Match[str] | None:
-        return re.search("end the deadlock: `longhaul (.*?)`", why(nodes[0], "a:exports")["reasons"][0].get("advice", ""))
+        return re.search("end the deadlock: `longhaul (.*?)`", " ".join(run(nodes[0], "instance why a").split()))
     run(nodes[0], eventually(command, what="the advice", every=0.2)[1])
     for root in "ab":
         hub.completed(root)
     assert listed() == []
     eventually(lambda: not finding(nodes[0], "places-deadlocked"), what="the end of the finding", every=0.2)
+
+
+@pytest.mark.parametrize("limit", ["--instances 1", "--tenant tag:customer --tenant-instances 1"])
+def test_a_suspended_holder_is_named(nodes: list[Node], hub: Hub, limit: str):
+    run(nodes[1], f"queue set imports --orchestrations imports {limit}")
+    hub.start("imports", instance_id="a", input="[]")
+    hub.reaches("a", pb.ORCHESTRATION_STATUS_RUNNING)
+    hub.start("imports", instance_id="b", input="[]")
+    eventually(lambda: why(nodes[2], "b")["summary"].endswith("have begun: a."), what="the holder", every=0.2)
+    hub.suspend("a")
+    for node in nodes:
+        eventually(lambda node=node: why(node, "b")["summary"].endswith("begun: a (suspended)."), what="the remark", every=0.2)
 
 
 def test_the_activity_of_a_terminated_instance_is_named_with_its_worker(nodes: list[Node], hub: Hub):

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use longhaul_dispatch::deadlocks::Scope;
 use longhaul_dispatch::{Holders, RunningItem};
+use longhaul_engine::attention::Reason as Flagged;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
 use longhaul_limiter::{Account, Definition, Hold, Need};
+use longhaul_types::InstanceId;
 
+use crate::queues::QueueFacts;
 use crate::why::{Facts, reason, worker_ref};
 
 /// The holders that were looked up, by their limit.
@@ -27,14 +30,31 @@ pub(crate) fn wanted(definition: &Definition, Hold { account, need }: &Hold) -> 
     scopes.into_iter().flatten().map(|it| (it, *need)).collect()
 }
 
+/// Returns the known instances that hold places of a task queue or of a tenant.
+pub(crate) fn instances_in(
+    queues: &QueueFacts<'_>,
+    places: &KnownHolders,
+    scope: Scope,
+) -> Vec<InstanceId> {
+    if scope.tenant.is_some() {
+        let holders = places.get(&(scope, Need::Start)).into_iter();
+        let holders = holders.flat_map(|it| &it.instances);
+        holders.map(|(id, _)| id.clone()).collect()
+    } else {
+        let figures = queues.figures(&scope.queue).into_iter();
+        let holders = figures.flat_map(|it| &it.holders);
+        holders.map(|id| InstanceId::trusted(id.as_str())).collect()
+    }
+}
+
 impl Facts<'_> {
     /// Adds the holders of a limit to the reason that names it.
     pub(super) fn with_holders(&self, limited: Reason, scope: Scope, need: Need) -> Reason {
+        if need == Need::Start {
+            return self.with_instances(limited, scope);
+        }
         let figures = self.queues.figures(&scope.queue);
         let (text, raise) = (limited.text_parts.clone(), limited.advice_parts.clone());
-        if need == Need::Start {
-            return limited.with_text(text + self.instances_in(scope));
-        }
         let running = self
             .places
             .get(&(scope, need))
@@ -67,18 +87,37 @@ impl Facts<'_> {
     }
 
     /// Returns a sentence with some instances that hold places, or nothing if none is known.
-    fn instances_in(&self, scope: Scope) -> Phrase {
-        let names = if scope.tenant.is_some() {
-            let holders = self.places.get(&(scope, Need::Start)).into_iter();
-            Phrase::names(holders.flat_map(|it| &it.instances).map(|(id, _)| id), ", ")
-        } else {
-            let figures = self.queues.figures(&scope.queue).into_iter();
-            Phrase::names(figures.flat_map(|it| &it.holders), ", ")
-        };
-        if names.is_empty() {
-            return names;
+    fn begun(&self, holders: &[InstanceId]) -> Phrase {
+        if holders.is_empty() {
+            return Phrase::default();
         }
+        let named = holders.iter().map(|id| {
+            let remark = self.flagged_holders.get(id).map(|flagged| match flagged {
+                Flagged::Suspended => " (suspended)",
+                _ => " (needs attention)",
+            });
+            Phrase::name(id) + remark
+        });
+        let names = Phrase::join(named, ", ");
         phrase!(" Among those that have begun: {names}.", names)
+    }
+
+    /// Adds the instances that hold places to a reason, and points to the first one that will not end by itself.
+    fn with_instances(&self, limited: Reason, scope: Scope) -> Reason {
+        let holders = instances_in(&self.queues, &self.places, scope);
+        let text = limited.text_parts.clone() + self.begun(&holders);
+        let limited = limited.with_text(text);
+        let mut flagged = holders.iter();
+        let Some(id) = flagged.find(|id| self.flagged_holders.contains_key(*id)) else {
+            return limited;
+        };
+        let advice = phrase!(
+            "`longhaul instance why {id} --hub {hub}` says why that instance keeps its place; {raise}",
+            id = Phrase::name(id),
+            hub = Phrase::name(self.hub),
+            raise = &limited.advice_parts
+        );
+        limited.with_advice(advice)
     }
 
     fn running(&self, item: &RunningItem) -> Phrase {
@@ -163,7 +202,7 @@ impl Facts<'_> {
                 .is_some()
                 .then(|| phrase!(" for tenant {tenant}", tenant)),
             queues = Phrase::list(deadlock.queues.iter().map(Phrase::name)),
-            holders = self.instances_in(scope),
+            holders = self.begun(&instances_in(&self.queues, &self.places, scope)),
         );
         let advice = phrase!(
             "to end the deadlock: {command}; to prevent it, list all orchestrations that call \

@@ -141,6 +141,20 @@ fn a_worker_that_gets_no_work_is_named_with_the_cause() {
 }
 
 #[test]
+fn the_worker_of_a_running_item_is_said_to_answer_no_pings() {
+    for unresponsive in [false, true] {
+        let holder = WorkerStream {
+            unresponsive,
+            ..worker(1, None)
+        };
+        let reason = explained(out(), &[holder], &Work::default());
+        check(&reason, Kind::AtWorker, Fine, "has been running on w-9");
+        assert_eq!(reason.text.ends_with("answers no pings."), unresponsive);
+        assert_eq!(reason.advice.is_some(), unresponsive);
+    }
+}
+
+#[test]
 fn a_suspect_waits_for_a_worker_without_others() {
     let (suspect, work) = (|| at(ItemLocation::Queued, 4), Work::default());
     let reason = explained(suspect(), &[worker(1, None)], &work);

@@ -30,6 +30,16 @@ fn by_tenant() -> Definition {
 
 /// Explains an item of the tenant `acme` in the full task queue `exports`. Each limit that is looked up has these `holders`.
 fn held(definition: Definition, need: Need, figures: QueueWork, holders: &Holders) -> Reason {
+    held_by_flagged(definition, need, figures, holders, BTreeMap::new())
+}
+
+fn held_by_flagged(
+    definition: Definition,
+    need: Need,
+    figures: QueueWork,
+    holders: &Holders,
+    flagged_holders: BTreeMap<InstanceId, Flagged>,
+) -> Reason {
     let account = Account {
         queue: "exports".into(),
         tenant: "acme".into(),
@@ -83,6 +93,7 @@ fn held(definition: Definition, need: Need, figures: QueueWork, holders: &Holder
         },
         tenants: BTreeMap::from([(account, full)]),
         places: wanted.into_iter().map(|it| (it, holders.clone())).collect(),
+        flagged_holders,
         ..facts(&inspection, &streams)
     };
     explain(&facts).reasons.remove(0)
@@ -160,6 +171,32 @@ fn the_items_that_use_a_concurrency_are_named_with_their_workers() {
                 advice,
             );
         }
+    }
+}
+
+#[test]
+fn a_holder_that_will_not_end_by_itself_is_pointed_out() {
+    let ids = ["acme-1", "acme-2"].map(InstanceId::trusted);
+    let holders = Holders {
+        instances: ids.map(|id| (id, "acme".into())).into(),
+        running: Vec::new(),
+    };
+    for (definition, id, flagged, end) in [
+        (whole(), "any", Flagged::Suspended, "any (suspended)."),
+        (
+            by_tenant(),
+            "acme-2",
+            Flagged::NoWorker,
+            "acme-1, acme-2 (needs attention).",
+        ),
+    ] {
+        let flagged = BTreeMap::from([(InstanceId::trusted(id), flagged)]);
+        let figures = QueueWork::default();
+        let reason = held_by_flagged(definition, Need::Start, figures, &holders, flagged);
+        let advice = format!(
+            "instance why {id} --hub default` says why that instance keeps its place; to raise the limit"
+        );
+        assert_says(&reason, Concern::Ok, end, &advice);
     }
 }
 
