@@ -13,10 +13,13 @@ const QUICK_SEEDS: &str = "2";
 /// Seeds of each simulation in CI, after those of the quick tier.
 const FURTHER_SEEDS: &str = "40";
 
-/// Seeds of the soak: of a node, and of a cluster, whose seeds take seconds each.
-const SOAK_SEEDS_OF_NODE: &str = "10000";
-const SOAK_SEEDS_OF_CLUSTER: &str = "2000";
-const SOAK_SEEDS_OF_LONG_FAULTS: &str = "10000";
+/// Seeds of the soak: of a node, of a cluster, and with faults that last for minutes.
+const SOAK_SEEDS_OF_NODE: usize = 10_000;
+const SOAK_SEEDS_OF_CLUSTER: usize = 2_000;
+const SOAK_SEEDS_OF_LONG_FAULTS: usize = 10_000;
+
+/// Seeds of the soak that one process runs. Each seed leaves about 4 MB behind, because not all of its nodes are freed.
+const SOAK_SEEDS_OF_PROCESS: usize = 1_000;
 
 /// The test program of the simulation, and the parts of the names of its tests that search seeds and that plant bugs.
 const SIMULATION: &str = "sim/suite";
@@ -151,14 +154,19 @@ pub(super) fn soak_long_faults(run: &Run, log: &mut Log) -> Result<Counts> {
     soak_seeds(run, log, "long", SOAK_SEEDS_OF_LONG_FAULTS)
 }
 
-/// Searches with an optimised build of the simulation, which saves more time than it takes to compile.
-fn soak_seeds(run: &Run, log: &mut Log, module: &str, seeds: &str) -> Result<Counts> {
-    let mut cargo = run.copy.cargo(&["test", "--profile=soak"]);
-    cargo
-        .args(["--package=longhaul-sim", "--test=suite"])
-        .arg(format!("{module}::{SEARCH}"))
-        .env("LONGHAUL_SIM_SEEDS", seeds);
-    log.rust_tests(cargo)
+/// Searches with an optimised build of the simulation, in which a seed takes less than a third of the time.
+fn soak_seeds(run: &Run, log: &mut Log, module: &str, seeds: usize) -> Result<Counts> {
+    let mut counts = Counts::default();
+    for first in (0..seeds).step_by(SOAK_SEEDS_OF_PROCESS) {
+        let mut cargo = run.copy.cargo(&["test", "--profile=soak"]);
+        cargo
+            .args(["--package=longhaul-sim", "--test=suite"])
+            .arg(format!("{module}::{SEARCH}"))
+            .env("LONGHAUL_SIM_FIRST", first.to_string())
+            .env("LONGHAUL_SIM_SEEDS", SOAK_SEEDS_OF_PROCESS.to_string());
+        counts = counts + log.rust_tests(cargo)?;
+    }
+    Ok(counts)
 }
 
 pub(super) fn soak_properties(run: &Run, log: &mut Log) -> Result<Counts> {
