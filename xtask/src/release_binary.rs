@@ -53,7 +53,13 @@ fn build(root: &Path, arch: Arch) -> Result<PathBuf> {
     setup::prepare()?;
     dashboard::build(root)?;
     let build = BuildEnv::of_checkout(root);
-    let mut cargo = build.cargo(&["build", "--release", "--package", SERVER_PACKAGE]);
+    let mut cargo = build.cargo(&[
+        "build",
+        "--locked",
+        "--release",
+        "--package",
+        SERVER_PACKAGE,
+    ]);
     let target = toolchain::target(arch);
     let binary = match Toolchain::install(arch)? {
         Some(toolchain) => {

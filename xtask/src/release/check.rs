@@ -1,4 +1,4 @@
-//! Checks that a tag, the workspace, the chart and the changelog name the same release.
+//! Checks that a tag, the workspace, the chart and the manual name the same release, and that it is recorded for later tests.
 
 use std::path::Path;
 
@@ -11,11 +11,14 @@ use super::{
 
 const CHANGELOG: &str = "CHANGELOG.md";
 const CHART: &str = "deploy/chart/Chart.yaml";
+const UPGRADES: &str = "docs/operate/upgrades.md";
 
 /// Fails unless the checkout can be released with this tag. Prints the notes of the release.
 pub(super) fn run(root: &Path, tag: &str) -> Result<()> {
     check_tag(tag, VERSION)?;
     check_chart(&read(&root.join(CHART))?, VERSION)?;
+    check_records(root, VERSION)?;
+    check_upgrades(&read(&root.join(UPGRADES))?, VERSION)?;
     print!("{}", notes(root)?);
     Ok(())
 }
@@ -51,6 +54,33 @@ fn check_chart(chart: &str, version: &str) -> Result<()> {
             "{CHART} lacks the line `{expected}`"
         );
     }
+    Ok(())
+}
+
+/// Fails unless the data, the surface and the chart of a release are kept, with which later versions are tested.
+fn check_records(root: &Path, version: &str) -> Result<()> {
+    for record in [
+        format!("tests/releases/{version}/node-stopped.tar.gz"),
+        format!("tests/releases/{version}/cluster-stopped.tar.gz"),
+        format!("tests/releases/{version}/surface.txt"),
+        format!("tests/releases/buckets/{version}.tar.gz"),
+        format!("tests/kubernetes/released/longhaul-{version}.tgz"),
+    ] {
+        ensure!(
+            root.join(&record).is_file(),
+            "{record} is missing; tests/releases/README.md says how to write it"
+        );
+    }
+    Ok(())
+}
+
+fn check_upgrades(page: &str, version: &str) -> Result<()> {
+    let beginning = format!("| {version} |");
+    let row = page.lines().find(|line| line.starts_with(&beginning));
+    ensure!(
+        row.is_some_and(|it| !it.contains("unreleased")),
+        "the table of releases in {UPGRADES} needs a row for {version}, with its tag in the place of \"unreleased\""
+    );
     Ok(())
 }
 
@@ -111,6 +141,20 @@ mod tests {
         check_chart(&chart, VERSION).expect("the chart has the version of the workspace");
         assert!(check_chart("version: 1.2.3\nappVersion: 1.2.2\n", "1.2.3").is_err());
         assert!(check_chart("version: 1.2.2\nappVersion: 1.2.3\n", "1.2.3").is_err());
+    }
+
+    #[test]
+    fn release_needs_its_records_and_its_row() {
+        let root = Path::new("..");
+        check_records(root, "0.3.0").expect("it is recorded");
+        let error = check_records(root, "0.2.0").expect_err("it has no bucket");
+        assert!(error.to_string().contains("buckets/0.2.0"), "{error}");
+
+        let page = "| 2.0 | unreleased | format 2 |\n| 1.0 | `v1.0` | format 1 |";
+        check_upgrades(page, "1.0").expect("it is released");
+        for version in ["2.0", "3.0"] {
+            assert!(check_upgrades(page, version).is_err(), "{version}");
+        }
     }
 
     #[test]
