@@ -33,11 +33,11 @@ jobs:
           key: tests-${{ hashFiles('.github/runner.sh') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
           restore-keys: tests-${{ hashFiles('.github/runner.sh') }}-
       - run: .github/runner.sh as-root .ci/run
-      # Also after a failure, so that the next run need not begin with nothing.
+      # Also after a failure, so that the next run need not begin with nothing. A cache cannot be replaced, so that one gets a key of its own.
       - if: ${{ !cancelled() && steps.cache.outcome == 'success' && steps.cache.outputs.cache-hit != 'true' }}
         uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ~/.cache/longhaul
             ~/.cargo/registry
-          key: ${{ steps.cache.outputs.cache-primary-key }}
+          key: ${{ steps.cache.outputs.cache-primary-key }}${{ job.status != 'success' && format('-partial-{0}', github.run_id) || '' }}
