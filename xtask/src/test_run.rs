@@ -74,6 +74,13 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
     if let (Selection::Rest, Changes::All { reason }) = (selection, &changes) {
         println!("all optional phases run, because {reason}");
     }
+    if !plan.left_out.is_empty() {
+        let names = Vec::from_iter(plan.left_out.iter().map(|(name, _)| *name));
+        println!(
+            "left out, because their inputs have not changed: {}",
+            names.join(", ")
+        );
+    }
     let expected_skips = fs::read_to_string(root.join(EXPECTED_SKIPS)).context(EXPECTED_SKIPS)?;
     let expected_skips = ExpectedSkips::parse(&expected_skips);
     setup::prepare()?;

@@ -13,7 +13,8 @@ pub(super) const RECORD: &str = ".ci/complete";
 /// All phases run if more commits than this lie between the last complete run and the checkout.
 const COMMITS_MAX: u32 = 50;
 
-/// Inputs of all phases: the libraries, the build, the test run itself, and the Python in which most suites are written.
+/// Inputs of all phases: the libraries, the build, the test run itself, the scripts that install tools for several suites,
+/// and the Python in which most suites are written.
 pub(super) const INPUTS_OF_ALL: &[&str] = &[
     "Cargo.lock",
     "Cargo.toml",
@@ -21,6 +22,9 @@ pub(super) const INPUTS_OF_ALL: &[&str] = &[
     ".ci/run",
     ".ci/expected-skips",
     "xtask/src/test_run",
+    "tests/conda-program.sh",
+    "tests/sdk/dotnet/dotnet.sh",
+    "tests/sdk/javascript/modules.sh",
     "tests/sdk/python/conftest.py",
     "tests/sdk/python/pytest.ini",
     "tests/sdk/python/requirements.txt",

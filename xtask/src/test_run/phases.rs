@@ -39,7 +39,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("python", Waits, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(590),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
         .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
-            "tests/sdk/java/pom.xml", "tests/sdk/javascript/modules.sh"]),
+            "tests/sdk/java/pom.xml"]),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17)
         .inputs(&["deploy/proxy/", "crates/gateway/", "tests/sdk/identity/", PYTHON_SUPPORT]),
     suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(45)
@@ -54,12 +54,12 @@ pub(super) const PHASES: &[Phase] = &[
     suite("crate", Computes, "the Rust SDK as a package", &["tests/sdk/rust/run.sh"]).needs(PYTHON).checks(13)
         .inputs(&["crates/sdk/", "crates/client/", "crates/contract/", PYTHON_SUPPORT]),
     suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(11)
-        .inputs(&["docs/start/quickstart.md", "crates/sdk/", "crates/http-api/src/routes/connect", "crates/http-api/src/connecting.rs", "dotnet/"]),
+        .inputs(&["docs/start/quickstart.md", "crates/sdk/", "crates/http-api/src/routes/connect", "crates/http-api/src/connecting.rs", "dotnet/", PYTHON_SUPPORT]),
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27)
         .inputs(&["crates/auth/", "crates/gateway/", "crates/http-client/", "docs/operate/issuers.md", "docs/operate/security.md", PYTHON_SUPPORT]),
     suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(16)
         .inputs(&["xtask/src/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md",
-            "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md", PYTHON_SUPPORT]),
+            "docs/operate/audit.md", "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md", PYTHON_SUPPORT]),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(3)
         .inputs(&["crates/engine/src/entity", "crates/engine/src/commands/entity", PYTHON_SUPPORT]),
     // Its many nodes make other suites miss their time limits. So it runs late, and beside none that computes.

@@ -7,6 +7,9 @@ use super::{
     phase::{Phase, Server, Tier},
 };
 
+/// The beginning of the name of each phase of the soak.
+const SOAK_PREFIX: &str = "soak-";
+
 /// The phases that a command line asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Selection {
@@ -39,27 +42,29 @@ impl Selection {
             ["--all"] => Ok(Self::Complete),
             ["--rest"] => Ok(Self::Rest),
             ["--optimised", names @ ..] if !names.is_empty() => {
-                Self::named(names, Server::Optimised)
+                Self::named(names, "", Server::Optimised)
             }
-            names => Self::named(names, Server::OfTests),
+            names => Self::named(names, "", Server::OfTests),
         }
     }
 
-    /// Parses the arguments after `soak`.
+    /// Parses the arguments after `soak`. `chaos` means `soak-chaos` there, and not the short phase of that name.
     pub(crate) fn of_soak(args: &[&str]) -> Result<Self> {
         match args {
             [] => Ok(Self::Soak),
-            names => Self::named(names, Server::Optimised),
+            names => Self::named(names, SOAK_PREFIX, Server::Optimised),
         }
     }
 
-    fn named(names: &[&str], server: Server) -> Result<Self> {
+    /// Selects phases by name. A name that lacks `prefix` gets it.
+    fn named(names: &[&str], prefix: &str, server: Server) -> Result<Self> {
         if let Some(option) = names.iter().find(|name| name.starts_with('-')) {
             bail!(
                 "{option} cannot be used here; give one of --all, --rest and --list, or names of phases, which may follow --optimised"
             );
         }
-        let names = names.iter().map(|name| (*name).to_owned());
+        let in_full = |name: &&str| [prefix, name.trim_start_matches(prefix)].concat();
+        let names = names.iter().map(in_full);
         Ok(Self::Named(names.collect(), server))
     }
 
@@ -137,7 +142,7 @@ mod tests {
             phase("java", Tier::Always, &[SERVER]),
             example("proxies").after(&[SERVER]).inputs(&["proxy/"]),
             example("alerts").inputs(&["alerts/"]),
-            phase("benchmarks", Tier::Soak, &[SERVER]),
+            phase("soak-benchmarks", Tier::Soak, &[SERVER]),
         ]
     }
 
@@ -174,8 +179,11 @@ mod tests {
             let planned = planned(Selection::of_test(&args), &changes);
             assert_eq!(planned.as_deref(), expected, "{args:?}");
         }
-        let soak = planned(Selection::of_soak(&[]), &changes);
-        assert_eq!(soak.as_deref(), Some("release benchmarks"));
+        for args in [&[][..], &["soak-benchmarks"], &["benchmarks"]] {
+            let soak = planned(Selection::of_soak(args), &changes);
+            assert_eq!(soak.as_deref(), Some("release soak-benchmarks"));
+        }
+        assert_eq!(planned(Selection::of_soak(&["java"]), &changes), None);
     }
 
     #[test]
