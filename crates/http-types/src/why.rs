@@ -45,7 +45,7 @@ pub struct ChainLink {
     /// `text` in parts. Show these, because it can hold texts of users. Absent before release 0.4.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub text_parts: Phrase,
-    /// How to make it continue. Absent before release 0.4.
+    /// How to make it continue, if it is the last cause. Absent before release 0.4.
     pub advice: Option<String>,
     /// `advice` in parts. Show these, because it can hold texts of users.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]

@@ -74,8 +74,9 @@ function Chain({ hub, links }: { hub: string; links: ChainLink[] }) {
           )}
         </li>
       </ol>
-      {last.advice && !isCircle && (
+      {last.advice && (
         <p className="why-advice">
+          For <Part kind="name" text={last.instanceId} />:{" "}
           <Advice text={last.advice} parts={last.adviceParts} hub={hub} />
         </p>
       )}

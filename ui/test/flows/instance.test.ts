@@ -116,7 +116,7 @@ test("shows the chain from an orchestration to the last cause", async () => {
     "order-9",
     "activity Pay: no worker accepts it",
   ]);
-  await page.getByText("start a worker that has registered it").waitFor();
+  expect(await page.locator(".why-advice").innerText()).toMatch(/^For order-9: start a worker/i);
   await chain.getByRole("link", { name: "no worker accepts it" }).click();
   await page.getByRole("heading", { name: "Workers and backlog" }).waitFor();
   await close();

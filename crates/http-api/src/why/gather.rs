@@ -74,6 +74,7 @@ fn link(id: &InstanceId, why: &Why) -> ChainLink {
         )
     };
     let first = why.reasons.first();
+    let cause = first.filter(|_| awaited(why).is_none());
     ChainLink {
         instance_id: id.as_str().to_owned(),
         kind: if id.is_entity() {
@@ -83,8 +84,8 @@ fn link(id: &InstanceId, why: &Why) -> ChainLink {
         },
         text: why.summary.clone(),
         text_parts: why.summary_parts.clone(),
-        advice: first.and_then(|it| it.advice.clone()),
-        advice_parts: first.map(|it| it.advice_parts.clone()).unwrap_or_default(),
+        advice: cause.and_then(|it| it.advice.clone()),
+        advice_parts: cause.map(|it| it.advice_parts.clone()).unwrap_or_default(),
         work: first.filter(lacks_worker).and_then(|it| it.work),
     }
 }
@@ -324,7 +325,7 @@ async fn places(
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Finds out which of the known holders of the place that the instance waits for need attention.
+/// Returns the flags of the known holders, if the instance waits for a place.
 async fn flagged_holders(
     dashboard: &Dashboard,
     queues: &QueueFacts<'_>,

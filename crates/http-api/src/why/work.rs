@@ -293,8 +293,7 @@ impl<'a> WorkerPool<'a> {
         };
         let stream = holder.and_then(|it| stream_at(self.facts.streams, it));
         let running = if stream.is_some_and(|it| it.unresponsive) {
-            let advice =
-                "if its process is frozen, end it, and another worker gets the item at once";
+            let advice = "if its process is frozen, end it, and the item counts as lost at once; otherwise it does after grpc.busy_timeout";
             reason(
                 ReasonKind::AtWorker,
                 text + " That worker answers no pings.",

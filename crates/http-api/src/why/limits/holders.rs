@@ -102,17 +102,17 @@ impl Facts<'_> {
         phrase!(" Among those that have begun: {names}.", names)
     }
 
-    /// Adds the instances that hold places to a reason, and points to the first one that will not end by itself.
+    /// Adds the instances that hold places to a reason, and points to one of them, if possible one that needs attention.
     fn with_instances(&self, limited: Reason, scope: Scope) -> Reason {
         let holders = instances_in(&self.queues, &self.places, scope);
         let text = limited.text_parts.clone() + self.begun(&holders);
         let limited = limited.with_text(text);
-        let mut flagged = holders.iter();
-        let Some(id) = flagged.find(|id| self.flagged_holders.contains_key(*id)) else {
+        let is_flagged = |id: &&InstanceId| self.flagged_holders.contains_key(*id);
+        let Some(id) = holders.iter().find(is_flagged).or(holders.first()) else {
             return limited;
         };
         let advice = phrase!(
-            "`longhaul instance why {id} --hub {hub}` says why that instance keeps its place; {raise}",
+            "{raise}; `longhaul instance why {id} --hub {hub}` says why that instance keeps its place",
             id = Phrase::name(id),
             hub = Phrase::name(self.hub),
             raise = &limited.advice_parts

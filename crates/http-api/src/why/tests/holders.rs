@@ -175,7 +175,7 @@ fn the_items_that_use_a_concurrency_are_named_with_their_workers() {
 }
 
 #[test]
-fn a_holder_that_will_not_end_by_itself_is_pointed_out() {
+fn a_holder_that_needs_attention_is_pointed_out() {
     let ids = ["acme-1", "acme-2"].map(InstanceId::trusted);
     let holders = Holders {
         instances: ids.map(|id| (id, "acme".into())).into(),
@@ -193,9 +193,8 @@ fn a_holder_that_will_not_end_by_itself_is_pointed_out() {
         let flagged = BTreeMap::from([(InstanceId::trusted(id), flagged)]);
         let figures = QueueWork::default();
         let reason = held_by_flagged(definition, Need::Start, figures, &holders, flagged);
-        let advice = format!(
-            "instance why {id} --hub default` says why that instance keeps its place; to raise the limit"
-        );
+        let advice =
+            format!("instance why {id} --hub default` says why that instance keeps its place");
         assert_says(&reason, Concern::Ok, end, &advice);
     }
 }

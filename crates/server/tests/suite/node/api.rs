@@ -248,6 +248,7 @@ async fn a_chain_of_causes_ends_with_the_work_that_lacks_a_worker() {
     let why = until(&node, &parent, |it| it["chain"][1]["work"] == "activity").await;
     assert_eq!(why["chain"][1]["instanceId"], "child", "{why}");
     assert_eq!(why["chain"][0].get("work"), None, "{why}");
+    assert_eq!(why["chain"][0].get("advice"), None, "{why}");
     let advice = why["chain"][1]["advice"].as_str().expect("an advice");
     assert!(advice.contains("worker"), "{why}");
     drop(worker);
