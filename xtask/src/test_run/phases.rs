@@ -79,9 +79,9 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Always, "published-docs", Compiles, "the documentation of the published crates, and its examples", Call(work::published_docs)).after(&["build"]).checks(12),
     Phase::new(Optional, "rustdoc", Compiles, "the documentation of all crates", Call(|run, log| work::rustdoc(run, log, &["--workspace"]))).after(&["sources"]),
 
-    Phase::new(Soak, "soak-simulation", Alone, "10,000 seeds of a node", Call(work::soak_node)).after(&["sources"]),
-    Phase::new(Soak, "soak-cluster", Alone, "2,000 seeds of a cluster, and further ones with task queues, backups and workers without tokens", Call(work::soak_cluster)).after(&["sources"]).checks(4),
-    Phase::new(Soak, "soak-long-faults", Alone, "10,000 seeds with faults that last for minutes", Call(work::soak_long_faults)).after(&["sources"]),
+    Phase::new(Soak, "soak-simulation", Alone, "10,000 seeds of a node", Call(work::soak_node)).after(&["sources"]).checks(20),
+    Phase::new(Soak, "soak-cluster", Alone, "2,000 seeds of a cluster, and further ones with task queues, backups and workers without tokens", Call(work::soak_cluster)).after(&["sources"]).checks(8),
+    Phase::new(Soak, "soak-long-faults", Alone, "10,000 seeds with faults that last for minutes", Call(work::soak_long_faults)).after(&["sources"]).checks(10),
     Phase::new(Soak, "soak-properties", Alone, "20,000 cases of each property of the engine, the store and the log", Call(work::soak_properties)).after(&["build"]),
     Phase::new(Soak, "soak-limiter", Alone, "2,000 seeds of the limiter's model", Call(work::soak_limiter)).after(&["build"]),
     Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, "all --minutes 60"))).after(&["build", SERVER]).checks(22),

@@ -7,7 +7,7 @@ use std::thread;
 use longhaul_sim::{Outcome, Sabotage};
 
 /// A search uses several cores only if each gets this many seeds. Shorter ones run beside other tests.
-const SEEDS_OF_THREAD_MIN: usize = 500;
+const SEEDS_OF_THREAD_MIN: usize = 250;
 
 /// Returns the one seed to run, with a trace: `LONGHAUL_SIM_SEED`.
 pub(crate) fn chosen_seed() -> Option<u64> {
