@@ -7,8 +7,8 @@ use crate::common::{chosen_seed, expect_kept, seeds};
 /// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
 const SEEDS: u64 = 200;
 
-/// One seed in this many also runs with a task queue.
-const LIMITED_SHARE: u64 = 4;
+/// One seed in this many also runs with a task queue. It is odd, because a seed's remainder of 4 selects the kind of limit.
+const LIMITED_SHARE: u64 = 3;
 
 /// One seed in this many also runs with a backup.
 const BACKUP_SHARE: u64 = 5;
