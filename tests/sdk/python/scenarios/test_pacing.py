@@ -235,7 +235,8 @@ def test_workers_at_different_nodes_share_a_fan_out(cluster: list[tuple[Node, Hu
         instance_id = hub.start("order", input="40")
         for worker, count in zip(workers, threads, strict=True):
             worker.begins(count)
-        assert waiting(node) == 40 - sum(threads)
+        # The node may still have the figures from before the start, which it keeps for 500 ms.
+        eventually(lambda: waiting(node) == 40 - sum(threads), what="the rest in the server", every=0.1)
     finally:
         for worker in workers:
             worker.opened.set()
