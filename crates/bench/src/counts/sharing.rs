@@ -1,6 +1,6 @@
 //! Measures how work is shared among workers and instances.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,6 +33,8 @@ const ACTIVITY_TIME: Duration = Duration::from_millis(10);
 const COMPETING: usize = 120;
 /// Number of activities that each of them gets if all get the same.
 const EQUAL_SHARE: usize = 10;
+/// Number of activities after which they are counted, even if some instances have had none.
+const BEGINNING_MAX: usize = 3 * COMPETING * EQUAL_SHARE;
 
 /// Number of instances that are started at a time.
 const STARTING: NonZeroUsize = NonZeroUsize::new(100).expect("not zero");
@@ -121,12 +123,21 @@ impl Fairness {
             ..Slots::of_each(SLOTS)
         };
         let worker = start_worker(server, registry, slots).await?;
+        let mut next = async || {
+            let instance = timeout(TIMEOUT, served.recv()).await.ok().flatten();
+            instance.context("the worker gets no activities")
+        };
+        // Instances that have not begun are a backlog, which gives way to running ones. So counting waits until all have begun.
+        let mut begun = BTreeSet::new();
+        for _ in 0..BEGINNING_MAX {
+            begun.insert(next().await?);
+            if begun.len() == COMPETING {
+                break;
+            }
+        }
         let mut by_instance: BTreeMap<String, u32> = BTreeMap::new();
         for _ in 0..COMPETING * EQUAL_SHARE {
-            let instance = timeout(TIMEOUT, served.recv()).await.ok().flatten();
-            *by_instance
-                .entry(instance.context("the worker gets no activities")?)
-                .or_default() += 1;
+            *by_instance.entry(next().await?).or_default() += 1;
         }
         worker.stop().await;
         cluster.stop().await?;
