@@ -136,8 +136,10 @@ def test_a_circle_of_task_queues_is_reported_and_ends_by_the_advice(nodes: list[
         eventually(lambda node=node: why(node, "a")["severity"] == "attention", what="the severity", every=0.2)
 
     def command() -> re.Match[str] | None:
-        return re.search("end the deadlock: `longhaul (.*?)`", " ".join(run(nodes[0], "instance why a").split()))
-    run(nodes[0], eventually(command, what="the advice", every=0.2)[1])
+        return re.search("end the deadlock: `longhaul (.*?)`", why(nodes[0], "a:exports")["reasons"][0].get("advice", ""))
+    remedy = eventually(command, what="the advice", every=0.2)
+    eventually(lambda: remedy[0] in " ".join(run(nodes[0], "instance why a").split()), what="the parent's advice", every=0.2)
+    run(nodes[0], remedy[1])
     for root in "ab":
         hub.completed(root)
     assert listed() == []
