@@ -3,6 +3,7 @@
 mod credit;
 mod notices;
 mod remote_stream;
+mod second_notices;
 mod subscription;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use tokio::task::JoinSet;
 
 use self::notices::Notices;
 use self::remote_stream::RemoteStream;
+use self::second_notices::SecondNotices;
 pub(crate) use self::subscription::Subscription;
 use super::LeasesRequest;
 use super::messages::{
@@ -74,8 +76,10 @@ impl Drop for Node {
 impl Server {
     /// Must be called within a tokio runtime.
     pub(super) fn start(worker_streams: WorkerStreams, transport: Arc<dyn ClaimTransport>) -> Self {
-        let notices = Arc::new(Notices::new(transport.clone()));
+        let (second_notices, sending_again) = SecondNotices::new();
+        let notices = Arc::new(Notices::new(transport.clone(), second_notices));
         let mut telling = JoinSet::new();
+        telling.spawn(sending_again);
         telling.spawn(notices.clone().send());
         telling.spawn(worker_streams.clone().share_what_is_left());
         Self(Arc::new(Shared {

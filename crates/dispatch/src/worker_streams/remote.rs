@@ -68,7 +68,7 @@ impl WorkerStreams {
     pub(super) fn offer_elsewhere(&self, hub: HubId, kind: WorkKind) {
         let partitions = self.partitions();
         for subscription in self.looking_subscriptions(hub, kind) {
-            let admit = |class: &Class| subscription.profile.admits(kind, class);
+            let admit = |class: &Class| subscription.note_ready(kind, class);
             if partitions.iter().any(|it| it.has_queued(hub, kind, admit)) {
                 subscription.wake_if_looking(kind);
             }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::second_notices::SecondNotices;
 use super::subscription::Subscription;
 use crate::WorkKind;
 use crate::claims::messages::{Freed, Notice};
@@ -15,6 +16,7 @@ use crate::stream_state::FreedSlot;
 /// Notices that wait for [`Notices::send`]. One task sends both kinds, so that the end of a lease never overtakes its item.
 pub(super) struct Notices {
     pub(super) transport: Arc<dyn ClaimTransport>,
+    pub(super) second: SecondNotices,
     waiting: Mutex<Waiting>,
     more: Notify,
 }
@@ -28,9 +30,10 @@ struct Waiting {
 }
 
 impl Notices {
-    pub(super) fn new(transport: Arc<dyn ClaimTransport>) -> Self {
+    pub(super) fn new(transport: Arc<dyn ClaimTransport>, second: SecondNotices) -> Self {
         Self {
             transport,
+            second,
             waiting: Mutex::default(),
             more: Notify::new(),
         }

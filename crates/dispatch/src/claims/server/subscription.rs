@@ -43,6 +43,8 @@ pub(crate) struct Subscription {
     priorities: ByKind<AtomicU32>,
     /// Whether work that passes has become ready since the last poll or notice.
     passes: ByKind<AtomicBool>,
+    /// Whether work in a task queue has become ready since the last notice. Its notice is [sent twice](super::second_notices).
+    has_task_queue: ByKind<AtomicBool>,
     polls: AtomicU64,
     /// The number of the last poll or notice.
     latest: ByKind<AtomicU64>,
@@ -80,6 +82,7 @@ impl Subscription {
             is_notified_of_activities: AtomicBool::new(false),
             priorities: [Priority::DEFAULT.number(); 3].map(AtomicU32::new),
             passes: Default::default(),
+            has_task_queue: Default::default(),
             polls: AtomicU64::new(0),
             latest: Default::default(),
             repetitions: Mutex::default(),
@@ -118,10 +121,19 @@ impl Subscription {
         u32::from(is_unfilled) * self.fan_out_streams.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the profile accepts work that is ready, and records what its notice needs.
+    pub(crate) fn note_ready(&self, kind: WorkKind, class: &Class) -> bool {
+        let admits = self.profile.admits(kind, class);
+        if admits && class.queue.is_some() {
+            self.has_task_queue[kind as usize].store(true, Ordering::Relaxed);
+        }
+        admits
+    }
+
     /// Notifies the node of new work if it waits for work of this class. Returns whether it waits, and its streams can replay
     /// the history.
     pub(crate) fn wake(self: &Arc<Self>, kind: WorkKind, class: &Class) -> bool {
-        if !self.profile.admits(kind, class) {
+        if !self.note_ready(kind, class) {
             return false;
         }
         let is_looking = self.looking[kind as usize].swap(false, Ordering::SeqCst);
@@ -152,8 +164,7 @@ impl Subscription {
         }
     }
 
-    fn send_ready(&self, kind: WorkKind) {
-        metrics::counter!(NOTICES, "content" => "ready").increment(1);
+    fn send_ready(self: &Arc<Self>, kind: WorkKind) {
         if kind == WorkKind::Activity {
             self.is_notified_of_activities
                 .store(true, Ordering::Relaxed);
@@ -165,7 +176,27 @@ impl Subscription {
             priority: self.priority(kind),
             passes: self.passes[kind as usize].swap(false, Ordering::Relaxed),
         };
+        if self.has_task_queue[kind as usize].swap(false, Ordering::Relaxed) {
+            let subscription = Arc::downgrade(self);
+            self.notices.second.add(subscription, notice.clone());
+        }
+        self.send(notice);
+    }
+
+    /// Sends a notice of work again, unless a poll or another notice has followed it.
+    pub(super) fn send_again(&self, notice: Notice) {
+        if matches!(notice, Notice::Ready { kind, poll, .. } if poll == self.latest(kind)) {
+            self.send(notice);
+        }
+    }
+
+    fn send(&self, notice: Notice) {
+        metrics::counter!(NOTICES, "content" => "ready").increment(1);
         self.notices.transport.notify(self.caller, notice);
+    }
+
+    fn latest(&self, kind: WorkKind) -> PollSeq {
+        PollSeq(self.latest[kind as usize].load(Ordering::Relaxed))
     }
 
     /// Notifies the node, whether it waits for work or not.
@@ -219,8 +250,8 @@ impl Subscription {
     }
 
     /// Sends a notice of work that stays queued, unless there has been a poll or a notice since the last call.
-    pub(crate) fn repeat_notice(&self, kind: WorkKind, work: &[WaitingWork]) {
-        let latest = PollSeq(self.latest[kind as usize].load(Ordering::Relaxed));
+    pub(crate) fn repeat_notice(self: &Arc<Self>, kind: WorkKind, work: &[WaitingWork]) {
+        let latest = self.latest(kind);
         let repetition = &mut self.repetitions.lock()[kind as usize];
         if std::mem::replace(&mut repetition.seen, latest) != latest {
             return;
@@ -229,9 +260,9 @@ impl Subscription {
             let mut refused = repetition.refused.iter().filter_map(Weak::upgrade);
             repetition.refusal != Some(latest) || refused.any(|it| work.is_for(&it))
         };
-        let news = work
-            .iter()
-            .filter(|it| it.suits(&self.profile) && is_news(it));
+        let news = work.iter().filter(|it| {
+            it.suits(&self.profile) && is_news(it) && self.note_ready(kind, &it.class)
+        });
         if let Some(priority) = news.map(|it| it.class.priority).min() {
             self.set_priority(kind, priority);
             self.looking[kind as usize].store(false, Ordering::SeqCst);

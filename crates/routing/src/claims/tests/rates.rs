@@ -1,6 +1,8 @@
 //! Tests of the rate of a task queue whose workers are at another node.
 
-use longhaul_limiter::{Answer as Permits, Change, Definition, Limits, Rate, Report, SessionId};
+use longhaul_limiter::{
+    Answer as Permits, Change, Definition, Limits, PERMIT_LIFETIME, Rate, Report, SessionId,
+};
 use longhaul_partition::{LimiterTransport, WeakPartitions};
 use longhaul_types::HubId;
 
@@ -78,6 +80,31 @@ async fn large_items_get_the_whole_rate() {
     let time = begun.elapsed();
     assert!(4 * INTERVAL <= time && time < 11 * INTERVAL / 2, "{time:?}");
     assert_eq!(dispatched(&world), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_notice_is_sent_again_before_the_permit_expires() {
+    let world = start().await;
+    let (node, mut stream) = (world.node(ONE), world.node(ONE).stream(100));
+    let notified = || node.handler.notified.load(Ordering::Relaxed);
+    for number in 0..2 {
+        world.node(TWO).create(&format!("large {number}")).await;
+    }
+    next(&mut stream).await;
+    assert!(timeout(INTERVAL / 2, stream.next()).await.is_err());
+    let before = notified();
+    node.lose_notices(true);
+    let lost = async {
+        while notified() == before {
+            pass(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(INTERVAL, lost).await.expect("the next token");
+    node.lose_notices(false);
+    let claimed = timeout(PERMIT_LIFETIME / 2, stream.next()).await;
+    claimed.expect("with that permit").expect("open");
+    assert!(timeout(INTERVAL, stream.next()).await.is_err());
+    assert_eq!(notified(), before + 2);
 }
 
 #[tokio::test(start_paused = true)]
