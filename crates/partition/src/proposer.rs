@@ -27,7 +27,7 @@ use longhaul_storage::records::encode_batch;
 use tokio::time::{Instant, sleep_until};
 
 use self::inbox_limit::InboxLimit;
-use self::pace::{Load, Pace, QUIET_COMMANDS_MAX};
+use self::pace::{Load, Pace};
 pub(crate) use self::queue::Queue;
 use self::queue::refuse;
 use crate::core::{Caller, Core, Shared};
@@ -177,8 +177,7 @@ impl Proposer {
         let config = &self.shared.config;
         self.inbox_limit
             .admit(tables, self.number, command, config.pending_events_max)?;
-        // In a busy partition, early turns cost more CPU time than they save.
-        if !config.early_turns || self.load().commands >= QUIET_COMMANDS_MAX {
+        if !config.early_turns || !self.pace.wants_early_turns(self.load()) {
             return Ok(false);
         }
         let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
@@ -275,8 +274,9 @@ impl Proposer {
 
     /// Replies to the callers of an entry that was not applied. The others got their replies when the entry was applied.
     fn finish(&mut self, number: u64, outcome: Result<(), Failure>) {
-        if let Some(entry) = self.in_flight.remove(&number) {
-            self.pace.committed(entry.at.elapsed());
+        match self.in_flight.remove(&number) {
+            Some(entry) if outcome.is_ok() => self.pace.committed(entry.at.elapsed()),
+            Some(_) | None => self.pace.failed(),
         }
         let callers = {
             let mut core = self.shared.core.lock();

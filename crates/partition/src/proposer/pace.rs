@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A partition is busy if it has more unapplied commands than this.
-pub(super) const QUIET_COMMANDS_MAX: usize = 16;
+const QUIET_COMMANDS_MAX: usize = 16;
 
 /// Number of entries that even a busy partition may have in flight: one that is being synced, and one for the next sync.
 const BUSY_ENTRIES: usize = 2;
@@ -45,6 +45,8 @@ pub(super) struct Pace {
     misses: u32,
     /// Number of further entries that are not held.
     skips: u32,
+    /// Whether the last entry that has ended was not applied.
+    has_failed: bool,
 }
 
 impl Pace {
@@ -54,6 +56,7 @@ impl Pace {
             commit_time: Duration::ZERO,
             misses: 0,
             skips: 0,
+            has_failed: false,
         }
     }
 
@@ -64,6 +67,12 @@ impl Pace {
         }
         let gap = sync_time / ENTRIES_PER_SYNC;
         (gap >= TICK / 2).then(|| self.proposed_at + gap)
+    }
+
+    /// Returns whether early turns are worth their cost. In a busy partition, they cost more CPU time than they save. While entries
+    /// fail, as during a transfer of leadership, every repeated call would offer a turn in vain.
+    pub(super) fn wants_early_turns(&self, load: Load) -> bool {
+        load.commands < QUIET_COMMANDS_MAX && !self.has_failed
     }
 
     /// Returns until when a new entry waits for the answers to its early turns; `None` if workers have been too slow for that.
@@ -92,6 +101,11 @@ impl Pace {
 
     pub(super) fn committed(&mut self, after: Duration) {
         self.commit_time = after;
+        self.has_failed = false;
+    }
+
+    pub(super) fn failed(&mut self) {
+        self.has_failed = true;
     }
 }
 
@@ -113,6 +127,20 @@ mod tests {
         assert_eq!(next(15, 16, 100), Some(0));
         assert_eq!(next(2, 17, 100), None);
         assert_eq!(next(2, 17, 8_000), Some(2_000));
+    }
+
+    #[test]
+    fn turns_are_early_only_while_the_partition_is_quiet_and_its_entries_are_applied() {
+        let mut pace = Pace::new(Instant::now());
+        let load = |commands| Load {
+            entries: 1,
+            commands,
+        };
+        assert!(pace.wants_early_turns(load(15)) && !pace.wants_early_turns(load(16)));
+        pace.failed();
+        assert!(!pace.wants_early_turns(load(1)));
+        pace.committed(TICK);
+        assert!(pace.wants_early_turns(load(1)));
     }
 
     #[test]
