@@ -13,11 +13,12 @@
 //! | voters that differ from those after the move | change the voters |
 //! | voters that are those after the move | record the end of the move |
 //! | a learner that belongs to no move | remove it from its group |
-//! | a leader other than the wanted one, while both nodes have been up for long enough and no replica is behind | transfer leadership |
+//! | a leader other than the wanted one, while both nodes have been up for long enough and no replica is behind | transfer leadership, unless that keeps failing: see `controller/failed_transfers.rs` |
 //! | too few partitions, or one that is too large and would get smaller | begin a split: see `controller/splits.rs` |
 //! | a node that stays busier than the others | choose another leader for one of its partitions: see `controller/load.rs` |
 //! | a leaving member without replicas | record that it is gone |
 
+mod failed_transfers;
 mod load;
 mod sizes;
 mod splits;
@@ -30,6 +31,7 @@ use std::time::Duration;
 use longhaul_placement::{Candidate, Placement};
 use longhaul_types::{NodeId, PartitionId, PartitionMap};
 
+pub use self::failed_transfers::FailedTransfers;
 pub use self::load::BusyNodes;
 pub use self::sizes::{Size, UsualDensity};
 pub use self::splits::{Obstacle, obstacle};
@@ -80,6 +82,8 @@ pub struct Observed {
     pub reports: BTreeMap<NodeId, Report>,
     /// For how long nodes have been busier than the others: see [`BusyNodes`].
     pub busy: BTreeMap<NodeId, Duration>,
+    /// The nodes that have lately failed to take a leadership over: see [`FailedTransfers`].
+    pub unfit_to_lead: BTreeSet<NodeId>,
 }
 
 /// The report of a node about itself.
@@ -303,13 +307,13 @@ impl Pass<'_> {
                 let voters = plan.next_voters();
                 // If a leader is lost during the change, the group stays between the old and the new voters until the
                 // controller asks again. Asking for a change that is in progress does no harm.
-                Some(if !group.changing && same(&voters, &group.voters) {
-                    Step::Decide(Command::Settle { partition, voters })
+                if !group.changing && same(&voters, &group.voters) {
+                    Some(Step::Decide(Command::Settle { partition, voters }))
                 } else if let Some(to) = self.successor(plan, group, &voters) {
-                    Step::TransferLeader { partition, to }
+                    (!self.is_unfit(to)).then_some(Step::TransferLeader { partition, to })
                 } else {
-                    Step::ChangeVoters { partition, voters }
-                })
+                    Some(Step::ChangeVoters { partition, voters })
+                }
             }
         }
     }
@@ -324,7 +328,10 @@ impl Pass<'_> {
             voters.contains(node) && group.voters.contains(node) && self.is_up(*node)
         };
         let candidates = plan.wanted.iter().chain(voters).copied().filter(stay);
-        candidates.min_by_key(|node| (group.behind.contains_key(node), !self.may_lead(*node)))
+        candidates.min_by_key(|node| {
+            let is_behind = group.behind.contains_key(node);
+            (is_behind, self.is_unfit(*node), !self.may_lead(*node))
+        })
     }
 
     /// Returns the moves to begin. A node takes part in one move at a time.
@@ -384,7 +391,14 @@ impl Pass<'_> {
         let mut busy = BTreeSet::new();
         let transfers = self.plans().filter_map(|(partition, plan)| {
             let group = self.observed.groups.get(&partition)?;
-            let (from, to) = (group.leader, self.wanted_leader(plan, group)?);
+            let from = group.leader;
+            let to = if self.may_lead(from) {
+                let wanted = self.wanted_leader(plan, group);
+                wanted.filter(|node| !self.is_unfit(*node))?
+            } else {
+                let mut leaders = self.possible_leaders(plan, group);
+                leaders.find(|node| !self.is_unfit(*node))?
+            };
             let settled = plan.moving.is_none()
                 && !group.changing
                 && group.voters.contains(&to)
@@ -417,11 +431,19 @@ impl Pass<'_> {
         })
     }
 
-    /// Returns the first wanted node that may lead, is up and is not behind.
     fn wanted_leader(&self, plan: &Plan, group: &Group) -> Option<NodeId> {
-        plan.leaders().find(|node| {
+        self.possible_leaders(plan, group).next()
+    }
+
+    /// Returns the wanted nodes that may lead, are up and are not behind, in the order of preference.
+    fn possible_leaders(&self, plan: &Plan, group: &Group) -> impl Iterator<Item = NodeId> {
+        plan.leaders().filter(|node| {
             self.may_lead(*node) && self.is_up(*node) && !group.behind.contains_key(node)
         })
+    }
+
+    fn is_unfit(&self, node: NodeId) -> bool {
+        self.observed.unfit_to_lead.contains(&node)
     }
 
     fn may_lead(&self, node: NodeId) -> bool {

@@ -117,7 +117,7 @@ pub trait ReplicaOps: Send + Sync + 'static {
         voters: Vec<NodeId>,
     ) -> BoxFuture<'static, Result<(), String>>;
 
-    /// Transfers the leadership of a group that this node leads.
+    /// Transfers the leadership of a group that this node leads. It has failed if a third node is elected.
     fn transfer_leader(
         &self,
         partition: PartitionId,

@@ -156,8 +156,20 @@ impl ReplicaOps for LeaderOps {
         let upload = self.upload_log(UPLOAD_TIMEOUT);
         self.change(partition, move |it| async move {
             upload.await;
-            it.group().transfer_leader(to).await
+            transfer_leader(it.group(), to).await
         })
+    }
+}
+
+async fn transfer_leader(group: &Group, to: NodeId) -> Result<(), String> {
+    let transferred = group.transfer_leader(to).await;
+    transferred.map_err(|error| error.to_string())?;
+    let elected = group.leadership().borrow().leader;
+    match elected {
+        Some(other) if other != to => Err(format!(
+            "node {to} has not taken over in time, and node {other} was elected"
+        )),
+        Some(_) | None => Ok(()),
     }
 }
 

@@ -110,6 +110,7 @@ impl Pass<'_> {
                     let is_current = move |node: &&NodeId| {
                         plan.voters.contains(node)
                             && self.is_steady(**node)
+                            && !self.is_unfit(**node)
                             && !self.observed.groups[&partition].behind.contains_key(node)
                     };
                     plan.wanted

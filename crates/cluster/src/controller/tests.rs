@@ -153,7 +153,7 @@ impl World {
                 .keys()
                 .map(|node| (*node, self.report(*node)))
                 .collect(),
-            busy: BTreeMap::new(),
+            ..Observed::default()
         }
     }
 
@@ -475,6 +475,34 @@ fn a_draining_node_gives_up_leadership_without_delay() {
         matches!(steps[..], [Step::TransferLeader { .. }]),
         "{steps:?}"
     );
+}
+
+#[test]
+fn a_node_that_is_unfit_to_lead_keeps_its_leaderships_and_gets_no_further_one() {
+    let targets = |world: &World, unfit: &[NodeId]| {
+        let mut observed = world.observed();
+        observed.unfit_to_lead.extend(unfit);
+        let steps = steps(&world.catalog, &observed, &world.config).into_iter();
+        Vec::from_iter(steps.map(|step| match step {
+            Step::TransferLeader { to, .. } => to,
+            other => panic!("{other:?}"),
+        }))
+    };
+    let mut world = settled(3);
+    let all = Vec::from_iter(world.up.keys().copied());
+    assert_eq!(targets(&world, &all), []);
+
+    let group = world.groups.get_mut(&PartitionId(0)).expect("it is led");
+    let wanted = group.leader;
+    group.leader = *all.iter().find(|it| **it != wanted).expect("three");
+    assert_eq!(targets(&world, &[]), [wanted]);
+    assert_eq!(targets(&world, &[wanted]), []);
+
+    let mut world = settled(3);
+    world.set_state(0, MemberState::Draining);
+    assert_eq!(targets(&world, &[all[1]]), [all[2]]);
+    assert_eq!(targets(&world, &[all[2]]), [all[1]]);
+    assert_eq!(targets(&world, &all), []);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::catalog::{Catalog, Command, Reply};
 use crate::codec;
-use crate::controller::{BusyNodes, Contact, Group, Observed, Report, Step};
+use crate::controller::{BusyNodes, Contact, FailedTransfers, Group, Observed, Report, Step};
 
 /// Time between two passes if nothing changes.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -38,11 +38,18 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Largest number of changes of the group's own members in one pass.
 const CHANGES_MAX: usize = 16;
 
+/// The observations that outlast a pass.
+#[derive(Default)]
+struct Memory {
+    busy: BusyNodes,
+    transfers: FailedTransfers,
+}
+
 /// Runs passes while this node leads.
 pub(super) async fn run(inner: Arc<Inner>) {
     let mut leadership = inner.group.leadership();
     let mut catalog = inner.copy.catalog();
-    let mut busy = BusyNodes::default();
+    let mut memory = Memory::default();
     loop {
         if leadership.wait_for(|seen| seen.is_leader).await.is_err() {
             return;
@@ -50,7 +57,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
         let begun = Instant::now();
         let now = catalog.borrow_and_update().clone();
         if let Some(now) = &now {
-            inner.run_pass(now, &mut busy).await;
+            inner.run_pass(now, &mut memory).await;
         }
         let interval = if now.is_some_and(|it| it.splitting.is_some()) {
             SPLIT_INTERVAL
@@ -60,7 +67,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
         if !leadership.borrow().is_leader {
             inner.groups.lock().clear();
             inner.reports.lock().clear();
-            busy = BusyNodes::default();
+            memory = Memory::default();
         }
         time::sleep_until(begun + INTERVAL_MIN).await;
         // A change of the leader ends the wait, too. The loop then waits above until this node leads.
@@ -73,10 +80,11 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    async fn run_pass(&self, catalog: &Catalog, busy: &mut BusyNodes) {
+    async fn run_pass(&self, catalog: &Catalog, Memory { busy, transfers }: &mut Memory) {
         self.correct_members(catalog).await;
         let mut observed = self.observe(catalog).await;
         observed.busy = busy.update(catalog, &observed, &self.controller, Instant::now());
+        observed.unfit_to_lead = transfers.update(&observed.nodes, Instant::now());
         let steps = (self.controller.steps)(catalog, &observed, &self.controller);
         let (decisions, changes): (Vec<_>, Vec<_>) = steps
             .into_iter()
@@ -89,8 +97,31 @@ impl Inner {
                 return;
             }
         }
-        let changes = changes.into_iter().map(|step| self.change(step, &observed));
-        join_all(changes).await;
+        let results = join_all(changes.iter().map(|step| self.change(step, &observed))).await;
+        for (step, result) in changes.iter().zip(results) {
+            if let Step::TransferLeader { to, .. } = step {
+                self.record_transfer(transfers, *to, result);
+            }
+        }
+    }
+
+    fn record_transfer(
+        &self,
+        transfers: &mut FailedTransfers,
+        to: NodeId,
+        result: Result<(), String>,
+    ) {
+        let Err(reason) = result else {
+            return transfers.succeeded(to);
+        };
+        if let Some(pause) = transfers.failed(to, &self.controller, Instant::now()) {
+            tracing::warn!(
+                node = %to,
+                reason,
+                ?pause,
+                "a node keeps failing to take over as a leader, and is asked again after a pause; check its disk and its network"
+            );
+        }
     }
 
     /// Changes the members of the meta group towards the wanted ones.
@@ -161,7 +192,7 @@ impl Inner {
             nodes,
             groups,
             reports,
-            busy: BTreeMap::new(),
+            ..Observed::default()
         }
     }
 
@@ -229,9 +260,9 @@ impl Inner {
     }
 
     /// Makes the leader of a group do a step.
-    async fn change(&self, step: Step, observed: &Observed) {
-        let (partition, kind) = match &step {
-            Step::Decide(_) => return,
+    async fn change(&self, step: &Step, observed: &Observed) -> Result<(), String> {
+        let (partition, kind) = match step {
+            Step::Decide(_) => return Ok(()),
             Step::AddLearner { partition, node } => {
                 let asked = proto::AddLearner {
                     partition: partition.0.into(),
@@ -265,21 +296,24 @@ impl Inner {
                 (partition, Kind::Split(asked))
             }
         };
-        let Some(group) = observed.groups.get(partition) else {
-            return;
+        let group = observed.groups.get(partition);
+        let leader = group.ok_or("its leader is not known")?.leader;
+        let result = match self.ask_node(leader, kind, CHANGE_TIMEOUT).await {
+            Ok(answer::Kind::Done(_)) => Ok(()),
+            Ok(answer::Kind::Failed(reason)) | Err(reason) => Err(reason),
+            Ok(other) => Err(format!("{other:?}")),
         };
-        match self.ask_node(group.leader, kind, CHANGE_TIMEOUT).await {
+        match &result {
             // The beginning and the end of a split are logged.
-            Ok(answer::Kind::Done(_)) if matches!(step, Step::Split { .. }) => {}
-            Ok(answer::Kind::Done(_)) => {
-                tracing::info!(?step, "a partition's leader has changed its group")
-            }
-            other => tracing::debug!(
+            Ok(()) if matches!(step, Step::Split { .. }) => {}
+            Ok(()) => tracing::info!(?step, "a partition's leader has changed its group"),
+            Err(reason) => tracing::debug!(
                 ?step,
-                ?other,
+                reason,
                 "a partition's leader has not changed its group; deciding anew"
             ),
         }
+        result
     }
 }
 
