@@ -13,11 +13,14 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// a fraction of this time.
 const LOOKS_MAX: u32 = 20;
 
-/// Returns whether an item is delayed because a worker gave it back, or is held by its task queue.
-pub(crate) fn puts_something_off(partition: &Partition) -> bool {
+/// Returns whether a leader has an item in any state. Its figures and its streams do not count those that are delayed, are held, have
+/// a permit, or are on their way to another node.
+pub(crate) fn has_work(partition: &Partition) -> bool {
     let backlog = partition.backlog(None).unwrap_or_default();
     let mut rows = backlog.iter();
-    rows.any(|work| work.delayed > 0 || work.held.iter().any(|it| it.items > 0))
+    rows.any(|work| {
+        work.queued + work.out + work.delayed > 0 || work.held.iter().any(|it| it.items > 0)
+    })
 }
 
 /// Checks the queues for as long as the process lives. Only for times without faults: then no worker is busy for long,

@@ -429,7 +429,7 @@ fn rest(node: &Node) -> TraceEvent {
 fn is_at_rest(node: &Node) -> bool {
     let quiet = node.partitions().all_hosted().iter().all(|partition| {
         let figures = partition.figures();
-        figures.queued == 0 && figures.outboxes == 0 && !idleness::puts_something_off(partition)
+        figures.queued == 0 && figures.outboxes == 0 && !idleness::has_work(partition)
     });
     quiet && node.partitions().worker_streams().out() == 0
 }

@@ -116,15 +116,14 @@ impl Simulation {
                     outboxes: 0
                 }
             )
-            && self.nothing_is_put_off()
+            && self.leaders_have_no_work()
             && self.replicas_are_level()
     }
 
-    /// Returns whether no item is delayed or held.
-    fn nothing_is_put_off(&self) -> bool {
+    fn leaders_have_no_work(&self) -> bool {
         self.processes().all(|(_, process)| {
             let all = process.partitions().all_hosted();
-            !all.iter().any(idleness::puts_something_off)
+            !all.iter().any(idleness::has_work)
         })
     }
 

@@ -9,15 +9,19 @@ use crate::common::{chosen_seed, expect_kept, seeds};
 const SEEDS: u64 = 200;
 
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
-const REMEMBERED: [u64; 8] = [
-    34, // A worker that had been slow with one turn got no more work from that node.
-    16, // Work was not relayed around a cut link, as calls are.
-    9,  // After a split at a leader with a slow disk, activities ran twice.
+const REMEMBERED: [u64; 12] = [
+    34,   // A worker that had been slow with one turn got no more work from that node.
+    16,   // Work was not relayed around a cut link, as calls are.
+    9,    // After a split at a leader with a slow disk, activities ran twice.
     3, // An instance lost its place when a task queue changed while its first turn was being committed.
     22, // An instance lost its place when it was suspended during its first turn.
     20, // Instances whose first turn every worker gave back kept their places.
     7, // Large items for a worker of another node got half of the rate.
     65, // With a slow disk, the new half of a split elected no leader. Then it took the results of activities for stale.
+    190, // A permit expired before its lost notice was repeated.
+    2510, // The same.
+    3695, // The simulation took a cluster to be at rest whose last item had a permit.
+    3801, // Transfers to a node with a slow disk failed without end, and each left the partition without a leader.
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
