@@ -18,10 +18,11 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use longhaul_config::{ByteCount, Config, Label, Loaded, MEMORY_LIMIT_MIN, MemorySize, Peer};
 use longhaul_config::{ListenAddress, OptionalAddress};
+use longhaul_gateway::listen::{Purpose, Reserved};
 use longhaul_node::memory::Plan;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 use crate::args::DevArgs;
@@ -52,7 +53,8 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
         let dir = loaded.config.node.data_dir.clone();
         std::fs::create_dir_all(&dir)
             .with_context(|| format!("cannot create {}", dir.display()))?;
-        let configs = configs(&loaded.config, nodes, &free_ports(&loaded.config, nodes).await?);
+        let (ports, _reserved) = free_ports(&loaded.config, nodes)?;
+        let configs = configs(&loaded.config, nodes, &ports);
         let mut running = Vec::new();
         for config in &configs {
             running.push(Node::spawn(&dir, config)?);
@@ -164,7 +166,9 @@ async fn stop(running: Vec<Node>, grace: Duration) -> anyhow::Result<ExitCode> {
 
 /// Chooses three ports for each node: for gRPC, for other nodes and for the dashboard. They follow from the configured
 /// gRPC port, so that they are the same at the next start. If that is 0, any free ports are used.
-async fn free_ports(config: &Config, nodes: u16) -> anyhow::Result<Vec<[u16; 3]>> {
+///
+/// Those are reserved until the second value is dropped: the nodes can listen on them, but the system gives them to no other process.
+fn free_ports(config: &Config, nodes: u16) -> anyhow::Result<(Vec<[u16; 3]>, Vec<Reserved>)> {
     let (grpc, dashboard) = (config.listen.grpc.port, config.listen.dashboard.as_ref());
     let dashboard = dashboard.map_or(0, |address| address.port);
     if grpc != 0 {
@@ -178,21 +182,28 @@ async fn free_ports(config: &Config, nodes: u16) -> anyhow::Result<Vec<[u16; 3]>
             last <= u32::from(u16::MAX),
             "there are no ports above {grpc} for {nodes} nodes"
         );
-        return Ok((0..nodes).map(of).collect());
+        return Ok(((0..nodes).map(of).collect(), Vec::new()));
     }
+    let any = ListenAddress {
+        host: "localhost".to_owned(),
+        port: 0,
+    };
+    let purpose = Purpose {
+        key: "listen.grpc",
+        hint: "--port",
+    };
     let mut held = Vec::new();
     let mut ports = Vec::new();
     for _ in 0..nodes {
         let mut of = [0; 3];
         for port in &mut of {
-            // The sockets stay open until all ports are chosen, so that no port is chosen twice.
-            let socket = TcpListener::bind(("127.0.0.1", 0)).await?;
-            *port = socket.local_addr()?.port();
-            held.push(socket);
+            let reserved = Reserved::bind(&any, purpose)?;
+            *port = reserved.address.port;
+            held.push(reserved);
         }
         ports.push(of);
     }
-    Ok(ports)
+    Ok((ports, held))
 }
 
 fn configs(config: &Config, nodes: u16, ports: &[[u16; 3]]) -> Vec<Config> {
@@ -324,16 +335,30 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn ports_are_a_step_apart_or_any() {
+    #[test]
+    fn ports_are_a_step_apart_or_any() {
         let mut config = Config::dev();
-        let ports = free_ports(&config, 2).await.expect("known");
+        let (ports, _) = free_ports(&config, 2).expect("known");
         assert_eq!(ports, [[8080, 8081, 8082], [8090, 8091, 8092]]);
         config.listen.grpc.port = 0;
-        let ports = free_ports(&config, 2).await.expect("free").concat();
+        let ports = free_ports(&config, 2).expect("free").0.concat();
         let distinct = std::collections::BTreeSet::from_iter(&ports);
         assert!(distinct.len() == 6 && !ports.contains(&0), "{ports:?}");
         config.listen.grpc.port = 65_530;
-        free_ports(&config, 2).await.expect_err("none left");
+        free_ports(&config, 2).expect_err("none left");
+    }
+
+    #[tokio::test]
+    async fn chosen_ports_stay_reserved_for_the_nodes() {
+        let mut config = Config::dev();
+        config.listen.grpc.port = 0;
+        let (ports, _reserved) = free_ports(&config, 1).expect("free");
+        for port in ports.concat() {
+            let address = std::net::SocketAddr::from(([127, 0, 0, 1], port));
+            let other = tokio::net::TcpSocket::new_v4().expect("a socket");
+            other.bind(address).expect_err("it is in use");
+            let node = tokio::net::TcpListener::bind(address).await;
+            node.expect("a listener reuses addresses");
+        }
     }
 }

@@ -25,7 +25,7 @@ fn nodes_that_have_all_moved_find_each_other_again() {
             "--dashboard-port",
             "0",
         ]);
-        command.arg("--data").arg(dir.path()).stderr(Stdio::null());
+        command.arg("--data").arg(dir.path()).stderr(Stdio::piped());
         let (sender, served) = std::sync::mpsc::sync_channel(1);
         let started = thread::spawn(move || {
             let mut command = command;
