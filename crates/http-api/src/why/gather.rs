@@ -47,26 +47,26 @@ pub(crate) async fn instance(
 ) -> Result<Why, Refusal> {
     let state_limit = Some(dashboard.payload_limit(hub));
     let mut why = one(dashboard, hub, id.clone(), state_limit).await?;
-    let mut chain = vec![link(&id, &why)];
     let mut next = awaited(&why);
+    let mut chain = vec![link(&id, &why, next.is_none())];
     while let Some(id) = next.take().filter(|_| chain.len() < CHAIN_MAX) {
         // Without the rest, the explanation is only less precise, so an error is ignored.
         let Ok(cause) = one(dashboard, hub, id.clone(), None).await else {
             break;
         };
         let is_circle = chain.iter().any(|link| link.instance_id == id.as_str());
-        chain.push(link(&id, &cause));
+        next = awaited(&cause);
+        chain.push(link(&id, &cause, next.is_none()));
         if is_circle {
             break;
         }
         why.severity = why.severity.max(cause.severity);
-        next = awaited(&cause);
     }
     why.chain = (chain.len() > 1).then_some(chain);
     Ok(why)
 }
 
-fn link(id: &InstanceId, why: &Why) -> ChainLink {
+fn link(id: &InstanceId, why: &Why, is_cause: bool) -> ChainLink {
     let lacks_worker = |it: &&Reason| {
         matches!(
             it.kind,
@@ -74,7 +74,7 @@ fn link(id: &InstanceId, why: &Why) -> ChainLink {
         )
     };
     let first = why.reasons.first();
-    let cause = first.filter(|_| awaited(why).is_none());
+    let cause = first.filter(|_| is_cause);
     ChainLink {
         instance_id: id.as_str().to_owned(),
         kind: if id.is_entity() {
