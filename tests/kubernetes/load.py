@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Callable
 from datetime import timedelta
 from types import TracebackType
-from typing import Any
+from typing import Any, TypeVar
 
 import grpc
 from durabletask import task
@@ -16,6 +17,8 @@ from durabletask.client import OrchestrationQuery, OrchestrationStatus
 from durabletask.grpc_options import GrpcChannelOptions, GrpcRetryPolicyOptions
 
 from release import Release
+
+T = TypeVar("T")
 
 CLIENTS = 4
 WORKERS = 2
@@ -105,20 +108,12 @@ class Load:
             instance = f"{self._prefix}{client}-{number}"
             with self._lock:
                 self.started[instance] = number
-            self._insist(lambda: self._start(instance, number))
+            self._insist(lambda: start(self._client, order.__name__, number, instance))
             self._insist(lambda: self._client.wait_for_orchestration_completion(instance, timeout=60))
             with self._lock:
                 self.longest_s = max(self.longest_s, time.monotonic() - began)
             if self._ending.wait(PAUSE_S):
                 return
-
-    def _start(self, instance: str, number: int) -> None:
-        try:
-            self._client.schedule_new_orchestration(order, input=number, instance_id=instance)
-        except grpc.RpcError as error:
-            # An earlier attempt was successful, although its response was lost.
-            if error.code() != grpc.StatusCode.ALREADY_EXISTS:  # type: ignore[attr-defined]
-                raise
 
     def _insist(self, call: Any) -> None:
         while True:
@@ -137,6 +132,27 @@ class Load:
         expected = {instance: (OrchestrationStatus.COMPLETED, result_of(number))
                     for instance, number in self.started.items()}
         assert ended(self._client, self._prefix) == expected
+
+
+def start(client: DurableTaskSchedulerClient, name: str, value: object, instance: str) -> None:
+    """Starts an instance, unless an earlier attempt has done so, whose response was lost."""
+    try:
+        client.schedule_new_orchestration(name, input=value, instance_id=instance)
+    except grpc.RpcError as error:
+        if error.code() != grpc.StatusCode.ALREADY_EXISTS:  # type: ignore[attr-defined]
+            raise
+
+
+def when_available(call: Callable[[], T]) -> T:
+    """Repeats a call while the cluster is unavailable. On a busy machine, an election may outlast the attempts of the SDK."""
+    deadline = time.monotonic() + END_WITHIN_S
+    while True:
+        try:
+            return call()
+        except grpc.RpcError as error:
+            if error.code() != grpc.StatusCode.UNAVAILABLE or time.monotonic() > deadline:  # type: ignore[attr-defined]
+                raise
+        time.sleep(RETRY_AFTER_S)
 
 
 def ended(client: DurableTaskSchedulerClient, prefix: str) -> dict[str, tuple[OrchestrationStatus, Any]]:
