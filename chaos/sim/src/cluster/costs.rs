@@ -22,7 +22,8 @@ use crate::sabotage::Sabotage;
 use crate::workers::WorkerPlan;
 use crate::world::World;
 
-const ORCHESTRATIONS: usize = 24;
+/// Number of the orchestrations over which a count is averaged. It also depends on the order in which tasks happen to run.
+const ORCHESTRATIONS: usize = 96;
 const AT_A_TIME: usize = 2;
 const INPUT: &str = "seq:5";
 
