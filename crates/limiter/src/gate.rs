@@ -64,7 +64,7 @@ pub struct LaneKey<C> {
     pub need: Need,
     /// Their priority.
     pub priority: Priority,
-    /// Whether they get only the permits that no other lane wants, regardless of priorities and tenants.
+    /// Whether workers keep giving them back, so that they get only the permits that are left over, regardless of priorities and tenants.
     pub takes_leftovers: bool,
 }
 

@@ -28,7 +28,9 @@ pub use definition::{Definition, Invalid, Limits, Pause, TenantSettings};
 pub use gate::{Gate, Hold, LaneKey, LaneView, PERMIT_LIFETIME, Permitted, Place, Waiter};
 pub use hub_queues::{Change, HubQueues, QUEUES_MAX, QUEUES_PER_HUB_MAX, Queue};
 pub use limiter::{Limit, Limiter, SILENCE_MAX, Status};
-pub use protocol::{Account, Answer, Demand, Grant, Need, Report, SessionId, Usage, Want};
+pub use protocol::{
+    Account, Answer, Demand, Grant, LeftoverReason, Need, Report, SessionId, Usage, Want,
+};
 pub use selection::{
     DEFAULT_QUEUE, PRIORITY_TAG, QUEUE_TAG, Selection, Tags, Work, id_with_tenants,
 };

@@ -132,12 +132,35 @@ pub struct Demand {
     pub priority: Priority,
     /// Number of further permits for which workers are expected to have slots.
     pub room: u32,
-    /// Whether it takes only permits that no other lane wants: its workers were busy at the last one, or keep giving its items back.
-    pub takes_leftovers: bool,
+    /// Why it takes only the permits that are left over; `None` if it competes for all.
+    pub leftovers: Option<LeftoverReason>,
     /// Whether workers are connected for its items, so that it takes permits that [pass](Grant::passes) even without room.
     pub has_workers: bool,
     /// The tenants whose items have changed.
     pub wants: Vec<Want>,
+}
+
+/// The reason why a lane gets only the permits that lanes without such a reason do not want.
+///
+/// The reasons take turns. Otherwise an older or more urgent lane whose permits expire would get each of them again, and hold up work
+/// for which a stream waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeftoverReason {
+    /// Its last permit has expired, and no stream has asked for its items since.
+    Unclaimed = 0,
+    /// Workers keep giving its items back.
+    GivenBack = 1,
+    /// Both of these, as after every stream has refused its items.
+    GivenBackAndUnclaimed = 2,
+}
+
+impl LeftoverReason {
+    /// All reasons, in the order of their numbers.
+    pub const ALL: [Self; 3] = [
+        Self::Unclaimed,
+        Self::GivenBack,
+        Self::GivenBackAndUnclaimed,
+    ];
 }
 
 /// The first items of one tenant in a lane.

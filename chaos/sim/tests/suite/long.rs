@@ -9,7 +9,7 @@ use crate::common::{chosen_seed, expect_kept, seeds};
 const SEEDS: u64 = 200;
 
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
-const REMEMBERED: [u64; 12] = [
+const REMEMBERED: [u64; 14] = [
     34,   // A worker that had been slow with one turn got no more work from that node.
     16,   // Work was not relayed around a cut link, as calls are.
     9,    // After a split at a leader with a slow disk, activities ran twice.
@@ -22,6 +22,8 @@ const REMEMBERED: [u64; 12] = [
     2510, // The same.
     3695, // The simulation took a cluster to be at rest whose last item had a permit.
     3801, // Transfers to a node with a slow disk failed without end, and each left the partition without a leader.
+    8167, // An older first turn that no stream would take got the only place again and again, and let its permit expire.
+    8391, // The same.
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.

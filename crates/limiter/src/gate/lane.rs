@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
 use super::{LaneKey, WINDOW_MAX, Waiter};
-use crate::protocol::{Account, Demand, Need, Usage, Want};
+use crate::protocol::{Account, Demand, LeftoverReason, Need, Usage, Want};
 use crate::values::Tenant;
 
 /// Number of permits among which one may pass the first.
@@ -204,9 +204,18 @@ impl<C, T: Waiter> Lane<C, T> {
             need: self.key.need,
             priority: self.key.priority,
             room: self.window.saturating_sub(self.permitted.len() as u32),
-            takes_leftovers: self.key.takes_leftovers || !self.is_asked_for,
+            leftovers: self.leftover_reason(),
             has_workers: self.window > 0 && !self.key.takes_leftovers,
             wants,
+        }
+    }
+
+    fn leftover_reason(&self) -> Option<LeftoverReason> {
+        match (self.key.takes_leftovers, self.is_asked_for) {
+            (false, true) => None,
+            (false, false) => Some(LeftoverReason::Unclaimed),
+            (true, true) => Some(LeftoverReason::GivenBack),
+            (true, false) => Some(LeftoverReason::GivenBackAndUnclaimed),
         }
     }
 

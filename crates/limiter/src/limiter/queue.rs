@@ -12,7 +12,7 @@ use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
 use crate::definition::Definition;
 use crate::hub_queues::Queue;
-use crate::protocol::{Demand, Grant, Need, Usage};
+use crate::protocol::{Demand, Grant, LeftoverReason, Need, Usage};
 use crate::values::{Priority, Tenant};
 
 /// Maximum number of waiting tenants whose room is added up for a status.
@@ -41,6 +41,8 @@ pub(super) struct QueueState {
     granted: u64,
     /// Number of the last permit of each round.
     last_served: [u64; ROUNDS],
+    /// Number of the last permit for each reason to take leftovers. The smallest is served next.
+    last_leftover: [u64; LeftoverReason::ALL.len()],
     /// The limit of the whole task queue that has prevented the last permit.
     reached: Option<Limit>,
 }
@@ -51,7 +53,7 @@ struct Lane {
     priority: Priority,
     round: Round,
     room: u32,
-    takes_leftovers: bool,
+    leftovers: Option<LeftoverReason>,
     has_workers: bool,
     /// Number of the last permit that it has got.
     last_served: u64,
@@ -80,6 +82,7 @@ impl QueueState {
             lanes: BTreeMap::new(),
             granted: 0,
             last_served: [0; ROUNDS],
+            last_leftover: Default::default(),
             reached: None,
         }
     }
@@ -126,6 +129,10 @@ impl QueueState {
         self.tenants
             .replace(&self.queue.definition, tenant, [old, new], returned, now);
         self.unblock(tenant);
+        if returned > 0 {
+            // An unused permit goes to a stream that waits, also if another tenant has just had the turn of this reason.
+            self.last_leftover[LeftoverReason::GivenBack as usize] = 0;
+        }
     }
 
     fn unblock(&mut self, tenant: &Tenant) {
@@ -147,14 +154,14 @@ impl QueueState {
             priority: demand.priority,
             round: Round::of(&self.queue.definition, demand.priority, demand.need),
             room: 0,
-            takes_leftovers: false,
+            leftovers: None,
             has_workers: false,
             last_served: self.granted,
             wants: BTreeMap::new(),
             turns: BTreeSet::new(),
         });
         lane.room = demand.room.saturating_sub(granted.len() as u32);
-        lane.takes_leftovers = demand.takes_leftovers;
+        lane.leftovers = demand.leftovers;
         lane.has_workers = demand.has_workers;
         for want in demand.wants {
             let served = granted.iter().filter(|it| **it == want.tenant).count();
@@ -210,6 +217,9 @@ impl QueueState {
         let lane = self.lanes.get_mut(&id)?;
         let (usage, round) = (Usage::of_permit(lane.need).with_tokens(tokens), lane.round);
         self.last_served[round.0] = self.granted;
+        if let Some(reason) = lane.leftovers {
+            self.last_leftover[reason as usize] = self.granted;
+        }
         lane.serve(&tenant);
         if lane.wants.is_empty() {
             self.lanes.remove(&id);
@@ -253,7 +263,7 @@ impl QueueState {
     }
 
     /// Chooses by priority, then the round that has waited longest for a permit, the tenant whose turn it is there, and the lane
-    /// that has waited longest.
+    /// that has waited longest. Lanes that take leftovers come last, and their reasons take turns.
     fn choose(&mut self, now: Instant) -> Option<(LaneId, u64, Tenant)> {
         let definition = &self.queue.definition;
         self.reached = None;
@@ -273,14 +283,9 @@ impl QueueState {
                     lane.passing_tenant(passes, &mut self.tenants, definition, now)?
                 };
                 let round = self.last_served[lane.round.0];
+                let leftover = lane.leftovers.map(|it| self.last_leftover[it as usize]);
                 Some((
-                    (
-                        lane.takes_leftovers,
-                        lane.priority,
-                        round,
-                        turn,
-                        lane.last_served,
-                    ),
+                    (leftover, lane.priority, round, turn, lane.last_served),
                     (*id, turn, tenant),
                 ))
             });
@@ -296,8 +301,7 @@ impl QueueState {
             .get(&chosen)
             .filter(|it| it.need == Need::Start)?;
         let is_alike = |it: &Lane| {
-            (it.need, it.priority, it.takes_leftovers)
-                == (chosen.need, chosen.priority, chosen.takes_leftovers)
+            (it.need, it.priority, it.leftovers) == (chosen.need, chosen.priority, chosen.leftovers)
         };
         let lanes = self
             .lanes

@@ -1,6 +1,7 @@
 //! Gates and a limiter without faults between them: the order of the work, and the use of the limits.
 
 mod batches;
+mod leftovers;
 mod passing;
 
 use std::collections::VecDeque;
@@ -269,33 +270,6 @@ fn priority_goes_first_across_partitions_and_tenants() {
     cluster.end(30);
     let order = Vec::from_iter(cluster.handed_out.iter().map(|it| it.priority));
     assert!(order.len() == 30 && order.is_sorted(), "{order:?}");
-}
-
-#[test]
-fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
-    let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
-    let returned = Work {
-        takes_leftovers: true,
-        ..RUN
-    };
-    cluster.add(
-        100,
-        returned
-            .of("returned")
-            .needing(Need::Start)
-            .with(Priority::FIRST),
-    );
-    cluster.add(20, RUN.of("sound").at(1));
-    let counts = |it: &Cluster| {
-        (
-            it.count("sound", Need::Run),
-            it.count("returned", Need::Start),
-        )
-    };
-    cluster.pass(ms(2_050), ms(1));
-    assert_eq!(counts(&cluster), (20, 0));
-    cluster.pass(ms(1_000), ms(1));
-    assert_eq!(counts(&cluster), (20, 10));
 }
 
 #[test]

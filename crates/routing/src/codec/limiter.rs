@@ -1,7 +1,8 @@
 //! Encodes the messages between leaders and limiters.
 
 use longhaul_limiter::{
-    Account, Answer, Demand, Grant, Hold, Need, Priority, Report, SessionId, Usage, Want,
+    Account, Answer, Demand, Grant, Hold, LeftoverReason, Need, Priority, Report, SessionId, Usage,
+    Want,
 };
 use longhaul_proto::routing::v1::{self as wire, permits, report};
 use longhaul_types::{HashRange, HubId};
@@ -74,7 +75,8 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         need: it.need as u32,
         priority: it.priority.number(),
         room: it.room,
-        takes_leftovers: it.takes_leftovers,
+        takes_leftovers: it.leftovers.is_some(),
+        leftover_reason: it.leftovers.map_or(0, |reason| reason as u32),
         has_workers: it.has_workers,
         wants: it.wants.iter().map(want).collect(),
     });
@@ -86,6 +88,11 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         usage: usage.collect(),
         demands: demands.collect(),
     }
+}
+
+fn leftover_reason(number: u32) -> Result<LeftoverReason, Malformed> {
+    let reason = LeftoverReason::ALL.get(number as usize);
+    reason.copied().ok_or(Malformed::Value("leftover_reason"))
 }
 
 pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed> {
@@ -126,7 +133,9 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
             need: need(it.need)?,
             priority: Priority::new(it.priority).ok_or(Malformed::Value("priority"))?,
             room: it.room,
-            takes_leftovers: it.takes_leftovers,
+            leftovers: it
+                .takes_leftovers
+                .then_some(leftover_reason(it.leftover_reason)?),
             has_workers: it.has_workers,
             wants: it.wants.into_iter().map(want).collect(),
         })
@@ -250,7 +259,7 @@ mod tests {
                 need: Need::Run,
                 priority: Priority::LAST,
                 room: 10,
-                takes_leftovers: true,
+                leftovers: Some(LeftoverReason::GivenBack),
                 has_workers: true,
                 wants,
             }],

@@ -1,0 +1,119 @@
+//! Lanes whose workers are busy or give their items back get the permits that are left over, and do not hold each other up.
+
+use super::*;
+
+/// A first turn that workers have given back, and for which a stream asks.
+const GIVEN_BACK: Work = Work {
+    partition: 1,
+    need: Need::Start,
+    place: Place::Since(2),
+    takes_leftovers: true,
+    ..RUN
+};
+
+/// An older first turn that no stream takes.
+const UNCLAIMED: Work = Work {
+    need: Need::Start,
+    class: UNWANTED,
+    place: Place::Since(1),
+    ..RUN
+};
+
+impl Cluster {
+    /// Adds an item whose workers have asked for it once, and stay connected without taking it.
+    fn add_unclaimed(&mut self, work: Work) {
+        self.add(1, work);
+        self.leaders[work.partition].gate.ask(|_| true, 1);
+        self.pass(3 * PERMIT_LIFETIME, ms(1));
+    }
+
+    /// Returns whether an item of a partition gets a permit within a second.
+    fn permits_soon(&mut self, partition: usize) -> bool {
+        (0..1_000).any(|_| {
+            self.pass(ms(1), ms(1));
+            self.leaders[partition].gate.next_expiry().is_some()
+        })
+    }
+}
+
+#[test]
+fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
+    let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
+    let returned = Work {
+        takes_leftovers: true,
+        ..RUN
+    };
+    cluster.add(
+        100,
+        returned
+            .of("returned")
+            .needing(Need::Start)
+            .with(Priority::FIRST),
+    );
+    cluster.add(20, RUN.of("sound").at(1));
+    let counts = |it: &Cluster| {
+        (
+            it.count("sound", Need::Run),
+            it.count("returned", Need::Start),
+        )
+    };
+    cluster.pass(ms(2_050), ms(1));
+    assert_eq!(counts(&cluster), (20, 0));
+    cluster.pass(ms(1_000), ms(1));
+    assert_eq!(counts(&cluster), (20, 10));
+}
+
+#[test]
+fn an_expired_permit_goes_to_an_item_for_which_a_stream_asks() {
+    let refused = Work {
+        takes_leftovers: true,
+        ..UNCLAIMED
+    };
+    for limits in [limit(Need::Start, 1), limit(Need::Turn, 2)] {
+        for work in [UNCLAIMED, refused] {
+            for priority in [Priority::DEFAULT, Priority::FIRST] {
+                let mut cluster = Cluster::new(limits, NO_LIMITS);
+                for partition in 0..PARTITIONS {
+                    cluster.add_unclaimed(work.with(priority).at(partition));
+                }
+                cluster.add(1, GIVEN_BACK);
+                cluster.pass(PERMIT_LIFETIME + ms(10), ms(1));
+                assert_eq!(
+                    cluster.running.len(),
+                    1,
+                    "{limits:?}, {work:?}, {priority:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn given_back_items_of_another_tenant_do_not_take_the_turn_at_an_expired_permit() {
+    let mut cluster = Cluster::new(limit(Need::Start, 100), limit(Need::Start, 1));
+    cluster.add_unclaimed(UNCLAIMED.of("waiting"));
+    cluster.add(1, GIVEN_BACK.of("waiting"));
+    for _ in 0..20 {
+        cluster.add(1, GIVEN_BACK.of("other"));
+        cluster.pass(ms(20), ms(1));
+        cluster.end(1);
+    }
+    assert_eq!(cluster.count("waiting", Need::Start), 1);
+}
+
+#[test]
+fn busy_workers_get_permits_beside_older_items_that_are_given_back_or_refused() {
+    for class in [GIVEN_BACK.class, UNWANTED] {
+        let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
+        let place = Place::Since(0);
+        let older = Work {
+            class,
+            place,
+            ..GIVEN_BACK
+        };
+        cluster.add(100, older);
+        cluster.add_unclaimed(older);
+        cluster.add_unclaimed(UNCLAIMED);
+        assert!(cluster.permits_soon(UNCLAIMED.partition), "{older:?}");
+    }
+}
