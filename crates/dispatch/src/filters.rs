@@ -1,5 +1,8 @@
 //! Filters for the work that a worker accepts, and for the work that is counted.
 
+use longhaul_limiter::WorkerPool;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::{Class, WorkKind};
 
 /// Names and versions that a worker accepts. If there are no names for a kind of work, the worker accepts none of it.
@@ -49,6 +52,25 @@ impl Filters {
     }
 }
 
+/// Returns the pool of the workers that have these filters for a kind of work, in any order.
+pub(crate) fn worker_pool(filters: Option<&Filters>, kind: WorkKind) -> WorkerPool {
+    let names = filters.into_iter().flat_map(|it| match kind {
+        WorkKind::Orchestration => &it.orchestrations,
+        WorkKind::Activity => &it.activities,
+        WorkKind::Entity => &it.entities,
+    });
+    // Leaders of release 0.3 report the pool 0.
+    let of_kind = kind as u64 + 1;
+    let hashes = names.map(|filter| {
+        let of_name = xxh3_64_with_seed(filter.name.as_bytes(), of_kind);
+        let versions = filter.versions.iter();
+        versions
+            .map(|it| xxh3_64_with_seed(it.as_bytes(), of_name))
+            .fold(of_name, u64::wrapping_add)
+    });
+    WorkerPool(hashes.fold(of_kind, u64::wrapping_add))
+}
+
 /// Selects work items by kind and name. Selects all by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorkSelector {
@@ -90,6 +112,28 @@ mod tests {
             name: name.to_owned(),
             versions: versions.iter().map(|&it| it.to_owned()).collect(),
         }
+    }
+
+    #[test]
+    fn a_pool_depends_on_the_kind_and_its_names_and_versions_but_not_on_their_order() {
+        let pool = |activities: &[NameFilter]| {
+            let filters = Filters {
+                activities: activities.to_vec(),
+                ..Filters::default()
+            };
+            worker_pool(Some(&filters), WorkKind::Activity)
+        };
+        let both = pool(&[filter("A", &["1", "2"]), filter("B", &[])]);
+        assert_eq!(both, pool(&[filter("B", &[]), filter("A", &["2", "1"])]));
+        let all = [
+            both,
+            pool(&[filter("A", &[]), filter("B", &["1", "2"])]),
+            pool(&[filter("B", &[])]),
+            worker_pool(None, WorkKind::Activity),
+            worker_pool(None, WorkKind::Orchestration),
+            WorkerPool::default(),
+        ];
+        assert_eq!(std::collections::BTreeSet::from(all).len(), all.len());
     }
 
     #[test]

@@ -9,12 +9,14 @@ use bytes::Bytes;
 use futures::task::AtomicWaker;
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
+use longhaul_limiter::WorkerPool;
 use longhaul_types::{HubId, NodeId, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::fair_queue::Class;
 use super::fan_out::{FanOutShare, ShortActivities};
+use super::filters::worker_pool;
 use super::idle_check::Idleness;
 use super::pacing::{Ends, Pace};
 use super::suspicion::{Suspects, Suspicion};
@@ -131,6 +133,8 @@ pub struct StreamState {
     pub(crate) id: u64,
     /// The settings with which it was opened.
     pub spec: StreamSpec,
+    /// The pools to which its worker belongs, by kind.
+    pub(crate) pools: [WorkerPool; 3],
     pub(crate) waker: AtomicWaker,
     /// Whether it has polled for work since it was last woken, so that it has to be woken again.
     looking: AtomicBool,
@@ -188,6 +192,7 @@ impl StreamState {
     pub(crate) fn new(id: u64, spec: StreamSpec, foreign: Option<Foreign>) -> Self {
         Self {
             id,
+            pools: WorkKind::ALL.map(|kind| worker_pool(spec.filters.as_ref(), kind)),
             waker: AtomicWaker::new(),
             looking: AtomicBool::new(false),
             late: AtomicBool::new(true),

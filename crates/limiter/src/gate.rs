@@ -23,7 +23,7 @@ use self::lane::{Lane, Permit};
 use self::ledger::Ledger;
 use self::session::Session;
 use crate::hub_queues::HubQueues;
-use crate::protocol::{Account, Need, Usage};
+use crate::protocol::{Account, Need, Usage, WorkerPool};
 use crate::values::{Priority, QueueName, Tenant};
 
 /// A permit is returned if no stream takes its item within this time.
@@ -250,17 +250,25 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         }
     }
 
-    /// Records that a stream asks for the items whose class it `accepts`, and that streams have `slots` free slots for them.
+    /// Records that a stream of a pool asks for the items whose class it `accepts`, and that streams have `slots` free slots for them.
     /// Returns the first priority of those that it may take now.
-    pub fn ask(&mut self, accepts: impl Fn(&C) -> bool, slots: u32) -> Option<Priority> {
+    pub fn ask(
+        &mut self,
+        pool: WorkerPool,
+        accepts: impl Fn(&C) -> bool,
+        slots: u32,
+    ) -> Option<Priority> {
         let lanes = self
             .offering
             .iter()
             .filter(|it| !self.lanes[it].is_asked_for && accepts(&self.lanes[it].key.class));
         for number in Vec::from_iter(lanes.copied()) {
+            self.lanes.get_mut(&number)?.pool = pool;
             self.set_window(number, true, slots);
         }
-        self.next(accepts).map(|(priority, _)| priority)
+        let (priority, number) = self.next(accepts)?;
+        self.lanes.get_mut(&number)?.pool = pool;
+        Some(priority)
     }
 
     /// Returns the priority and the lane of the item that a stream would take.
@@ -376,6 +384,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             .expect("an offering lane is there");
         // A lane that is asked for is offered again only with a permit, so it needs room for one.
         lane.window = slots.clamp(is_asked_for.into(), WINDOW_MAX);
+        lane.has_expired = !is_asked_for && (lane.is_asked_for || lane.has_expired);
         lane.is_asked_for = is_asked_for;
         match lane.waiting().is_empty() {
             true => self.update_offer(number),

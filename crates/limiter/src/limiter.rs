@@ -6,6 +6,7 @@
 mod meter;
 mod passing;
 mod queue;
+mod ranking;
 mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -240,7 +241,7 @@ impl Limiter {
             let granted = Vec::from_iter(of_lane.map(|(grant, ..)| grant.tenant.clone()));
             changed.insert(demand.queue.clone());
             if let Some(state) = self.state(&demand.queue.clone(), now) {
-                state.demand(range, demand, &granted);
+                state.demand(range, demand, &granted, now);
             }
         }
         changed

@@ -134,11 +134,19 @@ pub struct Demand {
     pub room: u32,
     /// Why it takes only the permits that are left over; `None` if it competes for all.
     pub leftovers: Option<LeftoverReason>,
+    /// The workers that have last asked for its items.
+    pub pool: WorkerPool,
+    /// Whether they have let a permit expire since the last report, and have not asked again.
+    pub has_expired: bool,
     /// Whether workers are connected for its items, so that it takes permits that [pass](Grant::passes) even without room.
     pub has_workers: bool,
     /// The tenants whose items have changed.
     pub wants: Vec<Want>,
 }
+
+/// Identifies the workers that accept the same names and versions of one kind of work, on all nodes alike.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WorkerPool(pub u64);
 
 /// The reason why a lane gets only the permits that lanes without such a reason do not want.
 ///

@@ -69,7 +69,7 @@ impl Dispatcher {
             request.share.free.saturating_mul(request.share.streams),
         );
         gate.expire(now, |_| true);
-        let priority = gate.ask(accepts, slots)?;
+        let priority = gate.ask(request.stream.pools[kind as usize], accepts, slots)?;
         let other = self
             .queues
             .get(&(hub, kind))

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
 use super::{LaneKey, WINDOW_MAX, Waiter};
-use crate::protocol::{Account, Demand, LeftoverReason, Need, Usage, Want};
+use crate::protocol::{Account, Demand, LeftoverReason, Need, Usage, Want, WorkerPool};
 use crate::values::Tenant;
 
 /// Number of permits among which one may pass the first.
@@ -57,6 +57,10 @@ pub(super) struct Lane<C, T> {
     pub(super) window: u32,
     /// Whether a stream has asked for its items since it was created, or since a permit last expired.
     pub(super) is_asked_for: bool,
+    /// The workers that have asked last.
+    pub(super) pool: WorkerPool,
+    /// See [`Demand::has_expired`].
+    pub(super) has_expired: bool,
     pub(super) is_paused: bool,
     /// Whether it has had no item since the last sweep.
     pub(super) is_idle: bool,
@@ -78,6 +82,8 @@ impl<C, T: Waiter> Lane<C, T> {
             has_passed: false,
             window: 0,
             is_asked_for: false,
+            pool: WorkerPool::default(),
+            has_expired: false,
             is_paused,
             is_idle: false,
             changed: BTreeSet::new(),
@@ -205,6 +211,8 @@ impl<C, T: Waiter> Lane<C, T> {
             priority: self.key.priority,
             room: self.window.saturating_sub(self.permitted.len() as u32),
             leftovers: self.leftover_reason(),
+            pool: self.pool,
+            has_expired: std::mem::take(&mut self.has_expired),
             has_workers: self.window > 0 && !self.key.takes_leftovers,
             wants,
         }

@@ -8,11 +8,12 @@ use longhaul_types::HashRange;
 
 use super::meter::{Allowance, Meter};
 use super::passing::{HOLDERS_MAX, Passing};
+use super::ranking::Ranking;
 use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
 use crate::definition::Definition;
 use crate::hub_queues::Queue;
-use crate::protocol::{Demand, Grant, LeftoverReason, Need, Usage};
+use crate::protocol::{Demand, Grant, LeftoverReason, Need, Usage, WorkerPool};
 use crate::values::{Priority, Tenant};
 
 /// Maximum number of waiting tenants whose room is added up for a status.
@@ -35,14 +36,13 @@ pub(super) struct QueueState {
     total: Meter,
     tenants: Tenants,
     passing: Passing,
+    ranking: Ranking,
     /// The lanes in which items wait.
     lanes: BTreeMap<LaneId, Lane>,
     /// Number of permits so far.
     granted: u64,
     /// Number of the last permit of each round.
     last_served: [u64; ROUNDS],
-    /// Number of the last permit for each reason to take leftovers. The smallest is served next.
-    last_leftover: [u64; LeftoverReason::ALL.len()],
     /// The limit of the whole task queue that has prevented the last permit.
     reached: Option<Limit>,
 }
@@ -54,6 +54,7 @@ struct Lane {
     round: Round,
     room: u32,
     leftovers: Option<LeftoverReason>,
+    pool: WorkerPool,
     has_workers: bool,
     /// Number of the last permit that it has got.
     last_served: u64,
@@ -79,10 +80,10 @@ impl QueueState {
             total: Meter::new(origin),
             tenants: Tenants::new(origin),
             passing: Passing::default(),
+            ranking: Ranking::default(),
             lanes: BTreeMap::new(),
             granted: 0,
             last_served: [0; ROUNDS],
-            last_leftover: Default::default(),
             reached: None,
         }
     }
@@ -130,8 +131,7 @@ impl QueueState {
             .replace(&self.queue.definition, tenant, [old, new], returned, now);
         self.unblock(tenant);
         if returned > 0 {
-            // An unused permit goes to a stream that waits, also if another tenant has just had the turn of this reason.
-            self.last_leftover[LeftoverReason::GivenBack as usize] = 0;
+            self.ranking.note_returned();
         }
     }
 
@@ -147,14 +147,22 @@ impl QueueState {
     }
 
     /// Follows a partition's demand. `granted` are the tenants of the lane's permits that the partition did not know yet.
-    pub(super) fn demand(&mut self, range: HashRange, demand: Demand, granted: &[Tenant]) {
+    pub(super) fn demand(
+        &mut self,
+        range: HashRange,
+        demand: Demand,
+        granted: &[Tenant],
+        now: Instant,
+    ) {
         let id = (range, demand.lane);
+        self.ranking.note_demand(id, &demand, now);
         let lane = self.lanes.entry(id).or_insert_with(|| Lane {
             need: demand.need,
             priority: demand.priority,
             round: Round::of(&self.queue.definition, demand.priority, demand.need),
             room: 0,
             leftovers: None,
+            pool: demand.pool,
             has_workers: false,
             last_served: self.granted,
             wants: BTreeMap::new(),
@@ -162,6 +170,7 @@ impl QueueState {
         });
         lane.room = demand.room.saturating_sub(granted.len() as u32);
         lane.leftovers = demand.leftovers;
+        lane.pool = demand.pool;
         lane.has_workers = demand.has_workers;
         for want in demand.wants {
             let served = granted.iter().filter(|it| **it == want.tenant).count();
@@ -205,6 +214,7 @@ impl QueueState {
         while let Some(tenant) = self.tenants.take_due(now) {
             self.unblock(&tenant);
         }
+        self.ranking.prune(|id| self.lanes.contains_key(&id), now);
         let (chosen, turn, tenant) = self.choose(now)?;
         let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
         let tokens = self.tokens_for(id, &tenant, now);
@@ -218,7 +228,7 @@ impl QueueState {
         let (usage, round) = (Usage::of_permit(lane.need).with_tokens(tokens), lane.round);
         self.last_served[round.0] = self.granted;
         if let Some(reason) = lane.leftovers {
-            self.last_leftover[reason as usize] = self.granted;
+            self.ranking.note_served(reason, self.granted);
         }
         lane.serve(&tenant);
         if lane.wants.is_empty() {
@@ -262,8 +272,8 @@ impl QueueState {
         available.map_or(1, |it| it.min(wanted).max(1))
     }
 
-    /// Chooses by priority, then the round that has waited longest for a permit, the tenant whose turn it is there, and the lane
-    /// that has waited longest. Lanes that take leftovers come last, and their reasons take turns.
+    /// Chooses by [rank](super::ranking) and priority, then the round that has waited longest for a permit, the tenant whose turn it
+    /// is there, and the lane that has waited longest.
     fn choose(&mut self, now: Instant) -> Option<(LaneId, u64, Tenant)> {
         let definition = &self.queue.definition;
         self.reached = None;
@@ -283,9 +293,9 @@ impl QueueState {
                     lane.passing_tenant(passes, &mut self.tenants, definition, now)?
                 };
                 let round = self.last_served[lane.round.0];
-                let leftover = lane.leftovers.map(|it| self.last_leftover[it as usize]);
+                let rank = self.ranking.of(lane.pool, lane.leftovers);
                 Some((
-                    (leftover, lane.priority, round, turn, lane.last_served),
+                    (rank, lane.priority, round, turn, lane.last_served),
                     (*id, turn, tenant),
                 ))
             });
@@ -300,13 +310,11 @@ impl QueueState {
             .lanes
             .get(&chosen)
             .filter(|it| it.need == Need::Start)?;
-        let is_alike = |it: &Lane| {
-            (it.need, it.priority, it.leftovers) == (chosen.need, chosen.priority, chosen.leftovers)
-        };
+        let order = |it: &Lane| (it.need, it.priority, self.ranking.of(it.pool, it.leftovers));
         let lanes = self
             .lanes
             .iter()
-            .filter(|(_, lane)| lane.room > 0 && is_alike(lane));
+            .filter(|(_, lane)| lane.room > 0 && order(lane) == order(chosen));
         let starts =
             lanes.filter_map(|(id, lane)| Some((*lane.wants.get(tenant)?.since.front()?, *id)));
         starts.min().map(|(_, id)| id)

@@ -5,7 +5,11 @@ use std::time::Duration;
 
 use longhaul_limiter::{
     Change, Definition, HubQueues, Limits, Need, TenantKey, TenantSettings, Usage, Waiter,
+    WorkerPool,
 };
+
+/// The workers that ask for items, unless a test has others.
+pub(crate) const POOL: WorkerPool = WorkerPool(1);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Item {

@@ -14,7 +14,7 @@ use longhaul_limiter::{
 };
 use longhaul_types::HashRange;
 
-use crate::common::{Item, definition, limit, ms, usage, with};
+use crate::common::{Item, POOL, definition, limit, ms, usage, with};
 
 const QUEUE: &str = "work";
 const PARTITIONS: usize = 4;
@@ -174,7 +174,7 @@ impl Cluster {
             let (gate, accepts) = (&mut leader.gate, |class: &u8| *class != UNWANTED);
             gate.expire(self.now, |_| self.slots.is_some());
             while let Some(slots) = self.slots
-                && gate.ask(accepts, slots).is_some()
+                && gate.ask(POOL, accepts, slots).is_some()
             {
                 let taken = gate.take(accepts, slots, self.now).expect("offered");
                 let mut work = self.work[taken.item.ticket as usize];
@@ -659,7 +659,7 @@ fn a_tenant_without_a_backlog_passes_the_permits_of_one_with() {
     cluster.add(1_000, RUN.of("large"));
     cluster.settle();
     let report = |cluster: &mut Cluster| {
-        cluster.leaders[0].gate.ask(|_| true, 8);
+        cluster.leaders[0].gate.ask(POOL, |_| true, 8);
         cluster.settle();
     };
     let take = |cluster: &mut Cluster| {

@@ -15,7 +15,7 @@ use longhaul_limiter::{
 };
 use longhaul_types::HashRange;
 
-use crate::common::{Item, definition, limit, ms, usage, with};
+use crate::common::{Item, POOL, definition, limit, ms, usage, with};
 
 // All times are in milliseconds.
 const STEP: u64 = 20;
@@ -571,7 +571,7 @@ impl World {
         let slots = 1 + self.random.below(4) as u32;
         while let leader = &mut self.leaders[index]
             && leader.busy_until <= now
-            && leader.gate.ask(|_| true, slots).is_some()
+            && leader.gate.ask(POOL, |_| true, slots).is_some()
         {
             let item = leader
                 .gate

@@ -2,7 +2,7 @@
 
 use longhaul_limiter::{
     Account, Answer, Demand, Grant, Hold, LeftoverReason, Need, Priority, Report, SessionId, Usage,
-    Want,
+    Want, WorkerPool,
 };
 use longhaul_proto::routing::v1::{self as wire, permits, report};
 use longhaul_types::{HashRange, HubId};
@@ -77,6 +77,8 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         room: it.room,
         takes_leftovers: it.leftovers.is_some(),
         leftover_reason: it.leftovers.map_or(0, |reason| reason as u32),
+        pool: it.pool.0,
+        has_expired: it.has_expired,
         has_workers: it.has_workers,
         wants: it.wants.iter().map(want).collect(),
     });
@@ -136,6 +138,8 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
             leftovers: it
                 .takes_leftovers
                 .then_some(leftover_reason(it.leftover_reason)?),
+            pool: WorkerPool(it.pool),
+            has_expired: it.has_expired,
             has_workers: it.has_workers,
             wants: it.wants.into_iter().map(want).collect(),
         })
@@ -260,6 +264,8 @@ mod tests {
                 priority: Priority::LAST,
                 room: 10,
                 leftovers: Some(LeftoverReason::GivenBack),
+                pool: WorkerPool(u64::MAX),
+                has_expired: true,
                 has_workers: true,
                 wants,
             }],

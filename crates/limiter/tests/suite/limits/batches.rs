@@ -54,7 +54,7 @@ fn an_unused_permit_returns_all_its_tokens() {
     cluster.slots = None;
     cluster.pass(ms(6_000), ms(100));
     cluster.add(1, BATCH);
-    cluster.leaders[0].gate.ask(|_| true, 1);
+    cluster.leaders[0].gate.ask(POOL, |_| true, 1);
     cluster.settle();
     assert!(cluster.leaders[0].gate.next_expiry().is_some());
     cluster.pass(PERMIT_LIFETIME, ms(10));

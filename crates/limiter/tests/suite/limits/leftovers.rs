@@ -1,6 +1,11 @@
 //! Lanes whose workers are busy or give their items back get the permits that are left over, and do not hold each other up.
 
+use longhaul_limiter::WorkerPool;
+
 use super::*;
+
+/// The workers for the class [`UNWANTED`]. They ask only when a test says so, and take nothing.
+const BUSY: WorkerPool = WorkerPool(2);
 
 /// A first turn that workers have given back, and for which a stream asks.
 const GIVEN_BACK: Work = Work {
@@ -23,8 +28,26 @@ impl Cluster {
     /// Adds an item whose workers have asked for it once, and stay connected without taking it.
     fn add_unclaimed(&mut self, work: Work) {
         self.add(1, work);
-        self.leaders[work.partition].gate.ask(|_| true, 1);
+        self.leaders[work.partition].gate.ask(BUSY, |_| true, 1);
         self.pass(3 * PERMIT_LIFETIME, ms(1));
+    }
+
+    /// Lets a busy worker ask in all partitions, as it does when it has a free slot for a moment.
+    fn ask_everywhere(&mut self, pool: WorkerPool) {
+        for leader in &mut self.leaders {
+            leader.gate.ask(pool, |class| *class == UNWANTED, 1);
+        }
+    }
+
+    /// Returns a cluster with a limit of 1, whose permit is at one of the many lanes of a busy worker.
+    fn with_busy(pool: WorkerPool, work: Work) -> Self {
+        let mut cluster = Self::new(limit(work.need, 1), NO_LIMITS);
+        for partition in 0..PARTITIONS {
+            cluster.add(10, work.at(partition));
+        }
+        cluster.ask_everywhere(pool);
+        cluster.settle();
+        cluster
     }
 
     /// Returns whether an item of a partition gets a permit within a second.
@@ -116,4 +139,43 @@ fn busy_workers_get_permits_beside_older_items_that_are_given_back_or_refused() 
         cluster.add_unclaimed(UNCLAIMED);
         assert!(cluster.permits_soon(UNCLAIMED.partition), "{older:?}");
     }
+}
+
+#[test]
+fn an_idle_worker_waits_for_one_permit_of_a_busy_pool_and_not_for_one_in_each_partition() {
+    let urgent = UNCLAIMED.needing(Need::Run).with(Priority::FIRST);
+    let younger = Work {
+        takes_leftovers: false,
+        ..GIVEN_BACK
+    };
+    for (of_busy, of_idle) in [(urgent, RUN), (UNCLAIMED, younger), (UNCLAIMED, GIVEN_BACK)] {
+        let mut cluster = Cluster::with_busy(BUSY, of_busy);
+        cluster.add(10, of_idle);
+        for _ in 0..10 {
+            cluster.pass(PERMIT_LIFETIME + ms(10), ms(1));
+            assert_eq!(cluster.running.len(), 1, "{of_idle:?}");
+            cluster.ask_everywhere(BUSY);
+            cluster.end(1);
+            assert!(cluster.running.is_empty(), "{of_busy:?} goes first again");
+        }
+    }
+}
+
+#[test]
+fn a_pool_counts_as_busy_for_two_seconds() {
+    let mut cluster = Cluster::with_busy(BUSY, UNCLAIMED.needing(Need::Run).with(Priority::FIRST));
+    cluster.add(100, RUN);
+    cluster.pass(PERMIT_LIFETIME + ms(1_900), ms(1));
+    cluster.end(50);
+    cluster.pass(ms(200), ms(1));
+    cluster.end(1);
+    assert_eq!((cluster.handed_out.len(), cluster.running.len()), (51, 0));
+}
+
+#[test]
+fn an_expiry_keeps_the_priorities_within_a_pool() {
+    let mut cluster = Cluster::with_busy(POOL, UNCLAIMED.needing(Need::Run).with(Priority::FIRST));
+    cluster.add(1, RUN);
+    cluster.pass(3 * PERMIT_LIFETIME, ms(1));
+    assert!(cluster.handed_out.is_empty());
 }

@@ -8,7 +8,7 @@ fn filled_by(tenant: &'static str, of_tenants: Limits) -> Cluster {
     cluster.slots = None;
     for partition in 0..PARTITIONS {
         cluster.add(200, RUN.of(tenant).at(partition));
-        cluster.leaders[partition].gate.ask(|_| true, 1);
+        cluster.leaders[partition].gate.ask(POOL, |_| true, 1);
     }
     cluster.settle();
     cluster
