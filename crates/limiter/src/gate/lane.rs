@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::{LaneKey, WINDOW_MAX, Waiter};
 use crate::protocol::{Account, Demand, LeftoverReason, Need, Usage, Want, WorkerPool};
-use crate::values::Tenant;
+use crate::values::{Priority, Tenant};
 
 /// Number of permits among which one may pass the first.
 const PASSED_MAX: usize = 16;
@@ -208,13 +208,23 @@ impl<C, T: Waiter> Lane<C, T> {
             lane: number,
             queue: self.key.queue.clone(),
             need: self.key.need,
-            priority: self.key.priority,
+            priority: self.priority_for_permits(),
             room: self.window.saturating_sub(self.permitted.len() as u32),
             leftovers: self.leftover_reason(),
             pool: self.pool,
             has_expired: std::mem::take(&mut self.has_expired),
             has_workers: self.window > 0 && !self.key.takes_leftovers,
             wants,
+        }
+    }
+
+    /// Returns the same priority for all items that keep being given back. Urgent ones that no worker begins would otherwise use up
+    /// a rate before the others are tried again.
+    fn priority_for_permits(&self) -> Priority {
+        if self.key.takes_leftovers {
+            Priority::LAST
+        } else {
+            self.key.priority
         }
     }
 

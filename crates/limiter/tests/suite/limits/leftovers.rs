@@ -87,6 +87,19 @@ fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
 }
 
 #[test]
+fn given_back_items_are_tried_again_oldest_first_whatever_their_priorities() {
+    let mut cluster = Cluster::new(limit(Need::Turn, 1), NO_LIMITS);
+    let later = Work {
+        place: Place::Since(3),
+        ..GIVEN_BACK
+    };
+    cluster.add(20, later.with(Priority::FIRST));
+    cluster.add(1, GIVEN_BACK);
+    cluster.pass(ms(1_100), ms(1));
+    assert_eq!(cluster.handed_out[0].place, GIVEN_BACK.place);
+}
+
+#[test]
 fn an_expired_permit_goes_to_an_item_for_which_a_stream_asks() {
     let refused = Work {
         takes_leftovers: true,
