@@ -132,8 +132,10 @@ pub struct Demand {
     pub priority: Priority,
     /// Number of further permits for which workers are expected to have slots.
     pub room: u32,
-    /// Why it takes only the permits that are left over; `None` if it competes for all.
-    pub leftovers: Option<LeftoverReason>,
+    /// Whether no stream has asked for its items since its last permit has expired. It then takes only permits that are left over.
+    pub is_unclaimed: bool,
+    /// Whether workers keep giving its items back, with the same effect.
+    pub is_given_back: bool,
     /// The workers that have last asked for its items.
     pub pool: WorkerPool,
     /// Whether they have let a permit expire since the last report, and have not asked again.
@@ -147,29 +149,6 @@ pub struct Demand {
 /// Identifies the workers that accept the same names and versions of one kind of work, on all nodes alike.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WorkerPool(pub u64);
-
-/// The reason why a lane gets only the permits that lanes without such a reason do not want.
-///
-/// The reasons take turns. Otherwise an older or more urgent lane whose permits expire would get each of them again, and hold up work
-/// for which a stream waits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeftoverReason {
-    /// Its last permit has expired, and no stream has asked for its items since.
-    Unclaimed = 0,
-    /// Workers keep giving its items back.
-    GivenBack = 1,
-    /// Both of these, as after every stream has refused its items.
-    GivenBackAndUnclaimed = 2,
-}
-
-impl LeftoverReason {
-    /// All reasons, in the order of their numbers.
-    pub const ALL: [Self; 3] = [
-        Self::Unclaimed,
-        Self::GivenBack,
-        Self::GivenBackAndUnclaimed,
-    ];
-}
 
 /// The first items of one tenant in a lane.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
 use super::{LaneKey, WINDOW_MAX, Waiter};
-use crate::protocol::{Account, Demand, LeftoverReason, Need, Usage, Want, WorkerPool};
+use crate::protocol::{Account, Demand, Need, Usage, Want, WorkerPool};
 use crate::values::{Priority, Tenant};
 
 /// Number of permits among which one may pass the first.
@@ -210,7 +210,8 @@ impl<C, T: Waiter> Lane<C, T> {
             need: self.key.need,
             priority: self.priority_for_permits(),
             room: self.window.saturating_sub(self.permitted.len() as u32),
-            leftovers: self.leftover_reason(),
+            is_unclaimed: !self.is_asked_for,
+            is_given_back: self.key.takes_leftovers,
             pool: self.pool,
             has_expired: std::mem::take(&mut self.has_expired),
             has_workers: self.window > 0 && !self.key.takes_leftovers,
@@ -225,15 +226,6 @@ impl<C, T: Waiter> Lane<C, T> {
             Priority::LAST
         } else {
             self.key.priority
-        }
-    }
-
-    fn leftover_reason(&self) -> Option<LeftoverReason> {
-        match (self.key.takes_leftovers, self.is_asked_for) {
-            (false, true) => None,
-            (false, false) => Some(LeftoverReason::Unclaimed),
-            (true, true) => Some(LeftoverReason::GivenBack),
-            (true, false) => Some(LeftoverReason::GivenBackAndUnclaimed),
         }
     }
 

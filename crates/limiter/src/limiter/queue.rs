@@ -8,12 +8,12 @@ use longhaul_types::HashRange;
 
 use super::meter::{Allowance, Meter};
 use super::passing::{HOLDERS_MAX, Passing};
-use super::ranking::Ranking;
+use super::ranking::{LeftoverReason, Ranking};
 use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
 use crate::definition::Definition;
 use crate::hub_queues::Queue;
-use crate::protocol::{Demand, Grant, LeftoverReason, Need, Usage, WorkerPool};
+use crate::protocol::{Demand, Grant, Need, Usage, WorkerPool};
 use crate::values::{Priority, Tenant};
 
 /// Maximum number of waiting tenants whose room is added up for a status.
@@ -169,7 +169,7 @@ impl QueueState {
             turns: BTreeSet::new(),
         });
         lane.room = demand.room.saturating_sub(granted.len() as u32);
-        lane.leftovers = demand.leftovers;
+        lane.leftovers = LeftoverReason::of(&demand);
         lane.pool = demand.pool;
         lane.has_workers = demand.has_workers;
         for want in demand.wants {

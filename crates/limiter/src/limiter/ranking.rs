@@ -7,10 +7,36 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::queue::LaneId;
-use crate::protocol::{Demand, LeftoverReason, WorkerPool};
+use crate::protocol::{Demand, WorkerPool};
 
 /// How long a pool counts as busy after an expiry, unless a stream asks there again. It ends because the cause may lie in one partition.
 const BUSY_FOR: Duration = Duration::from_secs(2);
+
+/// The reason why a lane gets only the permits that are left over.
+///
+/// The reasons take turns. Otherwise an older or more urgent lane whose permits expire would get each of them again, and hold up work
+/// for which a stream waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LeftoverReason {
+    /// See [`Demand::is_unclaimed`].
+    Unclaimed,
+    /// See [`Demand::is_given_back`].
+    GivenBack,
+    /// Both, as when the only worker that had not refused its items is gone.
+    Both,
+}
+
+impl LeftoverReason {
+    /// Returns the reason of a lane; `None` if it competes for all permits.
+    pub(super) fn of(demand: &Demand) -> Option<Self> {
+        match (demand.is_unclaimed, demand.is_given_back) {
+            (false, false) => None,
+            (true, false) => Some(Self::Unclaimed),
+            (false, true) => Some(Self::GivenBack),
+            (true, true) => Some(Self::Both),
+        }
+    }
+}
 
 /// The rank of a lane. The smallest is served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +59,7 @@ pub(super) struct Ranking {
     /// Whether a permit has been returned unused since the last one for [`LeftoverReason::GivenBack`].
     has_returned: bool,
     /// Number of the last permit for each reason to take leftovers.
-    last_served: [u64; LeftoverReason::ALL.len()],
+    last_served: [u64; 3],
 }
 
 impl Ranking {
@@ -54,7 +80,7 @@ impl Ranking {
                 .entry(demand.pool)
                 .or_default()
                 .insert(id, now);
-        } else if matches!(demand.leftovers, None | Some(LeftoverReason::GivenBack)) {
+        } else if !demand.is_unclaimed {
             self.retain(|lane, _| lane != id);
         }
     }

@@ -1,8 +1,8 @@
 //! Encodes the messages between leaders and limiters.
 
 use longhaul_limiter::{
-    Account, Answer, Demand, Grant, Hold, LeftoverReason, Need, Priority, Report, SessionId, Usage,
-    Want, WorkerPool,
+    Account, Answer, Demand, Grant, Hold, Need, Priority, Report, SessionId, Usage, Want,
+    WorkerPool,
 };
 use longhaul_proto::routing::v1::{self as wire, permits, report};
 use longhaul_types::{HashRange, HubId};
@@ -75,8 +75,8 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         need: it.need as u32,
         priority: it.priority.number(),
         room: it.room,
-        takes_leftovers: it.leftovers.is_some(),
-        leftover_reason: it.leftovers.map_or(0, |reason| reason as u32),
+        takes_leftovers: it.is_unclaimed,
+        is_given_back: it.is_given_back,
         pool: it.pool.0,
         has_expired: it.has_expired,
         has_workers: it.has_workers,
@@ -90,11 +90,6 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         usage: usage.collect(),
         demands: demands.collect(),
     }
-}
-
-fn leftover_reason(number: u32) -> Result<LeftoverReason, Malformed> {
-    let reason = LeftoverReason::ALL.get(number as usize);
-    reason.copied().ok_or(Malformed::Value("leftover_reason"))
 }
 
 pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed> {
@@ -135,9 +130,8 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
             need: need(it.need)?,
             priority: Priority::new(it.priority).ok_or(Malformed::Value("priority"))?,
             room: it.room,
-            leftovers: it
-                .takes_leftovers
-                .then_some(leftover_reason(it.leftover_reason)?),
+            is_unclaimed: it.takes_leftovers,
+            is_given_back: it.is_given_back,
             pool: WorkerPool(it.pool),
             has_expired: it.has_expired,
             has_workers: it.has_workers,
@@ -263,7 +257,8 @@ mod tests {
                 need: Need::Run,
                 priority: Priority::LAST,
                 room: 10,
-                leftovers: Some(LeftoverReason::GivenBack),
+                is_unclaimed: true,
+                is_given_back: true,
                 pool: WorkerPool(u64::MAX),
                 has_expired: true,
                 has_workers: true,
