@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable
 from datetime import timedelta
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 from durabletask import task
@@ -17,8 +16,6 @@ from durabletask.client import OrchestrationQuery, OrchestrationStatus
 from durabletask.grpc_options import GrpcChannelOptions, GrpcRetryPolicyOptions
 
 from release import Release
-
-T = TypeVar("T")
 
 CLIENTS = 4
 WORKERS = 2
@@ -141,18 +138,6 @@ def start(client: DurableTaskSchedulerClient, name: str, value: object, instance
     except grpc.RpcError as error:
         if error.code() != grpc.StatusCode.ALREADY_EXISTS:  # type: ignore[attr-defined]
             raise
-
-
-def when_available(call: Callable[[], T]) -> T:
-    """Repeats a call while the cluster is unavailable. On a busy machine, an election may outlast the attempts of the SDK."""
-    deadline = time.monotonic() + END_WITHIN_S
-    while True:
-        try:
-            return call()
-        except grpc.RpcError as error:
-            if error.code() != grpc.StatusCode.UNAVAILABLE or time.monotonic() > deadline:  # type: ignore[attr-defined]
-                raise
-        time.sleep(RETRY_AFTER_S)
 
 
 def ended(client: DurableTaskSchedulerClient, prefix: str) -> dict[str, tuple[OrchestrationStatus, Any]]:

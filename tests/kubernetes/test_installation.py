@@ -23,7 +23,7 @@ from durabletask.client import OrchestrationStatus
 
 from commands import CHANGE_WITHIN_S, CHART, COMMAND_WITHIN_S, REPOSITORY, apply, read, run
 from keda import Keda
-from load import Load, ended, order, result_of, scheduler, start, when_available
+from load import Load, ended, order, result_of, scheduler, start
 from manual import follow
 from release import Release
 from support.waiting import eventually
@@ -160,9 +160,9 @@ def test_workers_are_scaled_by_their_work(release: Release):
             instances = [f"{prefix}{number}" for number in range(500)]
             plan = {"count": steps, "delay_ms": 0, "payload": ""}
             with ThreadPoolExecutor(32) as pool:
-                list(pool.map(lambda it: when_available(lambda: start(client, "bench-sequence", plan, it)), instances))
+                list(pool.map(lambda it: start(client, "bench-sequence", plan, it), instances))
             expected = dict.fromkeys(instances, (OrchestrationStatus.COMPLETED, steps))
-            eventually(lambda: when_available(lambda: ended(client, prefix)) == expected,
+            eventually(lambda: ended(client, prefix) == expected,
                        within=CHANGE_WITHIN_S, every=2, what="the completion of all instances")
             return max(keda.replicas) == most
 
