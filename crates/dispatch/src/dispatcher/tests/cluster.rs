@@ -4,6 +4,7 @@ mod backlogs;
 mod deliveries;
 mod fan_outs;
 mod idle_check;
+mod pools;
 mod repeats;
 mod settings;
 mod tenants;
@@ -313,9 +314,9 @@ impl Cluster {
         }
     }
 
-    /// Creates a task queue that lists one name.
+    /// Creates a task queue that lists a name, beside those of its definition.
     fn define(&mut self, kind: WorkKind, name: &str, mut definition: Definition) {
-        definition.names[kind as usize] = vec![name.to_owned()];
+        definition.names[kind as usize].push(name.to_owned());
         let change = Change {
             queues: [("jobs".into(), Some(definition))].into(),
             pause: None,
@@ -344,11 +345,15 @@ impl Cluster {
     }
 
     fn worker(&self, limits: [u32; 3]) -> Worker {
+        self.worker_with(None, limits)
+    }
+
+    fn worker_with(&self, filters: Option<Filters>, limits: [u32; 3]) -> Worker {
         let spec = StreamSpec {
             hub: HUB,
             worker_id: None,
             limits,
-            filters: None,
+            filters,
             capabilities: Capabilities::default(),
         };
         Worker {
