@@ -57,14 +57,15 @@ pub struct Costs {
 }
 
 /// Returns the costs in a cluster with 8 or more partitions for each node: with a worker on one node, on half of them and on all.
+/// The seed decides only the order in which tasks run and messages arrive.
 ///
 /// # Panics
 /// The cluster does not form, or an orchestration does not complete.
 #[must_use]
-pub fn costs(nodes: u16) -> [Costs; 3] {
+pub fn costs(nodes: u16, seed: u64) -> [Costs; 3] {
     let counters = Counters::default();
     metrics::with_local_recorder(&counters, || {
-        let mut simulation = formed(nodes);
+        let mut simulation = formed(nodes, seed);
         simulation.until(SECOND, |_| false);
         let (at_rest, rested) = counters.during(&mut simulation, |_| {});
         let mut employed = 1;
@@ -95,8 +96,9 @@ pub fn costs(nodes: u16) -> [Costs; 3] {
     })
 }
 
-fn formed(nodes: u16) -> Simulation {
+fn formed(nodes: u16, seed: u64) -> Simulation {
     let plan = ClusterPlan {
+        seed,
         nodes: nodes.into(),
         tick: Duration::from_millis(2),
         latency: 1,
@@ -125,6 +127,7 @@ fn formed(nodes: u16) -> Simulation {
         entities: Vec::new(),
         early_turns: true,
         risks_stale_early_turns: false,
+        seed,
         ..Plan::small(0)
     };
     let time = TrueTime::default();

@@ -2,12 +2,14 @@
 
 use longhaul_sim::cluster::{Costs, costs};
 
+use crate::common::chosen_seed;
+
 /// Work items of an orchestration: six turns and five activities.
 const ITEMS: f64 = 11.0;
 
 /// Checks the costs with a worker on one node, on half of them and on all.
 fn check(nodes: u16) {
-    for costs in costs(nodes) {
+    for costs in costs(nodes, chosen_seed().unwrap_or(0)) {
         println!("{nodes} nodes: {costs:.1?}");
         let Costs {
             with_worker,
