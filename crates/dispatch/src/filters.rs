@@ -36,29 +36,29 @@ impl Filters {
     /// Returns whether the worker accepts work of this name and version.
     #[must_use]
     pub fn admits(&self, kind: WorkKind, name: &str, version: Option<&str>) -> bool {
-        let names = match kind {
-            WorkKind::Orchestration => &self.orchestrations,
-            WorkKind::Activity => &self.activities,
-            WorkKind::Entity => {
-                let mut names = self.entities.iter();
-                return names.any(|it| it.name == ANY_ENTITY || is_same(&it.name, name));
-            }
-        };
+        let mut names = self.names(kind).iter();
+        if kind == WorkKind::Entity {
+            return names.any(|it| it.name == ANY_ENTITY || is_same(&it.name, name));
+        }
         let version = version.unwrap_or("");
-        names.iter().any(|filter| {
+        names.any(|filter| {
             is_same(&filter.name, name)
                 && (filter.versions.is_empty() || filter.versions.iter().any(|it| it == version))
         })
+    }
+
+    fn names(&self, kind: WorkKind) -> &[NameFilter] {
+        match kind {
+            WorkKind::Orchestration => &self.orchestrations,
+            WorkKind::Activity => &self.activities,
+            WorkKind::Entity => &self.entities,
+        }
     }
 }
 
 /// Returns the pool of the workers that have these filters for a kind of work, in any order.
 pub(crate) fn worker_pool(filters: Option<&Filters>, kind: WorkKind) -> WorkerPool {
-    let names = filters.into_iter().flat_map(|it| match kind {
-        WorkKind::Orchestration => &it.orchestrations,
-        WorkKind::Activity => &it.activities,
-        WorkKind::Entity => &it.entities,
-    });
+    let names = filters.into_iter().flat_map(|it| it.names(kind));
     // Leaders of release 0.3 report the pool 0.
     let of_kind = kind as u64 + 1;
     let hashes = names.map(|filter| {

@@ -65,7 +65,7 @@ pub struct LaneKey<C> {
     /// Their priority.
     pub priority: Priority,
     /// Whether workers keep giving them back, so that they get only the permits that are left over, regardless of priorities and tenants.
-    pub takes_leftovers: bool,
+    pub is_given_back: bool,
 }
 
 /// The place of a new item among those of its tenant.

@@ -211,10 +211,10 @@ impl<C, T: Waiter> Lane<C, T> {
             priority: self.priority_for_permits(),
             room: self.window.saturating_sub(self.permitted.len() as u32),
             is_unclaimed: !self.is_asked_for,
-            is_given_back: self.key.takes_leftovers,
+            is_given_back: self.key.is_given_back,
             pool: self.pool,
             has_expired: std::mem::take(&mut self.has_expired),
-            has_workers: self.window > 0 && !self.key.takes_leftovers,
+            has_workers: self.window > 0 && !self.key.is_given_back,
             wants,
         }
     }
@@ -222,7 +222,7 @@ impl<C, T: Waiter> Lane<C, T> {
     /// Returns the same priority for all items that keep being given back. Urgent ones that no worker begins would otherwise use up
     /// a rate before the others are tried again.
     fn priority_for_permits(&self) -> Priority {
-        if self.key.takes_leftovers {
+        if self.key.is_given_back {
             Priority::LAST
         } else {
             self.key.priority

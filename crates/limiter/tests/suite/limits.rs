@@ -38,7 +38,7 @@ struct Work {
     place: Place,
     /// The tokens that it could use; once it is handed out, those that it has used.
     tokens: u32,
-    takes_leftovers: bool,
+    is_given_back: bool,
 }
 
 const RUN: Work = Work {
@@ -50,7 +50,7 @@ const RUN: Work = Work {
     flow: None,
     place: Place::InTurn,
     tokens: 1,
-    takes_leftovers: false,
+    is_given_back: false,
 };
 
 impl Work {
@@ -137,7 +137,7 @@ impl Cluster {
                 queue: QUEUE.into(),
                 need: work.need,
                 priority: work.priority,
-                takes_leftovers: work.takes_leftovers,
+                is_given_back: work.is_given_back,
             };
             let flow = work.flow.unwrap_or(ticket);
             let gate = &mut self.leaders[work.partition].gate;

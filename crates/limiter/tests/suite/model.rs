@@ -211,7 +211,7 @@ fn workload(random: &mut Random) -> Vec<Work> {
                 queue: queue.into(),
                 need,
                 priority: random.pick(&[Priority::FIRST, Priority::DEFAULT]),
-                takes_leftovers: false,
+                is_given_back: false,
             },
             arrives: random.below(FAULTS_END / 2),
             takes: random.pick(&[40, 200, 600, 1_500]),

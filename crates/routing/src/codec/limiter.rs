@@ -251,20 +251,24 @@ mod tests {
                 },
                 8,
             )],
-            demands: vec![Demand {
+            demands: Vec::from_iter((0..4).map(|set| Demand {
                 lane: 9,
                 queue: "imports".into(),
                 need: Need::Run,
                 priority: Priority::LAST,
                 room: 10,
-                is_unclaimed: true,
-                is_given_back: true,
+                is_unclaimed: set == 0,
+                is_given_back: set == 1,
                 pool: WorkerPool(u64::MAX),
-                has_expired: true,
-                has_workers: true,
-                wants,
-            }],
+                has_expired: set == 2,
+                has_workers: set == 3,
+                wants: wants.clone(),
+            })),
         };
+        // The only flag that release 0.3 reads.
+        let demands = report_to_wire(HubId(7), &sent).demands;
+        let take_leftovers = Vec::from_iter(demands.iter().map(|it| it.takes_leftovers));
+        assert_eq!(take_leftovers, [true, false, false, false]);
         assert_eq!(
             report(report_to_wire(HubId(7), &sent)),
             Ok((HubId(7), sent))

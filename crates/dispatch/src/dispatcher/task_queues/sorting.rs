@@ -222,7 +222,7 @@ impl Dispatcher {
             .or(queue.and_then(|it| it.definition.priority))
             .unwrap_or(Priority::DEFAULT);
         entry.class.queue = queue.map(|it| it.name.clone());
-        let takes_leftovers = self.note_first_turn(tables, &entry, selected.as_ref())?;
+        let is_given_back = self.note_first_turn(tables, &entry, selected.as_ref())?;
         let (Some((Selection { queue, tenant }, Some(need))), Some(gate)) =
             (selected, self.task_queues.gate_mut(hub))
         else {
@@ -230,7 +230,7 @@ impl Dispatcher {
             return Ok(());
         };
         let place = match (need, entry.end) {
-            (Need::Start, _) if takes_leftovers => Place::Since(micros(entry.since)),
+            (Need::Start, _) if is_given_back => Place::Since(micros(entry.since)),
             (Need::Start, _) => Place::Since(micros(created_at.unwrap_or(entry.since))),
             (_, End::Front) => Place::First,
             (_, End::Back) => Place::InTurn,
@@ -244,7 +244,7 @@ impl Dispatcher {
             class: (queued.item.kind(), class.first(false)),
             queue: queue.name.clone(),
             need,
-            takes_leftovers,
+            is_given_back,
         };
         gate.hold(key, tenant, place, queued);
         Ok(())

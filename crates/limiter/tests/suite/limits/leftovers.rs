@@ -12,7 +12,7 @@ const GIVEN_BACK: Work = Work {
     partition: 1,
     need: Need::Start,
     place: Place::Since(2),
-    takes_leftovers: true,
+    is_given_back: true,
     ..RUN
 };
 
@@ -63,7 +63,7 @@ impl Cluster {
 fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
     let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
     let returned = Work {
-        takes_leftovers: true,
+        is_given_back: true,
         ..RUN
     };
     cluster.add(
@@ -73,7 +73,7 @@ fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
             .needing(Need::Start)
             .with(Priority::FIRST),
     );
-    cluster.add(20, RUN.of("sound").at(1));
+    cluster.add(20, RUN.of("sound").at(1).with(Priority::LAST));
     let counts = |it: &Cluster| {
         (
             it.count("sound", Need::Run),
@@ -102,7 +102,7 @@ fn given_back_items_are_tried_again_oldest_first_whatever_their_priorities() {
 #[test]
 fn an_expired_permit_goes_to_an_item_for_which_a_stream_asks() {
     let refused = Work {
-        takes_leftovers: true,
+        is_given_back: true,
         ..UNCLAIMED
     };
     for limits in [limit(Need::Start, 1), limit(Need::Turn, 2)] {
@@ -158,7 +158,7 @@ fn busy_workers_get_permits_beside_older_items_that_are_given_back_or_refused() 
 fn an_idle_worker_waits_for_one_permit_of_a_busy_pool_and_not_for_one_in_each_partition() {
     let urgent = UNCLAIMED.needing(Need::Run).with(Priority::FIRST);
     let younger = Work {
-        takes_leftovers: false,
+        is_given_back: false,
         ..GIVEN_BACK
     };
     for (of_busy, of_idle) in [(urgent, RUN), (UNCLAIMED, younger), (UNCLAIMED, GIVEN_BACK)] {
