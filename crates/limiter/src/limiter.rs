@@ -3,6 +3,7 @@
 //! Permits travel only in the answer to a report. One that is granted between two reports is put aside, and its partition is
 //! told to send a report. So a call that waits for permits has no effect, and can be cancelled at any time.
 
+mod busy_pools;
 mod meter;
 mod passing;
 mod queue;

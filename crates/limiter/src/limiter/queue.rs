@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use longhaul_types::HashRange;
 
+use super::busy_pools::{BusyPools, Contender};
 use super::meter::{Allowance, Meter};
 use super::passing::{HOLDERS_MAX, Passing};
 use super::ranking::{LeftoverReason, Ranking};
@@ -37,6 +38,7 @@ pub(super) struct QueueState {
     tenants: Tenants,
     passing: Passing,
     ranking: Ranking,
+    busy_pools: BusyPools,
     /// The lanes in which items wait.
     lanes: BTreeMap<LaneId, Lane>,
     /// Number of permits so far.
@@ -81,6 +83,7 @@ impl QueueState {
             tenants: Tenants::new(origin),
             passing: Passing::default(),
             ranking: Ranking::default(),
+            busy_pools: BusyPools::default(),
             lanes: BTreeMap::new(),
             granted: 0,
             last_served: [0; ROUNDS],
@@ -132,6 +135,7 @@ impl QueueState {
         self.unblock(tenant);
         if returned > 0 {
             self.ranking.note_returned();
+            self.busy_pools.note_returned();
         }
     }
 
@@ -168,6 +172,14 @@ impl QueueState {
             wants: BTreeMap::new(),
             turns: BTreeSet::new(),
         });
+        if demand.has_expired {
+            self.busy_pools.note_expired(demand.pool, now);
+        } else if lane.has_workers
+            && lane.leftovers == Some(LeftoverReason::Unclaimed)
+            && !demand.is_unclaimed
+        {
+            self.busy_pools.note_asked_again(demand.pool, now);
+        }
         lane.room = demand.room.saturating_sub(granted.len() as u32);
         lane.leftovers = LeftoverReason::of(&demand);
         lane.pool = demand.pool;
@@ -273,7 +285,7 @@ impl QueueState {
     }
 
     /// Chooses by [rank](super::ranking) and priority, then the round that has waited longest for a permit, the tenant whose turn it
-    /// is there, and the lane that has waited longest.
+    /// is there, and the lane that has waited longest. [`BusyPools`] makes the exceptions.
     fn choose(&mut self, now: Instant) -> Option<(LaneId, u64, Tenant)> {
         let definition = &self.queue.definition;
         self.reached = None;
@@ -294,14 +306,20 @@ impl QueueState {
                 };
                 let round = self.last_served[lane.round.0];
                 let rank = self.ranking.of(lane.pool, lane.leftovers);
+                let (priority, pool) = (lane.priority, lane.pool);
+                let order = (rank, priority, round, turn, lane.last_served);
                 Some((
-                    (rank, lane.priority, round, turn, lane.last_served),
-                    (*id, turn, tenant),
+                    (order, (*id, turn, tenant)),
+                    Contender {
+                        rank,
+                        priority,
+                        pool,
+                    },
                 ))
             });
-        candidates
-            .min_by_key(|(order, _)| *order)
-            .map(|(_, chosen)| chosen)
+        let candidates = Vec::from_iter(candidates);
+        let (_, chosen) = self.busy_pools.choose(&candidates, now)?;
+        Some(chosen.clone())
     }
 
     /// Returns the lane with the tenant's oldest start, if `chosen` has starts.

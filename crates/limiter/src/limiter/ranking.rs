@@ -10,7 +10,7 @@ use super::queue::LaneId;
 use crate::protocol::{Demand, WorkerPool};
 
 /// How long a pool counts as busy after an expiry, unless a stream asks there again. It ends because the cause may lie in one partition.
-const BUSY_FOR: Duration = Duration::from_secs(2);
+pub(super) const BUSY_FOR: Duration = Duration::from_secs(2);
 
 /// The reason why a lane gets only the permits that are left over.
 ///

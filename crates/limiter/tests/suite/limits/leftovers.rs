@@ -192,3 +192,38 @@ fn an_expiry_keeps_the_priorities_within_a_pool() {
     cluster.pass(3 * PERMIT_LIFETIME, ms(1));
     assert!(cluster.handed_out.is_empty());
 }
+
+#[test]
+fn a_freed_place_waits_for_the_urgent_work_of_a_worker_that_has_lately_had_a_free_slot() {
+    let mut cluster = Cluster::with_busy(BUSY, UNCLAIMED.needing(Need::Run).with(Priority::FIRST));
+    cluster.pass(10 * PERMIT_LIFETIME, ms(1));
+    cluster.ask_everywhere(BUSY);
+    cluster.pass(10 * PERMIT_LIFETIME, ms(1));
+    cluster.add(100, RUN);
+    for (pause, running) in [(400, 0), (400, 0), (60_000, 1)] {
+        cluster.pass(ms(pause), ms(10));
+        assert_eq!(
+            cluster.running.len(),
+            1,
+            "an expired permit goes to the idle worker"
+        );
+        cluster.end(1);
+        assert_eq!(cluster.running.len(), running, "after {pause} ms");
+    }
+}
+
+#[test]
+fn busy_pools_that_ask_in_turn_do_not_pass_a_permit_among_themselves() {
+    let mut cluster = Cluster::with_busy(BUSY, UNCLAIMED.needing(Need::Run).with(Priority::FIRST));
+    cluster.pass(10 * PERMIT_LIFETIME, ms(1));
+    for round in 0..20 {
+        for (number, leader) in (10..13).zip(&mut cluster.leaders) {
+            leader
+                .gate
+                .ask(WorkerPool(number), |class| *class == UNWANTED, 1);
+        }
+        cluster.add((round == 0).into(), RUN);
+        cluster.pass(ms(100), ms(1));
+    }
+    assert_eq!(cluster.running.len(), 1);
+}
