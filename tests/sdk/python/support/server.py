@@ -56,8 +56,11 @@ def free_port() -> int:
         first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
     except OSError:
         first_ephemeral = 32768
+    # Each process of pytest has ports of its own, because it binds them only later.
+    first = 10_240 + int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    step = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     for _ in range(200):
-        port = random.SystemRandom().randrange(10_240, max(first_ephemeral, 10_241))
+        port = random.SystemRandom().randrange(first, max(first_ephemeral, first + 1), step)
         if port in CLUSTER_PORTS or port in _given_ports:
             continue
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
