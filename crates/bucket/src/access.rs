@@ -38,9 +38,9 @@ impl Credentials {
             };
             return Ok(std::env::vars_os().filter_map(as_text).collect());
         };
-        let failed = |reason| BucketError(format!("the credentials in {self}: {reason}"));
+        let failed = |reason| BucketError::new(format!("the credentials in {self}: {reason}"));
         let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
-        parse(&text).map_err(|line| failed(format!("line {line} is not NAME=value")))
+        parse(&text).map_err(|line| failed(format!("line {line} is not NAME=value; a value, such as a key in JSON, has to be on one line")))
     }
 }
 

@@ -23,11 +23,16 @@ impl Directory {
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Request<'_, T> {
         let path = self.0.join(name);
-        let run = move || work(&path).map_err(|error| format!("{}: {error}", path.display()));
+        let run = move || {
+            work(&path).map_err(|error| BucketError {
+                message: format!("{}: {error}", path.display()),
+                is_forbidden: error.kind() == io::ErrorKind::PermissionDenied,
+            })
+        };
         async move {
-            let outcome = tokio::task::spawn_blocking(run).await;
-            let outcome = outcome.unwrap_or_else(|error| Err(error.to_string()));
-            outcome.map_err(BucketError)
+            tokio::task::spawn_blocking(run)
+                .await
+                .map_err(BucketError::new)?
         }
         .boxed()
     }

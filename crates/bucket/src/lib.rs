@@ -23,8 +23,35 @@ pub type Request<'a, T> = BoxFuture<'a, Result<T, BucketError>>;
 
 /// A failed request, in the store's own words.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct BucketError(pub String);
+#[error("{message}")]
+pub struct BucketError {
+    /// Those words.
+    pub message: String,
+    /// Whether the store has answered that it does not allow the request.
+    pub is_forbidden: bool,
+}
+
+impl BucketError {
+    /// Returns an error for which the request was not forbidden.
+    pub fn new(message: impl ToString) -> Self {
+        Self {
+            message: message.to_string(),
+            is_forbidden: false,
+        }
+    }
+
+    /// Takes a forbidden request for one without a result.
+    ///
+    /// # Errors
+    /// It has failed in another way.
+    pub fn unless_forbidden<T: Default>(self) -> Result<T, Self> {
+        if self.is_forbidden {
+            Ok(T::default())
+        } else {
+            Err(self)
+        }
+    }
+}
 
 /// An object in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! A store of objects in memory that is slow, fails, and writes objects whose request has failed.
+//! A store of objects in memory that is slow, fails, writes objects whose request has failed, and loses some whose request has succeeded.
 
 use std::fmt;
 use std::ops::Range;
@@ -26,6 +26,8 @@ pub(crate) struct SimStore {
     failures: u64,
     /// The time in which all do.
     outage: Range<Duration>,
+    /// Percentage of the segments, bases and catalogs that are acknowledged and lost.
+    pub(super) losses: u64,
 }
 
 impl SimStore {
@@ -40,8 +42,14 @@ impl SimStore {
             now,
             failures: rng.pick(&[0, 2, 10]),
             outage: begins..begins + Duration::from_secs(rng.pick(&[0, 0, 3])),
+            losses: 0,
             rng: Arc::new(Mutex::new(rng)),
         }
+    }
+
+    /// Draws whether something happens, with this probability.
+    pub(super) fn percent(&self, percent: u64) -> bool {
+        self.rng.lock().percent(percent)
     }
 
     /// Returns the bucket with all faults, until those of the world end.
@@ -57,7 +65,11 @@ impl SimStore {
 
 impl fmt::Debug for SimStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} % fail, and all in {:?}", self.failures, self.outage)
+        write!(
+            f,
+            "{} % are lost, {} % fail, and all in {:?}",
+            self.losses, self.failures, self.outage
+        )
     }
 }
 
@@ -83,7 +95,7 @@ impl Faulty {
                     takes_effect,
                 )
             };
-            let failure = || BucketError("the simulated store fails".to_owned());
+            let failure = || BucketError::new("the simulated store fails");
             tokio::time::sleep(there).await;
             if !takes_effect {
                 return Err(failure());
@@ -99,6 +111,15 @@ impl Faulty {
 
 impl Objects for Faulty {
     fn put(&self, name: String, content: Bytes) -> Request<'_, ()> {
+        let Self(store, world) = self;
+        let is_data = ["/log/", "/base/", "/catalog/"]
+            .iter()
+            .any(|it| name.contains(it))
+            && !name.contains("/gap-");
+        if is_data && store.losses > 0 && !world.healed() && store.percent(store.losses) {
+            world.count("object lost");
+            return self.request(|_| futures::future::ok(()).boxed());
+        }
         self.request(move |it| it.put(name, content))
     }
 
