@@ -73,6 +73,17 @@ pub struct Pause {
     pub reason: String,
 }
 
+impl Pause {
+    /// The reason of the pauses that `restore --paused` sets. It is stored, so it never changes.
+    pub const RESTORED: &'static str = "restored with --paused";
+
+    /// Returns whether a restore has set it. Such a pause also holds retention, earlier batch jobs, and the deletion of blobs.
+    #[must_use]
+    pub fn is_of_restore(&self) -> bool {
+        self.reason == Self::RESTORED
+    }
+}
+
 /// A setting with a wrong value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]

@@ -110,6 +110,12 @@ impl HubQueues {
         self.pause.as_ref()
     }
 
+    /// Returns the pause of the task hub, if it [is that of a restore](Pause::is_of_restore).
+    #[must_use]
+    pub fn pause_of_restore(&self) -> Option<&Pause> {
+        self.pause().filter(|it| it.is_of_restore())
+    }
+
     /// Returns the task queue with this name, ignoring case.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Arc<Queue>> {

@@ -41,7 +41,17 @@ impl Background {
         );
         let retention = retention::run(node.hubs.clone(), move |hub, policy| {
             let partitions = partitions.clone();
-            async move { partitions.purge_aged(hub, &policy).await }
+            async move {
+                if partitions
+                    .task_queues()
+                    .of(hub)
+                    .pause_of_restore()
+                    .is_some()
+                {
+                    return Ok(0);
+                }
+                partitions.purge_aged(hub, &policy).await
+            }
         });
         let reserve = full_disk::maintain_reserve(
             data.reserve(),

@@ -127,6 +127,10 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
             .unwritten,
         queue_bytes_max: bytes(memory.messages).min(usual.queue_bytes_max),
         checkpoint_interval: config.storage.checkpoint_interval,
+        // The oldest base can be that old.
+        tombstone_delay: (config.backup.url.0.as_ref()).map_or(usual.tombstone_delay, |_| {
+            config.backup.keep.saturating_mul(3) / 2
+        }),
         turn_lease_max: config.work_items.orchestration_lease_max,
         turn_patience: config.work_items.orchestration_patience,
         // Raised when the catalog says that all nodes support a later one.

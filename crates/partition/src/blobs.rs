@@ -30,7 +30,10 @@ impl Partition {
         limit: usize,
     ) -> Result<Vec<(u64, Tombstone)>, ReadError> {
         self.barrier().await?;
-        let now = self.shared.now().real();
+        if self.shared.task_queues.of(hub).pause_of_restore().is_some() {
+            return Ok(Vec::new());
+        }
+        let now = self.shared.now().real() - self.shared.config.tombstone_delay;
         Ok(blobs::due(
             &mut self.shared.core.lock().tables,
             hub,

@@ -25,6 +25,8 @@ pub struct Config {
     pub unwritten_bytes_max: u64,
     /// How often changed records are written to storage; zero writes them after every entry.
     pub checkpoint_interval: Duration,
+    /// How long the tombstone of a blob is held after it is due, because a backup can restore a time that needs the blob.
+    pub tombstone_delay: Duration,
     /// Thread that writes checkpoints.
     pub checkpoint_thread: BlockingThread,
     /// Thread that runs queries.
@@ -102,6 +104,7 @@ impl Default for Config {
             rebuild_page: 512,
             unwritten_bytes_max: 16 << 20,
             checkpoint_interval: Duration::from_secs(1),
+            tombstone_delay: Duration::ZERO,
             checkpoint_thread: BlockingThread::Pool,
             search_thread: BlockingThread::Pool,
             durable_checkpoint_bytes: 8 << 20,

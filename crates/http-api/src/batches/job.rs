@@ -107,6 +107,9 @@ pub(crate) struct Job {
     /// a change of the task queues.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) id_separators: BTreeSet<String>,
+    /// The beginning of the pause of a restore during which it was created. Such a pause holds all other jobs of its task hub.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) created_in_pause: Option<u64>,
 }
 
 /// The instances that are still to be processed.
@@ -170,6 +173,7 @@ impl Job {
             failures: Vec::new(),
             changed: Vec::new(),
             has_repeated: false,
+            created_in_pause: None,
             id_separators: BTreeSet::new(),
         }
     }

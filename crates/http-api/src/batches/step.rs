@@ -70,6 +70,14 @@ pub(super) async fn take(
         return Ok(job);
     }
     let hub = dashboard.hub(&job.hub)?;
+    if dashboard
+        .queues(hub.id)
+        .pause_of_restore()
+        .is_some_and(|it| Some(it.since) != job.created_in_pause)
+    {
+        tokio::time::sleep(STEP_TIME).await;
+        return Ok(job);
+    }
     let by = job.by.clone();
     let check_rights = || {
         by.iter()

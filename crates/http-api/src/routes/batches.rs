@@ -85,6 +85,10 @@ pub(super) async fn create(
     let job = Job {
         id_separators: id_separators.unwrap_or_default(),
         by: Some(caller.caller().identity().clone()),
+        created_in_pause: dashboard
+            .queues(hub.id)
+            .pause_of_restore()
+            .map(|it| it.since),
         reason: request.reason,
         recursive: request.recursive,
         expected: plan.complete.then_some(plan.matches),
