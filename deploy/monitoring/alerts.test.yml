@@ -668,6 +668,24 @@ tests:
       - alertname: LonghaulBackupBehind
         eval_time: 5m50s
 
+  - name: the checker of the backup finds damage
+    interval: 10s
+    input_series:
+      - series: longhaul_backup_broken{instance="n1:9090"}
+        values: 0 1x10
+      - series: longhaul_backup_broken{instance="n2:9090"}
+        values: 0x11
+    alert_rule_test:
+      - alertname: LonghaulBackupBroken
+        eval_time: 1m
+      - alertname: LonghaulBackupBroken
+        eval_time: 1m10s
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: The continuous backup is damaged, or has no time that can be restored
+              description: "`longhaul cluster health` names the node or the object at fault."
+
   - name: requests to the bucket fail
     interval: 10s
     input_series:

@@ -307,6 +307,14 @@ groups:
             Changes since then would be lost with the cluster. `longhaul backup status` shows the last error of the
             store, and `longhaul cluster health` partitions without a leader.
 
+      - alert: LonghaulBackupBroken
+        expr: max by (cluster, namespace, service) (longhaul_backup_broken) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup is damaged, or has no time that can be restored
+          description: "`longhaul cluster health` names the node or the object at fault."
+
       - alert: LonghaulBackupFailing
         expr: >-
           sum by (cluster, namespace, service, instance) (rate(longhaul_backup_requests_total{outcome="error"}[10m]))

@@ -2,7 +2,8 @@
 
     tests/buckets/run.sh measure [ROW...]
 
-LONGHAUL_BIN names the binary, which should be optimised. Each row takes less than a minute, and compares runs of its own.
+LONGHAUL_BIN names the binary, which should be optimised. Each row compares runs of its own. `requests` takes 17 minutes,
+the others less than one.
 Planned changes of sites are counted by a test:
 
     LONGHAUL_SITE_CHANGES=100 tests/buckets/run.sh -n 0 -k planned
@@ -26,6 +27,7 @@ from typing import Any
 
 from rig import BackupNode, Bucket, Rig, longhaul, seconds, start_all, until
 from secure_server import enable_loopback
+from stand_in import StandIn
 from stores import SeaweedFs
 from support.hub import quick_reconnect
 from support.server import binary
@@ -36,6 +38,8 @@ FULL_LOAD = ("--concurrency", 256)
 RUNNING_INSTANCES = 100_000
 # The log of this number of hello5 is too short for a second base, so a restore replays all of them.
 REPLAYED = 30_000
+# Longer than the pause between two read-backs.
+COUNTED_MINUTES = 8
 
 
 def bench(node: BackupNode, scenario: str, *arguments: Any) -> list[str]:
@@ -207,7 +211,23 @@ def promotion(rig: Rig) -> str:
     return f"{time.monotonic() - began:.1f} s"
 
 
-ROWS = {row.__name__: row for row in (age, upload, hanging, idle, replay, lag, promotion)}
+def requests(rig: Rig) -> str:
+    """Requests in a minute of three idle nodes with 32 partitions, and of their standby"""
+    of_nodes = StandIn(rig)
+    of_standby = StandIn(rig, of_nodes.objects)
+    nodes = rig.cluster(["n1", "n2", "n3"], {**of_nodes.bucket.settings, **DEFAULTS, "cluster.partitions": "32"})
+    start_all(nodes)
+    nodes[0].wait_safe()
+    rig.standby("west", of_standby.bucket)
+    # The expiry runs often at first.
+    time.sleep(COUNTED_MINUTES * 60)
+    before = [it.requests.copy() for it in (of_nodes, of_standby)]
+    time.sleep(COUNTED_MINUTES * 60)
+    counts = [it.requests - earlier for it, earlier in zip((of_nodes, of_standby), before, strict=True)]
+    return "; ".join(", ".join(f"{it[kind] / COUNTED_MINUTES:.1f} {kind}" for kind in ("PUT", "LIST", "GET")) for it in counts)
+
+
+ROWS = {row.__name__: row for row in (age, upload, hanging, idle, replay, lag, promotion, requests)}
 
 
 def main(names: list[str]) -> None:

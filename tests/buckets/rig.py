@@ -108,6 +108,13 @@ class BackupNode(Node):
         role = ["standby", "run", *self.follows.arguments] if self.follows else ["server"]
         return [str(self.program), *role, "--config", str(self.configuration)]
 
+    def follow(self, bucket: Bucket) -> BackupNode:
+        """Starts it as a standby, and waits until it has everything."""
+        self.follows = bucket
+        self.spawn()
+        self.wait_replayed()
+        return self
+
     def ask(self, *arguments: Any, code: int | None = 0) -> subprocess.CompletedProcess:
         """Runs a command that calls this node."""
         return longhaul(*arguments, "--endpoint", f"http://{self.address}", code=code)
@@ -229,6 +236,10 @@ class Rig(ExitStack):
         node.offline("restore", *bucket.arguments, *arguments)
         node.start()
         return node
+
+    def standby(self, name: str, bucket: Bucket) -> BackupNode:
+        """Returns a standby that has replayed everything so far."""
+        return self.node(name, bucket.settings).follow(bucket)
 
     def hub(self, node: Node, name: str = "default", program: Program | None = None) -> Hub:
         """Returns a client of the node. With a program, it has a worker, too."""

@@ -14,24 +14,17 @@ import pytest
 from durabletask import task
 from durabletask.entities import EntityContext, EntityInstanceId
 from durabletask.internal import orchestrator_service_pb2 as pb
-from rig import TIME, TIMEOUT_S, BackupNode, Rig, mark, printed, refuses_changes, seconds, until
+from rig import TIME, TIMEOUT_S, Rig, mark, printed, refuses_changes, seconds, until
 from support.hub import Hub, Program
 
 SITE_CHANGES = int(os.environ.get("LONGHAUL_SITE_CHANGES", "2"))
-
-
-def follow(rig: Rig, node: BackupNode) -> BackupNode:
-    node.follows = rig.bucket
-    node.spawn()
-    node.wait_replayed()
-    return node
 
 
 def test_a_standby_serves_only_after_a_seal_and_a_promotion(rig: Rig):
     old = rig.backed_up("east")
     old_hub = rig.hub(old)
     old_hub.start("any", instance_id="first")
-    new = follow(rig, rig.node("west", rig.bucket.settings))
+    new = rig.standby("west", rig.bucket)
     new_hub = rig.hub(new)
     status = new.standby_status()
     assert (status["url"], status["cluster_id"], status["is_sealed"]) == (rig.bucket.url, old.cluster_id(), False)
@@ -44,7 +37,7 @@ def test_a_standby_serves_only_after_a_seal_and_a_promotion(rig: Rig):
     new.standby("status", code=1)
     assert "standby" in new.offline("server", code=1).stderr
     old_hub.start("any", instance_id="second")
-    follow(rig, new)
+    new.follow(rig.bucket)
     assert "seal" in new.standby("promote", code=1).stderr
 
     # The seal lasts over a restart, and can be taken back.
@@ -80,7 +73,7 @@ def test_a_forced_promotion_names_the_loss_and_the_old_site_seals_itself(rig: Ri
     old_hub, old_id = rig.hub(old), old.cluster_id()
     old_hub.start("any", instance_id="kept")
     kept_at = mark()
-    new = follow(rig, rig.node("west", rig.bucket.settings))
+    new = rig.standby("west", rig.bucket)
     old.kill()
     killed_at = mark()
     lost_after = re.search(TIME, printed(new.standby("promote", "--force")))
@@ -104,7 +97,7 @@ def test_a_forced_promotion_names_the_loss_and_the_old_site_seals_itself(rig: Ri
 def test_a_promotion_without_the_bucket_tells_the_old_site_and_other_standbys_later(rig: Rig):
     old = rig.backed_up("east")
     rig.hub(old).start("any", instance_id="kept")
-    new, other = (follow(rig, rig.node(name, rig.bucket.settings)) for name in ("west", "north"))
+    new, other = (rig.standby(name, rig.bucket) for name in ("west", "north"))
     old.kill()
     directory = Path(rig.bucket.url.removeprefix("file://"))
     away = directory.rename(directory.with_name("away"))
@@ -200,7 +193,7 @@ def test_planned_changes_of_sites_lose_nothing_and_repeat_no_activity(rig: Rig):
         clients = [pool.submit(place_orders, hub, acknowledged, ending) for hub in hubs.values()]
         try:
             for _ in range(SITE_CHANGES):
-                follow(rig, waiting)
+                waiting.follow(rig.bucket)
                 wait_for_load()
                 serving.ask("cluster", "seal")
                 waiting.standby("promote")

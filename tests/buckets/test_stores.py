@@ -52,7 +52,7 @@ def test_the_bucket_alone_makes_a_cluster_that_goes_on(rig: Rig, bucket: Bucket)
     hub.client.wait_for_orchestration_start(waiting)
     node.wait_safe()
 
-    until(lambda: node.status().get("storedBytes"), "the size in the bucket")
+    until(lambda: node.status().keys() >= {"storedBytes", "readBackAt"}, "the size in the bucket, and its read-back")
     status, cluster_id, stored = node.status(), node.cluster_id(), stored_by(node)
     assert (status["url"], status["seal"], status.get("error")) == (bucket.url, "open", None)
     assert seconds(status["restorableFrom"]) < seconds(status["safeUntil"])

@@ -29,7 +29,7 @@ mod simulation;
 mod task_queues;
 mod waiting_work;
 
-pub use backups::{run_with_backup, sets_clocks_often};
+pub use backups::{loses_objects, run_with_backup, sets_clocks_often};
 pub use costs::{Costs, costs};
 pub use long_faults::run_long;
 pub use long_plan::{LongFault, is_single_node};

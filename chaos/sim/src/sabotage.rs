@@ -120,6 +120,8 @@ pub enum Sabotage {
     CutIgnoresSenders,
     /// A restore removes messages from outboxes that their target has not received yet.
     CutIgnoresReceivers,
+    /// The safe time is what the nodes remember to have uploaded.
+    SafeTimeFromUploads,
 }
 
 /// Files of which only some syncs are done.

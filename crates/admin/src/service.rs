@@ -212,6 +212,11 @@ impl Admin for Service {
         findings.extend(catalog.and_then(|it| missing_nodes::finding(&self.first_nodes, &it)));
         let messages = Vec::from_iter(reports.values().map(|it| &it.message));
         findings.extend(status::findings(&messages, self.safeguards.expects_backup));
+        let named = cluster
+            .nodes
+            .iter()
+            .filter_map(|it| Some((&*it.name, &reports.get(&it.id)?.message)));
+        findings.extend(status::other_urls(&Vec::from_iter(named)));
         findings.extend(self.work_findings(&up).await);
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let conditions = reports.iter().map(|(node, report)| wire::NodeCondition {

@@ -19,6 +19,8 @@ pub fn shown_status(status: wire::BackupStatus) -> BackupStatus {
         },
         url: text(status.url),
         safe_until: time(status.safe_ms),
+        read_back_at: time(status.read_back_ms),
+        oldest_base_at: time(status.oldest_base_ms),
         restorable_from: time(round_start_up(status.restorable_from_ms, status.safe_ms)),
         stored_bytes: (status.stored_bytes > 0).then_some(status.stored_bytes),
         held_log_bytes: status.held_log_bytes,

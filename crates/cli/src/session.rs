@@ -230,8 +230,11 @@ impl Session<'_> {
         check_agreement(&typed.expect("reading does not panic")?)
     }
 
-    /// Does the same outside of an async runtime, while the command line is parsed.
-    pub(crate) fn agree_blocking(&mut self, what: &str) -> Result<(), Failure> {
+    /// Does the same outside of an async runtime.
+    ///
+    /// # Errors
+    /// The user does not agree.
+    pub fn agree_blocking(&mut self, what: &str) -> Result<(), Failure> {
         let Some(answers) = self.answers else {
             self.tell(what);
             return Ok(());

@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use longhaul_peer::{Class, Links, RpcEndpoint, RpcSetup};
 use longhaul_replication::{
@@ -123,6 +124,9 @@ pub trait ReplicaOps: Send + Sync + 'static {
         partition: PartitionId,
         to: NodeId,
     ) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Handles the report of [`Meta::check_backup`], while this node leads the meta group.
+    fn check_backup(&self, report: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 }
 
 /// The parameters of [`Meta::start`].
@@ -388,6 +392,15 @@ impl Meta {
     /// [`TransferError`].
     pub async fn transfer(&self, partition: PartitionId, to: NodeId) -> Result<(), TransferError> {
         self.0.inner.transfer(partition, to).await
+    }
+
+    /// Sends an encoded report to the checker of the continuous backup, which runs on the leader, and returns its encoded result. The
+    /// report may arrive more than once.
+    ///
+    /// # Errors
+    /// The leader is not available, or has no checker for this report.
+    pub async fn check_backup(&self, report: Bytes) -> Result<Bytes, String> {
+        self.0.inner.check_backup(report).await
     }
 
     /// Resolves to true when this node is no longer a member of the cluster, and to false when its part has stopped before.

@@ -149,6 +149,10 @@ impl FakeHosting {
 }
 
 impl ReplicaOps for FakeHosting {
+    fn check_backup(&self, _: bytes::Bytes) -> BoxFuture<'static, Result<bytes::Bytes, String>> {
+        Box::pin(async { Err("there is no backup".to_owned()) })
+    }
+
     fn led(&self) -> Vec<(PartitionId, Group)> {
         let mut groups = self.groups.0.lock();
         let led = groups

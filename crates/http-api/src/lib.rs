@@ -51,7 +51,9 @@ pub use batches::run as run_jobs;
 pub use cluster_admin::ClusterAdmin;
 pub use connecting::{Connecting, PortTls, trust};
 pub use late::LateApi;
-pub use state::{Calls, Diagnose, HubRefusal, Hubs, OwnSettings, SetLogLevel, Settings, Setup};
+pub use state::{
+    Calls, Diagnose, HubRefusal, Hubs, OwnSettings, RenewBases, SetLogLevel, Settings, Setup,
+};
 
 use axum::{Router, middleware};
 

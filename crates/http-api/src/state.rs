@@ -37,6 +37,9 @@ pub type Calls = BoxCloneSyncService<Request<Body>, Response<Body>, std::convert
 /// Sets the log level of the process. Returns an error if the level is invalid.
 pub type SetLogLevel = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
 
+/// Asks for new bases in the continuous backup. Returns the time of the request, or the reason why it is refused.
+pub type RenewBases = Arc<dyn Fn() -> Result<Time, String> + Send + Sync>;
+
 /// Collects diagnostic data of the node.
 pub type Diagnose = Arc<dyn Fn() -> Diagnostics + Send + Sync>;
 
@@ -64,6 +67,8 @@ pub struct Setup {
     pub diagnose: Diagnose,
     /// Sets the log level.
     pub set_log_level: SetLogLevel,
+    /// Asks for new bases.
+    pub renew_bases: RenewBases,
     /// Cancelled when the server stops, which ends event streams and batch jobs.
     pub stopping: CancellationToken,
 }
@@ -329,6 +334,10 @@ impl Dashboard {
 
     pub(crate) fn set_log_level(&self, level: &str) -> Result<(), String> {
         (self.0.setup.set_log_level)(level)
+    }
+
+    pub(crate) fn renew_bases(&self) -> Result<Time, String> {
+        (self.0.setup.renew_bases)()
     }
 
     pub(crate) fn now(&self) -> Time {

@@ -13,18 +13,30 @@ use crate::Time;
 pub struct BackupStatus {
     /// The bucket; absent without a continuous backup.
     pub url: Option<String>,
-    /// Everything that was acknowledged before this time is in the bucket; absent until the first bases are.
+    /// The newest time that the bucket can restore; absent until the first bases are there.
     pub safe_until: Option<Time>,
+    /// When the cluster last read all that a restore needs, and found no damage.
+    pub read_back_at: Option<Time>,
+    /// Each partition has a base of this time or later.
+    pub oldest_base_at: Option<Time>,
     /// The oldest time that can be restored, as of the last hour.
     pub restorable_from: Option<Time>,
     /// Size of all objects, as of the last hour.
     pub stored_bytes: Option<u64>,
     /// The most log that a node keeps only because it is not in the bucket.
     pub held_log_bytes: u64,
-    /// The store's error, while requests fail.
+    /// The store's error while requests fail, or else the reason why the safe time does not advance.
     pub error: Option<String>,
     /// Whether the cluster accepts changes.
     pub seal: SealState,
+}
+
+/// An accepted request for new bases.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BaseRenewal {
+    /// The renewal is complete when `oldestBaseAt` and `safeUntil` of the status have passed this time.
+    pub requested_at: Time,
 }
 
 /// Whether a cluster accepts changes.

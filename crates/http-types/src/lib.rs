@@ -36,7 +36,7 @@ pub use access::{
     SessionRequest,
 };
 pub use attention::{Attention, AttentionGroup, AttentionReason, RowAttention};
-pub use backup::{BackupStatus, SealState};
+pub use backup::{BackupStatus, BaseRenewal, SealState};
 pub use batches::{
     Batch, BatchAction, BatchFailure, BatchFailures, BatchList, BatchOutcome, BatchOutcomeCounts,
     BatchPlan, BatchRequest, BatchState,

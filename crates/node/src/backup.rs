@@ -3,35 +3,47 @@
 //! ```text
 //! log        every interval: one segment with the new entries of all led partitions; notes its progress in their logs
 //! catalogs   records each version of the catalog, for the next segment
-//! bases      the rows of a partition, when its log has grown, its base is old, or after a gap
+//! bases      the rows of a partition, when its log has grown, its base is old or damaged, or after a gap
 //! held_log   lets every replica keep the entries that are not uploaded, up to backup.log_max
-//! expiry     on the leader of the meta group: deletes what no time within backup.keep needs
+//! exchange   tells the checker what was uploaded, and learns the safe time
 //! promotion  seals the partitions for good when another cluster has taken over
+//!
+//! on the leader of the meta group:
+//! checker    reads what the nodes have uploaded, and decides the safe time
+//! read_back  reads again all that a restore needs
+//! expiry     deletes what no time within backup.keep needs
 //! ```
 //!
 //! `progress` has the state that they share and its rules, `report` what operators see of it.
 
 mod bases;
 mod catalogs;
+mod checker;
+mod exchange;
 mod expiry;
 mod held_log;
+mod history;
 pub mod hubs;
+mod last_check;
 mod log;
 mod metered;
+mod missing_log;
 mod progress;
 mod promotion;
+mod read_back;
 mod report;
 pub mod rows;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use longhaul_backup::in_bucket::Millis;
+use longhaul_backup::in_bucket::{Millis, Source};
 use longhaul_bucket::Bucket;
 use longhaul_config::Config;
 use longhaul_partition::{Clock, Partition};
+use longhaul_recovery::Diverged;
 use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -39,6 +51,9 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use xxhash_rust::xxh3::xxh3_64;
 
+use self::checker::{Checking, Reported};
+use self::exchange::Exchange;
+use self::last_check::LastCheck;
 use self::metered::Metered;
 use self::progress::Progress;
 use crate::data_dir::{DataDir, hex};
@@ -59,6 +74,8 @@ struct Shared {
     url: String,
     /// The folder of this cluster.
     bucket: Bucket,
+    /// The same for reading.
+    source: Source,
     metered: Arc<Metered>,
     /// See [`longhaul_engine::upload::UploadMark::destination`].
     destination: u64,
@@ -66,8 +83,19 @@ struct Shared {
     requests: mpsc::Sender<Request>,
     /// The partitions that this node leads.
     progress: Mutex<BTreeMap<PartitionId, Progress>>,
-    /// Notified after each upload of the log.
+    /// Notified after each successful upload of the log.
     uploaded: Notify,
+    exchange: Mutex<Exchange>,
+    /// Notified when a report to the checker is due.
+    has_news: Notify,
+    /// The reports for the checker on this node.
+    reports: mpsc::Sender<Reported>,
+    /// Set while that checker runs and has read the bucket.
+    checking: Mutex<Option<Checking>>,
+    /// Set if the bucket has another history than the cluster.
+    diverged: OnceLock<Diverged>,
+    /// The store's answer, if it has forbidden the last expiry.
+    forbidden_deletion: Mutex<Option<String>>,
     /// Whether the description and the catalog are to be written with the next segment.
     must_describe: AtomicBool,
     /// Whether `promoted.json` waits to be written for the cluster that this one has taken over from.
@@ -105,16 +133,25 @@ impl ContinuousBackup {
             .collect();
         let metered = Arc::new(Metered::new(bucket.below(&cluster)));
         let (requests, requested) = mpsc::channel(REQUESTS_MAX);
+        let (reports, reported) = mpsc::channel(checker::REPORTS_MAX);
+        let own = Bucket::over(metered.clone());
         let shared = Arc::new(Shared {
             settings: config.backup.clone(),
             destination: xxh3_64(format!("{url}/{cluster}").as_bytes()),
             url,
-            bucket: Bucket::over(metered.clone()),
+            source: Source::new(&cluster, own.clone(), catalogs::description(config, node)),
+            bucket: own,
             metered,
             clock: node.machine.clock.clone(),
             requests,
             progress: Mutex::default(),
             uploaded: Notify::new(),
+            exchange: Mutex::default(),
+            has_news: Notify::new(),
+            reports,
+            checking: Mutex::default(),
+            diverged: OnceLock::new(),
+            forbidden_deletion: Mutex::default(),
             must_describe: AtomicBool::new(true),
             owes_promotion: AtomicBool::new(false),
             began: Mutex::default(),
@@ -124,16 +161,16 @@ impl ContinuousBackup {
         });
         report::register(&shared);
         let held = held_log::HeldLog::new(&shared, node, data).run();
-        let versions = catalogs::Versions::new(&shared, node);
+        let versions = catalogs::Versions::new(&shared, node, data);
         let log = log::LogUploader::new(&shared, node, versions.clone()).run(requested);
         let bases = bases::BaseUploader::new(&shared, node, config).run();
         let telling = promotion::tell_predecessor(
             shared.clone(),
             bucket.clone(),
             data.predecessor_file(),
-            cluster.clone(),
+            cluster,
         );
-        let expiry = expiry::run(shared.clone(), node.meta.clone(), cluster, node.id());
+        let expiry = expiry::run(shared.clone(), node.meta.clone(), node.id());
         let promotion =
             promotion::watch(shared.clone(), node.partitions.clone(), node.seal.clone());
         let (mut catalog, began) = (node.catalog.clone(), shared.clone());
@@ -144,8 +181,9 @@ impl ContinuousBackup {
                 tokio::join!(promotion, versions.record_all(), log, bases, expiry);
             }
         };
+        let checking = check(&shared, node, config, data, reported);
         let jobs = tokio::spawn(async move {
-            tokio::join!(held, telling, uploading);
+            tokio::join!(checking, held, telling, uploading);
         });
         (Self(shared), AbortOnDropHandle::new(jobs))
     }
@@ -178,6 +216,30 @@ impl ContinuousBackup {
     #[must_use]
     pub fn bucket(&self) -> &Bucket {
         &self.0.bucket
+    }
+}
+
+/// Runs the exchange and the checker, once all nodes have them.
+fn check(
+    shared: &Arc<Shared>,
+    node: &Node,
+    config: &Config,
+    data: &DataDir,
+    reports: mpsc::Receiver<Reported>,
+) -> impl Future<Output = ()> + use<> {
+    let last = LastCheck::load(data.last_check_file(), node.files.blocking, shared);
+    let exchange = exchange::run(shared.clone(), node.meta.clone(), config.node_name(), last);
+    let checker = Box::pin(checker::run(shared.clone(), node.meta.clone(), reports));
+    let (shared, mut catalog) = (shared.clone(), node.catalog.clone());
+    async move {
+        if catalog
+            .wait_for(|it| it.level().has(Feature::CheckedBackup))
+            .await
+            .is_ok()
+        {
+            shared.exchange.lock().is_enabled = true;
+            tokio::join!(exchange, checker);
+        }
     }
 }
 

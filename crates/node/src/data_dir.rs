@@ -381,6 +381,16 @@ impl DataDir {
         self.dir.file(PREDECESSOR)
     }
 
+    /// Returns the file with the versions of the catalog that wait for the bucket.
+    pub(crate) fn waiting_catalogs_file(&self) -> DurableFile {
+        self.dir.file("waiting-catalogs")
+    }
+
+    /// Returns the file with the last result of the backup's checks.
+    pub(crate) fn last_check_file(&self) -> DurableFile {
+        self.dir.file("backup-check.json")
+    }
+
     /// Returns this node's copy of the catalog.
     #[must_use]
     pub fn catalog_file(&self) -> DurableFile {

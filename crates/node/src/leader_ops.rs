@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_cluster::catalog::{Catalog, Split};
@@ -49,7 +50,7 @@ impl LeaderOps {
         *self.partitions.lock() = Some(partitions);
     }
 
-    pub(crate) fn upload_before_transfers(&self, backup: ContinuousBackup) {
+    pub(crate) fn use_backup(&self, backup: ContinuousBackup) {
         self.backup.get_or_init(|| backup);
     }
 
@@ -158,6 +159,17 @@ impl ReplicaOps for LeaderOps {
             upload.await;
             transfer_leader(it.group(), to).await
         })
+    }
+
+    fn check_backup(&self, report: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let backup = self.backup.get().cloned();
+        async move {
+            backup
+                .ok_or("the leader of the meta group has no backup.url, or is starting")?
+                .check(report)
+                .await
+        }
+        .boxed()
     }
 }
 

@@ -231,7 +231,7 @@ impl Node {
         if let Some(bucket) = &components.bucket {
             let (backup, jobs) = ContinuousBackup::start(config, bucket, &node, data);
             node.background.add(jobs);
-            node.led.upload_before_transfers(backup.clone());
+            node.led.use_backup(backup.clone());
             node.backup = Some(backup);
         }
         Ok(node)

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use longhaul_backup::in_bucket::{Millis, Promoted, Record, Source};
+use longhaul_backup::in_bucket::{Millis, Promoted, Source};
 use longhaul_backup::manifest;
 use longhaul_bucket::Bucket;
 use longhaul_cluster::catalog::Catalog;
@@ -27,7 +27,7 @@ use crate::backup::hubs;
 use crate::data_dir::{self, BEFORE_RECOVERY, DataDir, Restoring, Scratch, hex};
 use crate::formats::Formats;
 use crate::machine::Machine;
-use crate::restore::{Contents, NewCluster, RowsAt, check_release, open_store};
+use crate::restore::{Contents, NewCluster, RowsAt, check_release, open_cut};
 
 /// The directory with the store of the new cluster, until the operator has agreed.
 const SCRATCH: &str = ".recovering";
@@ -78,7 +78,12 @@ impl Recovery {
         check_release(formats, config)?;
         let scratch = Scratch(dir.join(SCRATCH));
         data_dir::remove(&scratch.0)?;
-        let mut cut = Cut::open(open_store(&scratch.0, config, machine)?)?;
+        let mut cut = open_cut(
+            &scratch.0,
+            catalog.map.first().get().into(),
+            config,
+            machine,
+        )?;
         let (losses, map) = combine(&mut cut, &survivors, catalog)?;
         cut.flush()?;
 
@@ -155,7 +160,7 @@ impl Recovery {
             at_ms: machine.clock.now().into(),
         };
         let bucket = Bucket::open(url, &config.backup.access()).below(&self.old_cluster);
-        let written = bucket.put(Promoted::NAME, promoted.encode()).await;
+        let written = promoted.write_if_first(&bucket).await;
         Ok(written.err().map(|error| error.to_string()))
     }
 }

@@ -30,6 +30,7 @@ use longhaul_cluster::meta::{self, Meta};
 use longhaul_config::Config;
 use longhaul_engine::seal::Seal;
 use longhaul_limiter::{Change, Pause};
+use longhaul_recovery::Cut;
 use longhaul_replication::{NodeId, initial_state};
 use longhaul_storage::records::{Position, decode_partition_row, put_partition_row};
 use longhaul_storage::repartition::repartition;
@@ -228,15 +229,22 @@ pub(crate) fn check_release(formats: Formats, config: &Config) -> anyhow::Result
     Ok(())
 }
 
-/// Opens the store in `dir` that a replay fills.
-pub(crate) fn open_store(
+/// Opens the store in `dir` that a replay fills. A new one gets its first `partitions` at once, which is much faster than one by one.
+pub(crate) fn open_cut(
     dir: &std::path::Path,
+    partitions: u32,
     config: &Config,
     machine: &Machine,
-) -> anyhow::Result<Arc<dyn Store>> {
+) -> anyhow::Result<Cut> {
     crate::data_dir::create(dir)?;
-    let storage = storage_config(config, &machine.memory, 0);
-    Ok(machine.disk.open_store(dir, &storage)?)
+    let storage = storage_config(config, &machine.memory, partitions.try_into()?);
+    let overflow =
+        tempfile::tempfile_in(dir).with_context(|| format!("cannot write in {}", dir.display()))?;
+    Ok(Cut::open_within(
+        machine.disk.open_store(dir, &storage)?,
+        machine.memory.limit,
+        overflow,
+    )?)
 }
 
 /// Gives `store` the rows, and each partition the log position and the members of a new Raft group.

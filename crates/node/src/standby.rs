@@ -3,12 +3,14 @@
 //! ```text
 //! follower    reads the bucket up to its safe time, and writes checkpoints
 //! promotion   decides whether the standby may take over, and tells the old cluster
+//! claims      lets only one of several standbys take over
 //! control     the files through which `standby status` and `standby promote` reach the process
 //! ```
 //!
 //! The directory is disposable: everything in it is in the bucket, too.
 
 mod cached;
+mod claims;
 pub mod control;
 mod follower;
 mod promotion;
@@ -39,6 +41,9 @@ const PROMOTED: &str = "promoted";
 
 /// How often the status is written.
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A replayed time that is further in the future comes from a wrong clock.
+const AHEAD_MAX: Duration = Duration::from_secs(5);
 
 const LAG: &str = "longhaul_standby_lag_seconds";
 
@@ -126,15 +131,56 @@ pub fn run<'a>(
 async fn show(status: Arc<Mutex<Status>>, control: Control, machine: Machine) {
     let began = Millis::from(machine.clock.now());
     loop {
-        let (mut shown, now) = (status.lock().clone(), Millis::from(machine.clock.now()));
-        shown.lag_seconds = shown
-            .replayed_until_ms
-            .map(|it| now.since(it).as_secs_f64());
+        let now = Millis::from(machine.clock.now());
+        let shown = with_lag(status.lock().clone(), now);
         // A standby that never gets anywhere has to raise the alert, too.
         gauge!(LAG).set(shown.lag_seconds.unwrap_or(now.since(began).as_secs_f64()));
         if let Err(error) = control.write_status(&shown) {
             tracing::debug!(%error, "cannot write the status");
         }
         tokio::time::sleep(STATUS_INTERVAL).await;
+    }
+}
+
+/// Adds the lag at `now`, or the reason why it is unknown.
+fn with_lag(mut status: Status, now: Millis) -> Status {
+    match status.replayed_until_ms {
+        Some(time) if time > now + AHEAD_MAX => {
+            let unknown = || {
+                format!(
+                    "the lag is unknown, because the replayed time {time} is in the future; check the clocks of both sites"
+                )
+            };
+            status.error.get_or_insert_with(unknown);
+        }
+        time => status.lag_seconds = time.map(|it| now.since(it).as_secs_f64()),
+    }
+    status
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_in_the_future_is_an_error_and_no_lag() {
+        for (replayed, lag, has_error) in [
+            (None, None, false),
+            (Some(8_000), Some(2.0), false),
+            (Some(11_000), Some(0.0), false),
+            (Some(60_000), None, true),
+        ] {
+            let status = with_lag(
+                Status {
+                    replayed_until_ms: replayed.map(Millis),
+                    ..Status::default()
+                },
+                Millis(10_000),
+            );
+            assert_eq!(
+                (status.lag_seconds, status.error.is_some()),
+                (lag, has_error)
+            );
+        }
     }
 }

@@ -1,46 +1,42 @@
 //! The states of all partitions in one store, and the entries that wait to be applied to them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::fs::File;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_backup::in_bucket::Millis;
 use longhaul_engine::command::Batch;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::{Command, TableFault, Tables, apply, split};
+use longhaul_engine::{Command, InstanceKey, TableFault, Tables, apply, split};
 use longhaul_storage::records::{PartitionRow, Position, decode_batch, decode_partition_row};
 use longhaul_storage::rows::RowBatch;
 use longhaul_storage::{Division, PartitionTables, Rows, Store, keys};
-use longhaul_types::{PartitionId, PartitionMap};
+use longhaul_types::{HubId, InstanceId, PartitionId, PartitionMap};
 
 use crate::rules::{self, Partitions, Rules};
+use crate::waiting::{Entry, Waiting};
 
-/// Memory for the instances of all partitions together.
-const RESIDENT_BYTES: usize = 128 << 20;
+/// Size of the entries and changed records at which the changes of all partitions are written, unless memory is short. As much
+/// waits in memory, and the instances of all partitions take [`RESIDENT_FACTOR`] times as much.
+const BUFFER_BYTES: u64 = 32 << 20;
+const RESIDENT_FACTOR: u64 = 4;
 
-/// Size of the entries and changed records at which the changes of all partitions are written.
-const UNWRITTEN_BYTES: u64 = 32 << 20;
+/// That size is at most this part of the memory. The store and the downloads need the most.
+const BUFFER_PART: u64 = 64;
 
 /// Size of the batches in which rows are written.
 const BATCH_BYTES: usize = 4 << 20;
 
 /// The number of instances that are read at a time.
-const PAGE: usize = 1_024;
-
-struct Entry {
-    index: u64,
-    time: Millis,
-    bytes: u64,
-    /// `None` for an entry of Raft itself.
-    batch: Option<Batch>,
-}
+const PAGE: usize = 64;
 
 /// The partitions of a cluster, each at some point of its log. All functions block.
 pub struct Cut {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) partitions: Partitions,
     /// Also of partitions that do not exist yet.
-    waiting: BTreeMap<PartitionId, VecDeque<Entry>>,
+    waiting: Waiting,
+    buffer_bytes: u64,
     unwritten: u64,
     /// The rules by which entries wait for other partitions.
     pub rules: Rules,
@@ -72,6 +68,17 @@ impl RowWriter {
     }
 }
 
+/// The reason why an entry was not queued.
+#[derive(Debug, thiserror::Error)]
+pub enum PushError {
+    /// It cannot be decoded.
+    #[error(transparent)]
+    Unknown(TableFault),
+    /// The disk is full or broken.
+    #[error(transparent)]
+    Store(TableFault),
+}
+
 pub(crate) fn fault(id: PartitionId, reason: impl ToString) -> TableFault {
     TableFault {
         place: format!("partition {id}"),
@@ -85,10 +92,36 @@ impl Cut {
     /// # Errors
     /// The store is broken.
     pub fn open(store: Arc<dyn Store>) -> Result<Self, TableFault> {
+        Self::open_with(store, Waiting::default(), BUFFER_BYTES)
+    }
+
+    /// Does the same for a process with this limit of memory. Entries that do not fit wait in the empty file `overflow`.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn open_within(
+        store: Arc<dyn Store>,
+        memory: u64,
+        overflow: File,
+    ) -> Result<Self, TableFault> {
+        let buffer_bytes = BUFFER_BYTES.min(memory / BUFFER_PART);
+        Self::open_with(
+            store,
+            Waiting::bounded(buffer_bytes, overflow),
+            buffer_bytes,
+        )
+    }
+
+    fn open_with(
+        store: Arc<dyn Store>,
+        waiting: Waiting,
+        buffer_bytes: u64,
+    ) -> Result<Self, TableFault> {
         let mut cut = Self {
             store,
             partitions: Partitions::new(),
-            waiting: BTreeMap::new(),
+            waiting,
+            buffer_bytes,
             unwritten: 0,
             rules: Rules::ALL,
         };
@@ -102,10 +135,20 @@ impl Cut {
     fn open_partition(&mut self, id: PartitionId) -> Result<(), TableFault> {
         let rows = self.store.partition(id)?;
         let Some(own) = rows.get(keys::PARTITION)? else {
-            return self.store.remove(id);
+            return self.clear_rows(id);
         };
         let own = decode_partition_row(own).map_err(|corrupt| fault(id, corrupt))?;
         self.open_tables(PartitionState::new(id, own.state.map))
+    }
+
+    /// Removes the rows of a partition, if it has any. Removing and creating one takes longer, the more the store has.
+    fn clear_rows(&self, id: PartitionId) -> Result<(), TableFault> {
+        let is_empty = self.store.partition(id)?.scan(&[], None, 1)?.is_empty();
+        if is_empty {
+            Ok(())
+        } else {
+            self.store.remove(id)
+        }
     }
 
     /// Adds a partition with the rows that the store has, or else with this state.
@@ -113,7 +156,9 @@ impl Cut {
     /// # Errors
     /// The store is broken.
     pub fn open_tables(&mut self, new: PartitionState) -> Result<(), TableFault> {
-        let (id, resident) = (new.id, RESIDENT_BYTES / usize::from(new.map.count()));
+        let resident =
+            (RESIDENT_FACTOR * self.buffer_bytes) as usize / usize::from(new.map.count());
+        let id = new.id;
         let tables = PartitionTables::open(self.store.partition(id)?, new, resident)?;
         self.partitions.insert(id, tables);
         Ok(())
@@ -125,8 +170,8 @@ impl Cut {
     /// The store is broken.
     pub fn replace(&mut self, id: PartitionId) -> Result<RowWriter, TableFault> {
         self.partitions.remove(&id);
-        self.waiting.remove(&id);
-        self.store.remove(id)?;
+        self.waiting.clear(id).map_err(|error| fault(id, error))?;
+        self.clear_rows(id)?;
         Ok(RowWriter {
             id,
             rows: self.store.partition(id)?,
@@ -150,24 +195,33 @@ impl Cut {
     /// Queues the next entry of a partition. Its time is that of its leader, moved to between `earliest` and `latest`.
     ///
     /// # Errors
-    /// The entry cannot be decoded.
+    /// [`PushError`].
     pub fn push(
         &mut self,
         (id, index): (PartitionId, u64),
         commands: Bytes,
         (earliest, latest): (Millis, Millis),
-    ) -> Result<(), TableFault> {
-        let bytes = commands.len() as u64;
-        let batch = (bytes > 0).then(|| decode_batch(commands)).transpose();
-        let batch = batch.map_err(|corrupt| fault(id, format!("entry {index}: {corrupt}")))?;
+    ) -> Result<(), PushError> {
+        // A part of a segment would keep all of it in memory.
+        let encoded = Bytes::copy_from_slice(&commands);
+        let batch = (!encoded.is_empty())
+            .then(|| decode_batch(encoded.clone()))
+            .transpose();
+        let batch = batch.map_err(|corrupt| {
+            PushError::Unknown(fault(id, format!("entry {index}: {corrupt}")))
+        })?;
         let own = batch.as_ref().map_or(earliest, |it| it.now.real().into());
-        self.waiting.entry(id).or_default().push_back(Entry {
-            index,
-            time: own.max(earliest).min(latest),
-            bytes,
-            batch,
-        });
-        Ok(())
+        let time = own.max(earliest).min(latest);
+        let pushed = self.waiting.push(
+            id,
+            Entry {
+                index,
+                time,
+                encoded,
+                batch,
+            },
+        );
+        pushed.map_err(|error| PushError::Store(fault(id, error)))
     }
 
     /// Applies entries up to the time `limit`, until no partition can go on.
@@ -191,7 +245,7 @@ impl Cut {
         may_apply: impl Fn(&Self, &PartitionState, &Entry) -> bool,
     ) -> Result<(), TableFault> {
         let is_ready = |cut: &Self, id: PartitionId| {
-            let next = cut.waiting.get(&id).and_then(VecDeque::front);
+            let next = cut.waiting.first(id);
             next.is_some_and(|next| may_apply(cut, cut.partitions[&id].partition(), next))
         };
         loop {
@@ -209,7 +263,7 @@ impl Cut {
     }
 
     fn apply_next(&mut self, id: PartitionId) -> Result<(), TableFault> {
-        let entry = self.waiting.get_mut(&id).and_then(VecDeque::pop_front);
+        let entry = self.waiting.pop(id).map_err(|error| fault(id, error))?;
         let entry = entry.expect("an entry is ready");
         let tables = self.partitions.get_mut(&id).expect("it exists");
         let position = Position {
@@ -229,8 +283,9 @@ impl Cut {
             }
         }
         tables.set_applied(position);
-        self.unwritten += entry.bytes + tables.changed_bytes().saturating_sub(changed);
-        if self.unwritten >= UNWRITTEN_BYTES {
+        self.unwritten +=
+            entry.encoded.len() as u64 + tables.changed_bytes().saturating_sub(changed);
+        if self.unwritten >= self.buffer_bytes {
             self.write()?;
         }
         Ok(())
@@ -299,15 +354,13 @@ impl Cut {
     /// Returns the number of entries with commands that wait.
     #[must_use]
     pub fn waiting(&self) -> usize {
-        let entries = self.waiting.values().flatten();
-        entries.filter(|it| it.batch.is_some()).count()
+        self.waiting.count()
     }
 
     /// Returns the time of the oldest entry that waits.
     #[must_use]
     pub fn oldest_waiting(&self) -> Option<Millis> {
-        let first = self.waiting.values().filter_map(VecDeque::front);
-        first.map(|it| it.time).min()
+        self.waiting.oldest()
     }
 
     /// Returns why the cluster cannot have been in this state, if it cannot.
@@ -337,6 +390,46 @@ impl Cut {
             }
         }
         Ok(count)
+    }
+
+    /// Returns the highest id of a task hub that has instances or entities.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn last_hub(&mut self) -> Result<Option<HubId>, TableFault> {
+        self.write()?;
+        let mut last = None;
+        for (id, tables) in &self.partitions {
+            let view = tables.rows().view()?;
+            for kind in [keys::Kind::Instance, keys::Kind::Entity] {
+                if let Some((key, _)) = view
+                    .walk_back(vec![kind as u8]..vec![kind as u8 + 1])?
+                    .row()
+                {
+                    let key =
+                        keys::instance::decode(kind, key).map_err(|corrupt| fault(*id, corrupt))?;
+                    last = last.max(Some(key.hub));
+                }
+            }
+        }
+        Ok(last)
+    }
+
+    /// Returns the instances of a task hub that have not ended, at most a page of each partition.
+    ///
+    /// # Errors
+    /// The store is broken.
+    pub fn active_in(&mut self, hub: HubId) -> Result<Vec<InstanceKey>, TableFault> {
+        let (before, mut found) = (InstanceKey::new(hub, InstanceId::trusted("")), Vec::new());
+        for tables in self.partitions.values_mut() {
+            found.extend(
+                tables
+                    .active(Some(&before), PAGE)?
+                    .into_iter()
+                    .filter(|it| it.hub == hub),
+            );
+        }
+        Ok(found)
     }
 
     /// Returns the tables of all partitions.

@@ -9,15 +9,15 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The number of entries whose copies are compared.
 const COMPARED: usize = 4_096;
 
-/// The reason why the log of a partition does not go on.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Break {
-    /// An object is missing or damaged.
-    #[error(transparent)]
-    Damage(Damage),
-    /// The entries were never uploaded.
-    #[error("the log of partition {0} has a gap, because the bucket could not be written then")]
-    Gap(u32),
+/// A place at which the log of a partition does not go on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Break {
+    /// Index of the first entry after the missing ones.
+    pub(crate) since: u64,
+    /// The time of the segment that has shown it.
+    pub(crate) found_at: Millis,
+    /// `None` if the entries were never uploaded.
+    pub(crate) damage: Option<Damage>,
 }
 
 /// The part of a partition's log that has been read.

@@ -6,7 +6,9 @@
 //! ```
 //!
 //! Restore, verify, the standby and the recovery from the last replica all use it. Applying blocks the calling thread.
+//! A running cluster uses [`Check`] to learn what a replay would reach.
 
+mod check;
 mod cut;
 mod lane;
 mod repair;
@@ -14,8 +16,10 @@ mod replay;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
-pub use cut::{Cut, RowWriter};
+pub use check::{Check, Checked, Diverged, Flaw, read_back};
+pub use cut::{Cut, PushError, RowWriter};
 pub use repair::Repaired;
-pub use replay::{Progress, Replay, ReplayError};
+pub use replay::{Follow, Progress, Replay, ReplayError};
 pub use rules::Rules;

@@ -1,27 +1,26 @@
 //! Replays a backup in a bucket: loads bases, and reads segments in order of their times.
 
+mod bases;
+mod follow;
 mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
 use longhaul_backup::in_bucket::{
-    Base, Damage, Dated, Millis, ReadError, Segment, Slice, Source, Timeline, names,
+    Damage, Dated, Millis, ReadError, Segment, Segments, Selection, Slice, Source, Timeline,
 };
-use longhaul_backup::rows::RowReader;
+use longhaul_bucket::BucketError;
 use longhaul_engine::TableFault;
 use longhaul_types::PartitionId;
 
-use crate::cut::Cut;
+pub use self::follow::Follow;
+use crate::cut::{Cut, PushError};
 use crate::lane::{Break, Lane};
 
 /// Segments are read from this long before the time at which they are expected, because the clocks of nodes differ. One that
 /// is still older is read when a later one names it.
 const MARGIN: Duration = Duration::from_secs(60);
-
-/// Number of objects that are read at a time.
-const OBJECTS_AT_ONCE: usize = 8;
 
 /// The reason why a time cannot be restored.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +47,12 @@ pub enum ReplayError {
     },
 }
 
+impl From<BucketError> for ReplayError {
+    fn from(error: BucketError) -> Self {
+        Self::Read(error.into())
+    }
+}
+
 /// A step of a replay, for people who wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
@@ -64,6 +69,12 @@ pub struct Replay {
     pub cut: Cut,
     /// Damage that was found, and that the replay did not depend on so far.
     pub passed: Vec<Damage>,
+    /// The bases and gaps, with the damage that this replay has met.
+    timeline: Timeline,
+    /// The time of the newest base that was loaded.
+    newest_base: Millis,
+    /// Whether no partition is applied beyond the time that all have reached, because the result may be needed at any moment.
+    keeps_together: bool,
     lanes: BTreeMap<PartitionId, Lane>,
     /// The segments of about the last two minutes that have been read.
     read: BTreeSet<Dated>,
@@ -92,6 +103,9 @@ impl Replay {
             source,
             cut,
             passed: Vec::new(),
+            timeline: Timeline::default(),
+            newest_base: Millis::default(),
+            keeps_together: false,
             read: BTreeSet::new(),
             from,
             catalogs: BTreeSet::new(),
@@ -111,57 +125,9 @@ impl Replay {
         self.catalogs.iter().cloned().collect()
     }
 
-    /// Loads these bases, in place of what their partitions had. Returns the first damaged one instead, with its folder.
-    async fn load(
-        &mut self,
-        bases: &[(String, Base)],
-    ) -> Result<Option<(String, Damage)>, ReplayError> {
-        let (mut loaded, all) = (0, bases.iter().map(|it| it.1.bytes).sum());
-        for (folder, base) in bases {
-            let (source, id) = (self.source.clone(), id(base.partition));
-            let mut writer = self.cut.replace(id)?;
-            self.lanes.remove(&id);
-            let parts = (1..=base.parts).map(|number| {
-                let (source, name) = (source.clone(), names::part(folder, number));
-                async move { (source.content(&name).await, name) }
-            });
-            let mut parts = stream::iter(parts).buffered(OBJECTS_AT_ONCE);
-            while let Some((part, name)) = parts.next().await {
-                let part = match part {
-                    Err(ReadError::Damage(damage)) => return Ok(Some((folder.clone(), damage))),
-                    part => part?,
-                };
-                let mut rows = RowReader::new(&part[..]);
-                let damaged = |error| ReadError::from(source.damage(&name, error));
-                while let Some((key, value)) = rows.next().map_err(damaged)? {
-                    writer.put(&key, &value)?;
-                }
-                loaded += part.len() as u64;
-                (self.on_progress)(Progress::Bases(loaded, all));
-            }
-            self.cut.add(writer)?;
-            self.lanes.insert(id, Lane::after(base.index));
-            self.from = self.from.min(Millis(base.began));
-            self.read.clear();
-        }
-        Ok(None)
-    }
-
-    /// Loads the newest base of each partition whose log does not go on, or that is missing, if it is newer than what has been
-    /// read. Returns whether there was any.
-    ///
-    /// # Errors
-    /// [`ReplayError`].
-    pub async fn load_after_gaps(&mut self, timeline: &Timeline) -> Result<bool, ReplayError> {
-        let bases = self.needed_lanes().into_iter().filter_map(|(id, lane)| {
-            let newest = timeline.newest(id.0.into())?;
-            let is_passed = |it: &Lane| it.broken.is_some() && newest.1.index >= it.next;
-            lane.is_none_or(is_passed).then(|| newest.clone())
-        });
-        let bases = Vec::from_iter(bases);
-        match self.load(&bases).await? {
-            Some((_, damage)) => Err(ReadError::from(damage).into()),
-            None => Ok(!bases.is_empty()),
+    fn pass(&mut self, damage: Damage) {
+        if !self.passed.contains(&damage) {
+            self.passed.push(damage);
         }
     }
 
@@ -191,11 +157,8 @@ impl Replay {
         roots.chain(known).map(with_lane).collect()
     }
 
-    /// Returns whether a partition is missing, or its log does not go on.
-    #[must_use]
-    pub fn needs_bases(&self) -> bool {
-        let mut lanes = self.needed_lanes().into_values();
-        lanes.any(|lane| lane.is_none_or(|it| it.broken.is_some()))
+    fn lacks_partitions(&self) -> bool {
+        self.needed_lanes().values().any(Option::is_none)
     }
 
     /// Returns the time from which a new replay of the applied entries has to read on.
@@ -206,152 +169,235 @@ impl Replay {
             .map_or(self.from, |it| it.min(self.from))
     }
 
-    /// Lists the segments that have not been read.
-    ///
-    /// # Errors
-    /// A request has failed.
-    pub async fn unread(&self) -> Result<Vec<Dated>, ReplayError> {
-        let from = self.from - MARGIN;
-        let mut listed = self.source.segments(from).await.map_err(ReadError::from)?;
-        listed.retain(|it| it.time >= from && !self.read.contains(it));
-        Ok(listed)
+    /// Lists the segments that have not been read, for a replay up to `until`.
+    async fn unread(&self, until: Millis) -> Result<Segments, BucketError> {
+        let selection = Selection {
+            from: self.from - MARGIN,
+            until,
+            except: self.read.clone(),
+        };
+        Segments::list(&self.source, selection).await
     }
 
-    /// Reads of the `unread` segments what `time` needs, and applies the entries up to it. Returns whether all partitions have
-    /// got there.
+    /// Applies all entries in the bucket that fit together, also those after the safe time.
     ///
     /// # Errors
-    /// [`ReplayError::Unreachable`] if one never will.
-    pub async fn advance(&mut self, time: Millis, unread: Vec<Dated>) -> Result<bool, ReplayError> {
-        let (source, all) = (
-            self.source.clone(),
-            unread.partition_point(|it| it.time <= time),
-        );
-        let segments = unread.into_iter().map(|dated| {
-            let source = source.clone();
-            async move { (source.message::<Segment>(&dated.name).await, dated) }
-        });
-        let mut segments = stream::iter(segments).buffered(OBJECTS_AT_ONCE).enumerate();
-        loop {
-            self.cut.run(time)?;
-            self.from = self.from.max(self.through().min(time));
-            self.read.retain(|it| it.time + 2 * MARGIN >= self.from);
-            if self.through() >= time {
-                return Ok(true);
-            }
-            self.check_lanes(time)?;
-            let Some((count, (segment, dated))) = segments.next().await else {
+    /// [`ReplayError`].
+    pub async fn reach_end(&mut self) -> Result<(), ReplayError> {
+        let mut segments = self.unread(Millis::MAX).await?;
+        self.read_all(Millis::MAX, &mut segments).await
+    }
+
+    /// Reads all segments that are not much later than `time`, and applies the entries up to `time`.
+    async fn read_all(&mut self, time: Millis, segments: &mut Segments) -> Result<(), ReplayError> {
+        self.apply(time)?;
+        while self.read_next(time, segments).await? {}
+        Ok(())
+    }
+
+    /// Reads the segments that `time` needs, and applies the entries up to it. Returns whether all partitions have got there.
+    async fn advance(
+        &mut self,
+        time: Millis,
+        segments: &mut Segments,
+    ) -> Result<bool, ReplayError> {
+        self.apply(time)?;
+        while self.through() < time {
+            if !self.read_next(time, segments).await? {
                 return Ok(false);
-            };
-            match segment {
-                Ok(segment) => self.take_segment(segment, &dated).await?,
-                Err(ReadError::Damage(damage)) => self.passed.push(damage),
-                Err(error) => return Err(error.into()),
             }
-            self.read.insert(dated);
-            (self.on_progress)(Progress::Segments(all.min(count + 1), all));
         }
+        Ok(true)
     }
 
-    /// Fails if the log of a partition breaks off before `time`.
-    fn check_lanes(&self, time: Millis) -> Result<(), ReplayError> {
-        let mut needed = self
-            .lanes
-            .iter()
-            .filter(|(id, it)| self.has(**id) && it.through < time);
-        match needed.find_map(|(_, lane)| lane.broken.as_ref()) {
-            Some(broken) => Err(ReplayError::Unreachable {
-                reason: broken.to_string(),
-                newest: Millis::unless_zero(self.through().0),
-            }),
-            None => Ok(()),
+    fn apply(&mut self, time: Millis) -> Result<(), TableFault> {
+        let waits_for_all = self.keeps_together && time < Millis::MAX;
+        self.cut.run(if waits_for_all {
+            time.min(self.through())
+        } else {
+            time
+        })?;
+        self.from = self.from.max(self.through().min(time));
+        while self
+            .read
+            .first()
+            .is_some_and(|it| it.time + 2 * MARGIN < self.from)
+        {
+            self.read.pop_first();
+        }
+        Ok(())
+    }
+
+    /// Reads one segment, and applies the entries up to `time`. Returns false at the end, and [`MARGIN`] after `time` was reached or
+    /// the log of a partition has broken off. Until then, a copy from another leader may follow.
+    async fn read_next(
+        &mut self,
+        time: Millis,
+        segments: &mut Segments,
+    ) -> Result<bool, ReplayError> {
+        let broken_at = self.first_break(time).map(|(_, it)| it.found_at);
+        let last = broken_at
+            .or((self.through() >= time).then_some(time))
+            .unwrap_or(Millis::MAX)
+            + MARGIN;
+        let Some((dated, segment)) = segments.read().await?.filter(|(it, _)| it.time <= last)
+        else {
+            return Ok(false);
+        };
+        match segment {
+            Ok(segment) => self.take_segment(segment, &dated).await?,
+            // It is from before the bases, or all partitions have got past it.
+            Err(_) if dated.time < self.from => {}
+            Err(damage) => self.pass(damage),
+        }
+        self.read.insert(dated);
+        self.apply(time)?;
+        let (read, all) = segments.progress();
+        (self.on_progress)(Progress::Segments(read, all));
+        Ok(true)
+    }
+
+    /// Returns where the log of a partition first breaks off before `time`.
+    fn first_break(&self, time: Millis) -> Option<(PartitionId, &Break)> {
+        let behind = self.lanes.iter().filter(|(_, it)| it.through < time);
+        let breaks = behind.filter_map(|(id, lane)| Some((*id, lane.broken.as_ref()?)));
+        breaks
+            .filter(|(id, _)| self.has(*id))
+            .min_by_key(|(_, it)| it.found_at)
+    }
+
+    /// Returns the error of a replay that has not reached `time`.
+    fn stuck_before(&self, time: Millis) -> ReplayError {
+        let damage = self.passed.last().or(self.timeline.damage().last());
+        self.unreachable(match (self.first_break(time), damage) {
+            (
+                Some((
+                    _,
+                    Break {
+                        damage: Some(damage),
+                        ..
+                    },
+                )),
+                _,
+            )
+            | (None, Some(damage)) => damage.to_string(),
+            (Some((id, _)), _) => {
+                format!("the log of partition {id} has a gap, because it was not uploaded then")
+            }
+            (None, None) if self.lacks_partitions() => {
+                "a partition has no base from which its log goes on".to_owned()
+            }
+            (None, None) => format!("the log up to {time} is incomplete"),
+        })
+    }
+
+    /// Returns the time that the logs of all partitions reach from their bases, if there is one.
+    fn common_time(&self) -> Option<Millis> {
+        Millis::unless_zero(self.through().0).filter(|it| *it >= self.newest_base)
+    }
+
+    fn unreachable(&self, reason: String) -> ReplayError {
+        let newest = self.common_time();
+        let before_bases = || {
+            self.timeline
+                .newest_until(self.from.min(self.newest_base - Duration::from_millis(1)))
+        };
+        ReplayError::Unreachable {
+            reason,
+            newest: newest.or_else(before_bases),
         }
     }
 
     async fn take_segment(&mut self, segment: Segment, dated: &Dated) -> Result<(), ReplayError> {
         self.catalogs.insert(segment.catalog);
         for slice in segment.slices {
-            // The log of a partition that is split off begins after index 0.
-            let lane = self
-                .lanes
-                .entry(id(slice.partition))
-                .or_insert(Lane::after(0));
-            if lane.broken.is_none() || slice.first <= lane.next {
-                let next = lane.next;
-                match self.with_earlier(slice, dated, next).await? {
-                    Ok(slices) => self.take_slices(&slices)?,
-                    Err((partition, broken)) => self.lane(partition).broken = Some(broken),
-                }
+            let lane = self.lane(slice.partition);
+            if slice.first > lane.next && lane.broken.is_none() {
+                self.take_earlier(&slice, dated.time).await?;
+            }
+            if slice.first <= self.lane(slice.partition).next {
+                self.take_slice(&slice, &dated.name, dated.time)?;
             }
         }
         Ok(())
     }
 
     fn lane(&mut self, partition: u32) -> &mut Lane {
-        self.lanes.get_mut(&id(partition)).expect("it was added")
+        // The log of a partition that is split off begins after index 0.
+        self.lanes.entry(id(partition)).or_insert(Lane::after(0))
     }
 
-    /// Returns a slice after those that it names, back to the entry `next`. They are missing if a clock was wrong.
-    async fn with_earlier(
-        &self,
-        slice: Slice,
-        dated: &Dated,
-        next: u64,
-    ) -> Result<Result<Vec<(Slice, Dated)>, (u32, Break)>, ReplayError> {
-        let (partition, through) = (slice.partition, slice.through);
-        let mut slices = vec![(slice, dated.clone())];
-        while let Some((later, _)) = slices.last().filter(|(it, _)| it.first > next) {
-            let (name, first) = (later.previous.clone(), later.first);
-            if name.is_empty() {
-                return Ok(Err((partition, Break::Gap(partition))));
-            }
-            let segment = self.source.message::<Segment>(&name).await;
-            let found = segment.and_then(|segment| {
-                let mut slices = segment.slices.into_iter();
-                let found = slices.find(|it| it.partition == partition && it.first < first);
-                found.ok_or_else(|| self.source.damage(&name, "it lacks entries").into())
-            });
-            let mut earlier = match found {
-                Err(ReadError::Damage(damage)) => {
-                    return Ok(Err((partition, Break::Damage(damage))));
-                }
-                found => found?,
+    /// Takes the slices between a lane and a later slice of this `time`, or notes where they break off. They were not listed before it
+    /// if a clock was wrong. They are read twice, because there can be more than fit into memory.
+    async fn take_earlier(&mut self, later: &Slice, time: Millis) -> Result<(), ReplayError> {
+        let partition = later.partition;
+        let (mut name, mut since, mut earlier) = (later.previous.clone(), later.first, Vec::new());
+        while since > self.lane(partition).next {
+            let found = if name.is_empty() {
+                None
+            } else {
+                Some(self.slice_before(&name, partition, since).await?)
             };
-            earlier.through = earlier.through.min(through);
-            let time = dated.time;
-            slices.push((earlier, Dated { time, name }));
+            let Some(Ok(slice)) = found else {
+                let damage = found.and_then(Result::err);
+                self.lane(partition).broken = Some(Break {
+                    since,
+                    found_at: time,
+                    damage,
+                });
+                return Ok(());
+            };
+            earlier.push((name, since));
+            (name, since) = (slice.previous, slice.first);
         }
-        slices.reverse();
-        Ok(Ok(slices))
+        for (name, next) in earlier.into_iter().rev() {
+            let mut slice = self
+                .slice_before(&name, partition, next)
+                .await?
+                .map_err(ReadError::from)?;
+            slice.through = slice.through.min(later.through);
+            self.take_slice(&slice, &name, time)?;
+        }
+        Ok(())
     }
 
-    fn take_slices(&mut self, slices: &[(Slice, Dated)]) -> Result<(), ReplayError> {
-        for (slice, Dated { time, name }) in slices {
-            let (source, lane) = (self.source.clone(), self.lane(slice.partition));
-            // Entries after a slice were not acknowledged before its time.
-            let (next, earliest) = (lane.next, Millis(lane.through.0 + 1));
-            let taken = match slice.first <= next {
-                true => lane.take(slice, *time),
-                false => Err(next),
-            };
-            let entries = match taken {
-                Ok(entries) => entries,
-                Err(index) => {
-                    let reason = format!(
-                        "it contradicts another at entry {index} of partition {}",
-                        slice.partition
-                    );
-                    return Err(ReadError::from(source.damage(name, reason)).into());
-                }
-            };
-            for (index, entry) in (next..).zip(entries) {
-                let pushed = self.cut.push(
-                    (id(slice.partition), index),
-                    entry.clone(),
-                    (earliest, *time),
-                );
-                pushed.map_err(|fault| ReplayError::NewerRelease(name.clone(), fault.reason))?;
-            }
+    /// Reads the slice of a segment that ends with the entry before `next`.
+    async fn slice_before(
+        &self,
+        name: &str,
+        partition: u32,
+        next: u64,
+    ) -> Result<Result<Slice, Damage>, BucketError> {
+        let segment = self.source.try_message::<Segment>(name).await?;
+        let is_wanted = |it: &Slice| {
+            it.partition == partition
+                && (it.first..it.first + it.entries.len() as u64).contains(&(next - 1))
+        };
+        Ok(segment.and_then(|it| {
+            it.slices
+                .into_iter()
+                .find(is_wanted)
+                .ok_or_else(|| self.source.damage(name, "it lacks entries"))
+        }))
+    }
+
+    fn take_slice(&mut self, slice: &Slice, name: &str, time: Millis) -> Result<(), ReplayError> {
+        let (id, lane) = (id(slice.partition), self.lane(slice.partition));
+        // Entries after a slice were not acknowledged before its time.
+        let (next, earliest) = (lane.next, Millis(lane.through.0 + 1));
+        let entries = lane.take(slice, time).map_err(|index| {
+            let reason = format!("it contradicts another at entry {index} of partition {id}, as after a disk was rolled back");
+            self.unreachable(self.source.damage(name, reason).to_string())
+        })?;
+        for (index, entry) in (next..).zip(entries) {
+            self.cut
+                .push((id, index), entry.clone(), (earliest, time))
+                .map_err(|error| match error {
+                    PushError::Unknown(fault) => {
+                        ReplayError::NewerRelease(name.to_owned(), fault.reason)
+                    }
+                    PushError::Store(fault) => fault.into(),
+                })?;
         }
         Ok(())
     }

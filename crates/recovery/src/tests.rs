@@ -1,6 +1,8 @@
 //! Tests of the rules and the repair with two partitions, of which the first sends events to the second. The simulation has
 //! whole clusters, with splits.
 
+mod in_bucket;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

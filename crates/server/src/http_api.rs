@@ -41,6 +41,14 @@ impl ServedApi {
         service: SdkService,
     ) -> Self {
         let stopping = CancellationToken::new();
+        let backup = node.backup.clone();
+        let renew_bases = move || {
+            Ok(backup
+                .as_ref()
+                .ok_or("this node has no backup.url")?
+                .renew_bases()?
+                .into())
+        };
         let api = Api::new(Setup {
             router: node.router.clone(),
             about: about(config, node, gateway),
@@ -66,6 +74,7 @@ impl ServedApi {
                 hosts: config.dashboard.hosts.0.clone(),
             },
             diagnose: diagnose(config, gateway),
+            renew_bases: Arc::new(renew_bases),
             set_log_level: Arc::new(logs::set_levels),
             stopping: stopping.clone(),
         });

@@ -20,6 +20,7 @@ mod generated_files;
 mod http_api;
 mod hub_change;
 pub mod kubernetes_credentials;
+mod other_clusters;
 pub mod recover_command;
 pub mod restore_command;
 pub mod run;

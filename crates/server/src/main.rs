@@ -41,7 +41,13 @@ fn shortened(mut error: clap::Error) -> clap::Error {
         ContextKind::InvalidSubcommand,
     ] {
         if let Some(ContextValue::String(word)) = error.get(kind) {
-            let beginning = excerpt::of(word).into_owned();
+            let beginning = match word.split_once("://") {
+                // It may have a key.
+                Some((scheme, rest)) if rest.contains(['@', '?']) => {
+                    format!("{}://…", excerpt::of(scheme))
+                }
+                _ => excerpt::of(word).into_owned(),
+            };
             if beginning != *word {
                 // The advice repeats the word.
                 error.remove(ContextKind::Suggested);

@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use anyhow::ensure;
+use longhaul_bucket::Bucket;
 use longhaul_config::Config;
 use longhaul_node::Machine;
 use longhaul_node::data_dir::BEFORE_RECOVERY;
@@ -11,6 +12,7 @@ use longhaul_node::recover::{Losses, Recovery};
 use longhaul_types::PartitionId;
 
 use crate::args::RecoverArgs;
+use crate::other_clusters;
 use crate::restore_command::{NEXT_STEPS, block_on};
 
 /// Runs `longhaul recover`. Must be called outside of any async runtime.
@@ -41,8 +43,14 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
         writeln!(out, "the backup in {url} {state}")?;
         writeln!(
             out,
-            "the new cluster is named there as the successor, so that old nodes seal themselves"
+            "the new cluster is named there as the successor unless there is one, so that old nodes seal themselves"
         )?;
+        let bucket = Bucket::open(url, &config.backup.access());
+        if let Some(warning) =
+            block_on(async { Ok(other_clusters::warning(&bucket, &recovery.old_cluster).await) })?
+        {
+            eprintln!("warning: {warning}");
+        }
     }
     ensure!(
         args.yes || agrees()?,

@@ -14,11 +14,11 @@ use longhaul_config::{Config, Loaded, Origin};
 use longhaul_limiter::Pause;
 use longhaul_node::Machine;
 use longhaul_node::restore::{Backup, Contents, Replayed, if_new, restore};
-use longhaul_recovery::Progress;
+use longhaul_recovery::{Progress, ReplayError};
 use serde_json::json;
 
 use crate::args::RestoreArgs;
-use crate::http_api;
+use crate::{http_api, other_clusters};
 
 /// Time between two lines about the progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -57,6 +57,14 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
                 args.choice.check_for_directory()?;
                 let mut backup = Backup::verified(&backup::chosen(dir))?;
                 adapt(args, &mut backup.contents, &loaded, machine)?;
+                if let Some(url) = &config.backup.url.0 {
+                    look_for_others(
+                        &Bucket::open(url, &config.backup.access()),
+                        &backup.manifest.cluster.id,
+                        args,
+                    )
+                    .await?;
+                }
                 restore(&backup, args.partitions, config, machine).await?;
                 let origin = (&*backup.manifest.cluster.id, &*backup.manifest.taken_at);
                 Ok(summary(
@@ -74,6 +82,14 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Warns or asks if the cluster `id` or a successor may still run.
+async fn look_for_others(bucket: &Bucket, id: &str, args: &RestoreArgs) -> anyhow::Result<()> {
+    let warning = other_clusters::warning(bucket, id).await;
+    warning.map_or(Ok(()), |it| other_clusters::agree(&it, args.yes))
+}
+
+const RENEW: &str = "if the cluster runs, `longhaul backup renew` uploads new bases, after which later times need no earlier object";
+
 const OLD_KEYS: &str = "as of the backup; revoke again what was revoked since";
 
 async fn from_bucket(
@@ -84,7 +100,10 @@ async fn from_bucket(
 ) -> anyhow::Result<String> {
     let config = &loaded.config;
     let bucket = args.choice.bucket.open_with(url, config.backup.access());
-    let (source, mut replayed) = replay((url, &bucket), &args.choice, config, machine).await?;
+    let chosen = Chosen::find(url, &bucket, &args.choice).await?;
+    let source = &chosen.source;
+    look_for_others(&bucket, source.origin().0, args).await?;
+    let mut replayed = chosen.replay(config, machine).await?;
     for damage in &replayed.passed {
         eprintln!("warning: {damage}; the restore has done without it");
     }
@@ -95,32 +114,88 @@ async fn from_bucket(
         (false, Some(_)) => OLD_KEYS,
         (false, None) => "the newest in the bucket",
     };
-    let again = match replayed.open_activities {
+    let mut notes = match replayed.open_activities {
         0 => String::new(),
         count => {
             format!("activities that had no result at that time and will run again: {count}\n")
         }
     };
+    if !replayed.batch_jobs.is_empty() {
+        let when = if args.paused {
+            "when their task hubs are resumed; `longhaul batch cancel ID` ends one"
+        } else {
+            "at the start, unless you restore with --paused"
+        };
+        notes += &format!(
+            "these batch jobs go on {when}: {}\n",
+            replayed.batch_jobs.join(", ")
+        );
+    }
     let time = replayed.time.to_string();
     let contents = replayed.finish(args.partitions, config, machine).await?;
     Ok(summary(
         args,
         (cluster, &time),
         &contents,
-        (keys, &again),
+        (keys, &notes),
         config,
     ))
 }
 
-/// Replays the chosen backup into the configured data directory.
-async fn replay(
-    (url, bucket): (&Location, &Bucket),
-    choice: &BackupChoice,
-    config: &Config,
-    machine: &Machine,
-) -> anyhow::Result<(Source, Replayed)> {
+/// The backup in a bucket that a command means.
+struct Chosen<'a> {
+    url: &'a Location,
+    source: Source,
+    at: Option<Millis>,
+    /// The backup of the cluster that this one has taken over from.
+    predecessor: Option<String>,
+}
+
+impl<'a> Chosen<'a> {
+    async fn find(
+        url: &'a Location,
+        bucket: &Bucket,
+        choice: &BackupChoice,
+    ) -> anyhow::Result<Self> {
+        let finding = async {
+            let all = find_all(bucket).await?;
+            let found = choose(&all, choice.cluster.as_deref(), choice.at)?;
+            let before = all
+                .iter()
+                .find(|it| it.promoted_to.as_ref() == Some(&found.id));
+            anyhow::Ok(Self {
+                url,
+                source: Source::open(bucket, &found.id).await?,
+                at: choice.at,
+                predecessor: before.map(|it| it.id.clone()),
+            })
+        };
+        finding.await.with_context(|| url.to_string())
+    }
+
+    /// Replays it into the configured data directory.
+    async fn replay(&self, config: &Config, machine: &Machine) -> anyhow::Result<Replayed> {
+        eprintln!("reading the backup {}", self.source.id);
+        let replayed = Replayed::of(
+            self.source.clone(),
+            self.at,
+            config,
+            machine,
+            progress_printer(),
+        )
+        .await;
+        if let Some(before) = self.predecessor.as_ref().filter(|_| replayed.is_err()) {
+            eprintln!(
+                "this cluster has taken over from another one, whose times are restored with --cluster {before}"
+            );
+        }
+        replayed.with_context(|| self.url.to_string())
+    }
+}
+
+fn progress_printer() -> impl FnMut(Progress) + Send {
     let mut told = Instant::now();
-    let tell = move |progress| {
+    move |progress| {
         if told.elapsed() >= PROGRESS_INTERVAL {
             told = Instant::now();
             match progress {
@@ -132,26 +207,7 @@ async fn replay(
                 }
             }
         }
-    };
-    let replaying = async {
-        let all = find_all(bucket).await?;
-        let found = choose(&all, choice.cluster.as_deref(), choice.at)?;
-        let source = Source::open(bucket, &found.id).await?;
-        eprintln!("reading the backup {}", source.id);
-        let replayed = Replayed::of(source.clone(), choice.at, config, machine, tell).await;
-        let before = all
-            .iter()
-            .find(|it| it.promoted_to.as_ref() == Some(&found.id));
-        if let Some(before) = before.filter(|_| replayed.is_err()) {
-            eprintln!(
-                "this cluster has taken over from another one, whose times are restored with --cluster {}",
-                before.id
-            );
-        }
-        let replayed = replayed?;
-        anyhow::Ok((source, replayed))
-    };
-    replaying.await.with_context(|| url.to_string())
+    }
 }
 
 /// Runs `longhaul backup verify` for a bucket. Must be called outside of any async runtime.
@@ -169,14 +225,27 @@ pub fn verify(url: &Location, args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let (machine, began) = (Machine::of_process(&config), Instant::now());
     let bucket = args.choice.bucket.open(url)?;
     let (source, time, contents): (_, Millis, _) = block_on(async {
-        let (source, replayed) = replay((url, &bucket), &args.choice, &config, &machine).await?;
+        let chosen = Chosen::find(url, &bucket, &args.choice).await?;
+        let replayed = chosen
+            .replay(&config, &machine)
+            .await
+            .inspect_err(|error| {
+                if args.choice.at.is_none()
+                    && matches!(error.downcast_ref(), Some(ReplayError::Unreachable { .. }))
+                {
+                    eprintln!("{RENEW}");
+                }
+            })?;
         let time = replayed.time;
         if !replayed.passed.is_empty() {
             let lines = Vec::from_iter(replayed.passed.iter().map(ToString::to_string));
-            bail!("{url}: {}\n{time} can still be restored", lines.join("\n"));
+            bail!(
+                "{url}: {}\n{time} can still be restored; {RENEW}",
+                lines.join("\n")
+            );
         }
         Ok((
-            source,
+            chosen.source,
             time,
             replayed.finish(None, &config, &machine).await?,
         ))
@@ -212,7 +281,7 @@ fn adapt(
     if args.paused {
         let pause = Pause {
             since: u64::try_from(machine.clock.now().seconds).unwrap_or(0),
-            reason: "restored with --paused".to_owned(),
+            reason: Pause::RESTORED.to_owned(),
         };
         contents.pause(&pause, http_api::is_shown)?;
     }
@@ -269,7 +338,9 @@ fn summary(
         }
     };
     let paused = match args.paused {
-        true => "all task hubs are paused; resume each with `longhaul hub resume NAME`\n",
+        true => {
+            "all task hubs are paused, with their batch jobs and their retention; resume each with `longhaul hub resume NAME`\n"
+        }
         false => "",
     };
     format!(

@@ -14,9 +14,9 @@ use serde_json::json;
 
 use crate::args::{StandbyCommand, StandbyPlace, StandbyRunArgs};
 use crate::restore_command::block_on;
-use crate::run;
 use crate::service_manager::ServiceManager;
 use crate::shutdown::StopSignals;
+use crate::{other_clusters, run};
 
 /// Runs `longhaul standby`. Must be called outside of any async runtime.
 ///
@@ -26,11 +26,32 @@ pub fn run(command: &StandbyCommand) -> anyhow::Result<ExitCode> {
     match command {
         StandbyCommand::Run(args) => return follow(args),
         StandbyCommand::Status(place) => show(place, &Control::of(&place.data_dir()?).status()?)?,
-        StandbyCommand::Promote { force, place } => {
-            announce(place, &Control::of(&place.data_dir()?).promote(*force)?)?;
+        StandbyCommand::Promote { force, yes, place } => {
+            let control = Control::of(&place.data_dir()?);
+            if let Some(warning) = control
+                .status()
+                .ok()
+                .filter(|_| *force)
+                .and_then(reason_against_force)
+            {
+                other_clusters::agree(&warning, *yes)?;
+            }
+            announce(place, &control.promote(*force)?)?;
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns what an operator has to know before a forced promotion.
+fn reason_against_force(status: Status) -> Option<String> {
+    let cluster = status.cluster_id?;
+    let is_running = status.is_uploading && !status.is_sealed;
+    let running = || {
+        format!(
+            "cluster {cluster} still uploads, and a forced promotion seals it for good; for a drill, use `longhaul restore` instead"
+        )
+    };
+    status.replaced_by.or(is_running.then(running))
 }
 
 fn follow(args: &StandbyRunArgs) -> anyhow::Result<ExitCode> {
@@ -83,6 +104,9 @@ fn show(place: &StandbyPlace, status: &Status) -> anyhow::Result<()> {
                 "follows cluster {cluster} at {}\nreplayed until {until}, {lag:.1} s ago",
                 status.url
             )
+        }
+        (Some(cluster), None) if until.is_some() => {
+            format!("follows cluster {cluster} at {}", status.url)
         }
         (Some(cluster), None) => format!("loads cluster {cluster} from {}", status.url),
         (None, _) => format!("waits for a backup at {}", status.url),

@@ -134,6 +134,9 @@ features! {
     PlaceHolders: 7, Catalog, "look for the holders of a task queue's places",
         "A [deadlock](task-queues.md#deadlocks) on the places of a task queue is neither ended nor reported, and `why` does not name \
          the activities that use up a concurrency.";
+    CheckedBackup: 7, Catalog, "check the continuous backup or renew its bases",
+        "The safe time is what the nodes have uploaded. No node [checks the bucket](backups.md#how-the-cluster-checks-it), and \
+         `backup renew` is refused.";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.

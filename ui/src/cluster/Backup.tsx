@@ -32,6 +32,11 @@ function Facts({ status }: { status: BackupStatus }) {
           <Time at={status.restorableFrom} />
         </Fact>
       )}
+      {status.readBackAt && (
+        <Fact name="Read back">
+          <Time at={status.readBackAt} />
+        </Fact>
+      )}
       {status.storedBytes !== undefined && <Fact name="Stored">{bytes(status.storedBytes)}</Fact>}
       {status.heldLogBytes > 0 && <Fact name="Log that waits">{bytes(status.heldLogBytes)}</Fact>}
     </dl>

@@ -28,7 +28,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Quick, "build", Compiles, "compiles the Rust tests and a server with assertions", Call(rust_tests::build)).after(&["sources"]),
     Phase::new(Prerequisite, "release", Compiles, "compiles the optimised server", Call(work::release)).after(&["sources"]),
     Phase::new(Prerequisite, "released-builds", Compiles, "finds or compiles the servers of earlier releases", Call(work::released_builds)),
-    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2540),
+    Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2590),
     Phase::new(Quick, "clippy", Compiles, "lints of Rust", Cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(7),
     Phase::new(Quick, "readme", Waits, "the README's program", Call(work::readme)).after(&[SERVER]).needs(PYTHON),
@@ -42,10 +42,10 @@ pub(super) const PHASES: &[Phase] = &[
             "tests/sdk/java/pom.xml"]),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17)
         .inputs(&["deploy/proxy/", "crates/gateway/", "tests/sdk/identity/", PYTHON_SUPPORT]),
-    suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(45)
+    suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(61)
         .inputs(&["crates/backup/", "crates/bucket/", "crates/recovery/", "crates/admin/src/backup", "crates/cli/src/operate/backup/",
             "crates/node/src/backup", "crates/node/src/recover", "crates/node/src/restore", "crates/node/src/standby", "crates/node/src/seal.rs",
-            "crates/server/src/recover_command.rs", "crates/server/src/restore_command.rs", "crates/server/src/standby_command.rs",
+            "crates/server/src/other_clusters.rs", "crates/server/src/recover_command.rs", "crates/server/src/restore_command.rs", "crates/server/src/standby_command.rs",
             "crates/storage/src/records/", "docs/operate/backups.md", "docs/operate/restoring.md", "tests/releases/buckets/", "tests/sdk/identity/", PYTHON_SUPPORT]),
     suite("javascript", Waits, "the JavaScript SDK", &["tests/sdk/javascript/run.sh"]).needs(NODE).checks(256),
     suite("java", Computes, "the Java SDK", &["tests/sdk/java/run.sh"]).needs(&["javac", "mvn"]).checks(121),
@@ -69,7 +69,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["build", SERVER]).needs(PYTHON),
     Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["build", SERVER]).checks(4),
     Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["build"]).checks(16),
-    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["build"]).checks(51)
+    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["build"]).checks(52)
         .inputs(&["chaos/sim/"]),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27)
         .inputs(&["proto/", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),

@@ -258,8 +258,9 @@ const CLUSTER: &[Rule] = &[
     ),
     rule(
         "longhaul-recovery",
-        "applies logs outside of Raft up to a consistent state, for restores, standbys and recovery",
+        "applies logs outside of Raft up to a consistent state, for restores, standbys and recovery; checks what a backup can restore",
         &[
+            "longhaul-bucket",
             "longhaul-types",
             "longhaul-engine",
             "longhaul-storage",

@@ -6,6 +6,7 @@ use std::time::Duration;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_cluster::meta::Meta;
 use longhaul_config::{Config, Peer};
+use longhaul_node::backup::ContinuousBackup;
 use longhaul_partition::Partitions;
 use longhaul_types::NodeId;
 use parking_lot::Mutex;
@@ -28,6 +29,7 @@ pub(crate) struct Process {
     pub(crate) id: NodeId,
     pub(crate) frontend: Frontend,
     pub(crate) meta: Meta,
+    pub(crate) backup: Option<ContinuousBackup>,
     catalog: watch::Receiver<Arc<Catalog>>,
     /// Taken when it stops.
     node: Arc<Mutex<Option<Node>>>,
@@ -41,12 +43,13 @@ pub(super) fn boot(
     faults: &Faults,
 ) -> Boot {
     let mut config = config(world, plan, HostId(id.node));
-    if let Some(backup) = &plan.backup {
-        backup.configure(&mut config);
-    }
+    let bucket = plan
+        .backup
+        .as_ref()
+        .and_then(|it| it.configure(&mut config, world));
     let mut boot = Boot::new(world, (id, machine), config, faults);
     let components = &mut boot.components;
-    components.bucket = plan.backup.as_ref().map(|it| it.store.for_nodes(world));
+    components.bucket = bucket;
     components.group.keeps_log = plan.keeps_log;
     components.group.holds_log = plan.holds_log;
     components.group.snapshot_timeout = Duration::from_secs(10);
@@ -84,6 +87,7 @@ impl Process {
         Self {
             id: node.node.id(),
             frontend: node.frontend.clone(),
+            backup: node.node.backup.clone(),
             meta: node.node.meta.clone(),
             catalog: node.node.catalog.clone(),
             node: Arc::new(Mutex::new(Some(node))),

@@ -121,6 +121,9 @@ fn every_promise_is_kept_with_a_backup() {
         "restored state compared",
         "restored after a split",
         "gap in the backup",
+        "safe time restored",
+        "object lost",
+        "node with a wrong backup.url",
         "killed",
         "clock of a node set",
     ];

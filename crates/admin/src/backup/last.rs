@@ -47,9 +47,9 @@ impl LastBackup {
         self.safe_ms.load(Ordering::Relaxed)
     }
 
-    /// Records the safe time of the continuous backup.
+    /// Records the safe time of the continuous backup. It goes back if objects are lost.
     pub(crate) fn note_safe(&self, safe_ms: u64) {
-        self.safe_ms.fetch_max(safe_ms, Ordering::Relaxed);
+        self.safe_ms.store(safe_ms, Ordering::Relaxed);
         self.show(self.at_ms());
     }
 

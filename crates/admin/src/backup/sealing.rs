@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_backup::in_bucket::{Promoted, Record, Sealed};
+use longhaul_backup::in_bucket::{Promoted, Record, seals};
 use longhaul_engine::seal::Seal;
 use longhaul_node::backup::ContinuousBackup;
 use longhaul_proto::admin::v1 as wire;
@@ -67,10 +67,7 @@ impl Sealing<'_> {
             let unfinished = self.await_workers(wait).await;
             self.set(Seal::Sealed(number)).await?;
             self.await_upload(number).await?;
-            let sealed = Sealed { seal: number }.encode();
-            backup
-                .bucket()
-                .put(Sealed::NAME, sealed)
+            seals::write(backup.bucket(), Some(number))
                 .await
                 .map_err(unavailable)?;
             Ok(unfinished)
@@ -112,7 +109,7 @@ impl Sealing<'_> {
                 "nothing was changed, because the bucket cannot tell whether a standby has taken over: {error}"
             ))
         };
-        bucket.delete(Sealed::NAME).await.map_err(failed)?;
+        seals::write(bucket, None).await.map_err(failed)?;
         match bucket.get(Promoted::NAME).await.map_err(failed)? {
             Some(_) => Err(Status::failed_precondition(SUPERSEDED)),
             None => Ok(()),

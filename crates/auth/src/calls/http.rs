@@ -42,6 +42,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/live", ANY_ROLE),
     ("GET", "/api/v1/health", OBSERVE),
     ("GET", "/api/v1/backup", OBSERVE),
+    ("POST", "/api/v1/backup/bases", operate("renew bases")),
     ("GET", "/api/v1/cluster", OBSERVE),
     (
         "POST",

@@ -35,14 +35,16 @@ impl Catalogs {
     ) -> Result<Self, ReadError> {
         let mut versions: BTreeMap<u64, Vec<Dated>> = BTreeMap::new();
         let listed = source.bucket.list(names::CATALOGS).await?;
-        for (version, object) in listed.iter().filter_map(Dated::catalog) {
+        for (version, object) in listed.iter().filter_map(|it| source.dated_catalog(it)) {
             versions.entry(version).or_default().push(object);
         }
         for name in named {
             if let Some((version, time)) = names::of_catalog(&name) {
-                versions
-                    .entry(version)
-                    .or_insert(vec![Dated { time, name }]);
+                versions.entry(version).or_insert(vec![Dated {
+                    time,
+                    name,
+                    bytes: 0,
+                }]);
             }
         }
         versions.values_mut().for_each(|copies| copies.sort());
@@ -54,6 +56,11 @@ impl Catalogs {
     pub fn at(&self, time: Millis) -> Option<u64> {
         let found = self.0.iter().rfind(|(_, copies)| copies[0].time <= time);
         found.or(self.0.first_key_value()).map(|it| *it.0)
+    }
+
+    /// Returns the time of the oldest version.
+    pub(super) fn first_time(&self) -> Option<Millis> {
+        Some(self.0.values().next()?[0].time)
     }
 
     /// Returns the versions after this one, newest first.
@@ -98,7 +105,14 @@ mod tests {
     fn the_version_decides_which_catalog_is_newer() {
         let versions = [(3, 100), (5, 900), (8, 300), (9, 400)].map(|(version, time)| {
             let (time, name) = (Millis(time), String::new());
-            (version, vec![Dated { time, name }])
+            (
+                version,
+                vec![Dated {
+                    time,
+                    name,
+                    bytes: 0,
+                }],
+            )
         });
         let catalogs = Catalogs(versions.into());
         let at = [50, 299, 300, 400, 1_000].map(|time| catalogs.at(Millis(time)));

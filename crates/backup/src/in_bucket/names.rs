@@ -1,6 +1,6 @@
 //! The names of objects, relative to the folder of their backup.
 
-use super::{Base, Millis};
+use super::{Base, Gap, Millis};
 
 /// The folder with the segments.
 pub const LOG: &str = "log";
@@ -8,6 +8,10 @@ pub const LOG: &str = "log";
 pub const BASES: &str = "base";
 /// The folder with the catalogs.
 pub const CATALOGS: &str = "catalog";
+/// The beginning of the folders in which nodes and standbys try their requests.
+pub const PROBES: &str = "probe-";
+/// After the name of a base's object, names the object that records its damage.
+pub const DAMAGED: &str = ".damaged";
 
 const MANIFEST: &str = "manifest";
 
@@ -41,17 +45,16 @@ pub fn of_backup(folder: &str) -> Option<(&str, Option<Millis>)> {
     (id.len() == 32 && id.bytes().all(|it| it.is_ascii_hexdigit())).then_some((id, time))
 }
 
-/// Returns the folders in [`LOG`] that have the segments of this time: day, hour and minute.
-pub(super) fn log_folders(time: Millis) -> [String; 3] {
+/// Returns the folder with the segments of this minute.
+pub(super) fn minute(time: Millis) -> String {
     let text = time.to_string();
-    [&text[..10], &text[11..13], &text[14..16]].map(str::to_owned)
+    [LOG, &text[..10], &text[11..13], &text[14..16]].join("/")
 }
 
 /// Returns the name of a segment whose entries were committed before `time`.
 #[must_use]
 pub fn segment(time: Millis, node: u64, number: u64) -> String {
-    let folder = log_folders(time).join("/");
-    format!("{LOG}/{folder}/{}-{node}-{number}", time_text(time))
+    format!("{}/{}-{node}-{number}", minute(time), time_text(time))
 }
 
 /// Returns the time in the name of a segment.
@@ -72,6 +75,14 @@ pub(super) fn of_catalog(name: &str) -> Option<(u64, Millis)> {
     Some((version.parse().ok()?, time_in(time)?))
 }
 
+/// Returns the folder of a writer's probes, and the name of the one at `time`.
+#[must_use]
+pub fn probe(writer: &str, time: Millis) -> (String, String) {
+    let folder = format!("{PROBES}{writer}");
+    let name = format!("{folder}/{}", time_text(time));
+    (folder, name)
+}
+
 /// Returns the folder of a base.
 #[must_use]
 pub fn base(base: &Base) -> String {
@@ -89,6 +100,27 @@ pub fn manifest(folder: &str) -> String {
 #[must_use]
 pub fn part(folder: &str, number: u32) -> String {
     format!("{folder}/{number:04}")
+}
+
+/// Returns the name of the object that records a gap. It is among the bases, so that one list has both.
+#[must_use]
+pub fn gap(gap: &Gap) -> String {
+    format!(
+        "{BASES}/{:05}/gap-{}-{}",
+        gap.partition,
+        gap.since,
+        time_text(gap.from)
+    )
+}
+
+pub(super) fn of_gap(name: &str) -> Option<Gap> {
+    let (partition, rest) = name.split_once('/')?.1.split_once("/gap-")?;
+    let (since, from) = rest.split_once('-')?;
+    Some(Gap {
+        partition: partition.parse().ok()?,
+        since: since.parse().ok()?,
+        from: time_in(from)?,
+    })
 }
 
 /// The parts of the name of a base's object.
@@ -136,6 +168,16 @@ mod tests {
         assert_eq!(name, "base/00003/2026-12-25T09-14-07.500Z-90/manifest");
         let found = of_base_object(&name).expect("parsed");
         assert_eq!((found.partition, found.index, found.time), (3, 90, time));
+
+        let recorded = Gap {
+            partition: 3,
+            since: 91,
+            from: time,
+        };
+        let name = gap(&recorded);
+        assert_eq!(name, "base/00003/gap-91-2026-12-25T09-14-07.500Z");
+        assert_eq!(of_gap(&name), Some(recorded));
+        assert!(of_base_object(&name).is_none());
 
         let id = "ab".repeat(16);
         assert_eq!(of_backup(&single(&id, time)), Some((&*id, Some(time))));

@@ -1,6 +1,9 @@
 //! The objects that people read, too: JSON with a checksum.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use longhaul_bucket::{Bucket, BucketError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -57,6 +60,14 @@ pub struct Description {
     pub interval_ms: u64,
 }
 
+impl Description {
+    /// Returns the time between two uploads of a node.
+    #[must_use]
+    pub fn interval(&self) -> Duration {
+        Duration::from_millis(self.interval_ms)
+    }
+}
+
 impl Record for Description {
     const NAME: &'static str = "cluster.json";
 }
@@ -79,6 +90,19 @@ pub struct Promoted {
     pub cluster_id: String,
     /// When it took over.
     pub at_ms: Millis,
+}
+
+impl Promoted {
+    /// Writes it into the folder of the old cluster, unless another cluster has taken over before.
+    ///
+    /// # Errors
+    /// A request has failed.
+    pub async fn write_if_first(&self, folder: &Bucket) -> Result<(), BucketError> {
+        match folder.get(Self::NAME).await? {
+            Some(_) => Ok(()),
+            None => folder.put(Self::NAME, self.encode()).await,
+        }
+    }
 }
 
 impl Record for Promoted {

@@ -32,6 +32,19 @@ impl SafeTime {
         }
     }
 
+    /// Lowers the safe time of a partition to `time`, if it is later.
+    pub(super) fn lower(&mut self, partition: u32, time: Millis) {
+        for through in self.through.entry(partition).or_default().values_mut() {
+            *through = time.min(*through);
+        }
+    }
+
+    /// Returns the safe time of one partition.
+    #[must_use]
+    pub fn of(&self, partition: u32) -> Option<Millis> {
+        self.through.get(&partition)?.values().max().copied()
+    }
+
     /// Returns the safe time; `None` while a partition has none.
     #[must_use]
     pub fn get(&self) -> Option<Millis> {
@@ -75,8 +88,13 @@ mod tests {
                 children,
                 ..Slice::default()
             }];
-            let catalog = String::new();
-            safe.add(&Segment { slices, catalog }, Millis::MAX);
+            safe.add(
+                &Segment {
+                    slices,
+                    ..Segment::default()
+                },
+                Millis::MAX,
+            );
             assert_eq!(safe.get(), expected.map(Millis), "{partition} {through}");
         }
     }

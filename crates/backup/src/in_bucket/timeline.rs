@@ -1,9 +1,9 @@
-//! Decides from the manifests of bases which times can be restored, and from which bases.
+//! Decides from the manifests of bases and the gaps in the log which times can be restored, and from which bases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Base, Millis};
+use super::{Base, Damage, Millis, names};
 
 /// A base that is this much older than the restored time has nothing that another partition has sent after that time, even if
 /// the clocks of nodes differ.
@@ -18,42 +18,178 @@ pub struct Window {
     pub to: Millis,
 }
 
-/// The complete bases of a backup.
+/// A part of a partition's log that the bucket lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Gap {
+    /// The partition.
+    pub partition: u32,
+    /// Index of the first entry after it.
+    pub since: u64,
+    /// The last time that the log before it reaches.
+    pub from: Millis,
+}
+
+/// The bases and gaps of a backup.
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
     /// See [`super::Description::partitions`].
     roots: u32,
-    /// By partition, oldest first, each with its folder.
-    bases: BTreeMap<u32, Vec<(String, Base)>>,
+    partitions: BTreeMap<u32, OfPartition>,
+    /// The gaps that no manifest has declared.
+    found_gaps: BTreeSet<Gap>,
+    /// The manifests that are missing of the only bases of their partitions.
+    unfinished: Vec<Damage>,
+    /// The bases that are only recorded as damaged.
+    set_aside: Vec<(String, Base)>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct OfPartition {
+    /// The complete bases, oldest first, each with its folder.
+    bases: Vec<(String, Base)>,
+    /// [`Gap::from`] by [`Gap::since`]. The time is zero where the upload has begun.
+    gaps: BTreeMap<u64, Millis>,
+    /// The bases that cannot be used, by their folders, each with whether a list shows its damage.
+    damaged: BTreeMap<String, (Damage, bool)>,
+}
+
+impl OfPartition {
+    /// Each source of a gap knows a time that the log reaches, so the latest one counts.
+    fn add_gap(&mut self, since: u64, from: Millis) {
+        let known = self.gaps.entry(since).or_default();
+        *known = from.max(*known);
+    }
+
+    /// Returns the damage of the newest base.
+    fn last_damage(&self) -> Option<&Damage> {
+        let (folder, (damage, _)) = self.damaged.last_key_value()?;
+        let name = names::manifest(folder);
+        let damaged = names::of_base_object(&name)?;
+        let is_older =
+            |(_, it): &(String, Base)| (it.index, it.time) < (damaged.index, damaged.time.0);
+        self.bases.last().is_none_or(is_older).then_some(damage)
+    }
 }
 
 impl Timeline {
-    /// Creates the timeline of these bases, each with its folder.
-    pub fn new(roots: u32, all: impl IntoIterator<Item = (String, Base)>) -> Self {
-        let mut bases: BTreeMap<u32, Vec<(String, Base)>> = BTreeMap::new();
-        for (folder, base) in all {
-            bases
-                .entry(base.partition)
-                .or_default()
-                .push((folder, base));
-        }
-        for of_partition in bases.values_mut() {
-            of_partition.sort_by_key(|(_, base)| (base.index, base.time));
-        }
-        Self { roots, bases }
-    }
-
-    /// Forgets a base, because it is damaged.
-    pub fn remove(&mut self, folder: &str) {
-        for bases in self.bases.values_mut() {
-            bases.retain(|(it, _)| it != folder);
+    /// Begins without bases.
+    pub(super) fn new(roots: u32) -> Self {
+        Self {
+            roots,
+            ..Self::default()
         }
     }
 
-    /// Returns the newest base of a partition.
+    pub(super) fn add_base(&mut self, folder: String, base: Base) {
+        let partition = self.partitions.entry(base.partition).or_default();
+        partition.add_gap(base.since, Millis(base.gap_from));
+        let at = partition
+            .bases
+            .partition_point(|(_, it)| (it.index, it.time) <= (base.index, base.time));
+        partition.bases.insert(at, (folder, base));
+    }
+
+    /// Adds a gap that was found in the log.
+    pub fn add_gap(&mut self, gap: Gap) {
+        self.found_gaps.insert(gap);
+        self.partitions
+            .entry(gap.partition)
+            .or_default()
+            .add_gap(gap.since, gap.from);
+    }
+
+    /// Returns whether a gap before this entry is known.
     #[must_use]
-    pub fn newest(&self, partition: u32) -> Option<&(String, Base)> {
-        self.bases.get(&partition)?.last()
+    pub fn has_gap(&self, partition: u32, since: u64) -> bool {
+        self.partitions
+            .get(&partition)
+            .is_some_and(|it| it.gaps.contains_key(&since))
+    }
+
+    pub(super) fn found_gaps(&self) -> impl Iterator<Item = Gap> {
+        self.found_gaps.iter().copied()
+    }
+
+    /// Stops using the base with this object, which is recorded as damaged.
+    pub(super) fn set_aside(&mut self, name: &str, damage: Damage) {
+        if let Some(object) = names::of_base_object(name)
+            && let Some(Ok(base)) = self.get(object.partition, object.folder)
+        {
+            self.set_aside.push((object.folder.to_owned(), base));
+            self.add_incomplete(object.folder.to_owned(), damage);
+        }
+    }
+
+    /// Forgets all gaps and the recorded damage, so that a replay finds out where they really are.
+    pub fn forget_records(&mut self) {
+        for (folder, base) in std::mem::take(&mut self.set_aside) {
+            self.add_base(folder, base);
+        }
+        self.found_gaps.clear();
+        self.partitions.values_mut().for_each(|it| it.gaps.clear());
+    }
+
+    /// Stops using a base of which an object could not be read.
+    pub fn add_damaged(&mut self, folder: String, damage: Damage) {
+        self.reject(folder, (damage, false));
+    }
+
+    /// Adds a base whose damage a list shows.
+    pub(super) fn add_incomplete(&mut self, folder: String, damage: Damage) {
+        self.reject(folder, (damage, true));
+    }
+
+    pub(super) fn add_unfinished(&mut self, damage: Damage) {
+        self.unfinished.push(damage);
+    }
+
+    fn reject(&mut self, folder: String, damage: (Damage, bool)) {
+        if let Some(object) = names::of_base_object(&names::manifest(&folder)) {
+            let partition = self.partitions.entry(object.partition).or_default();
+            partition.bases.retain(|(it, _)| *it != folder);
+            partition.damaged.insert(folder, damage);
+        }
+    }
+
+    /// Returns a base or its damage, if it need not be read again.
+    pub(super) fn get(&self, partition: u32, folder: &str) -> Option<Result<Base, Damage>> {
+        let partition = self.partitions.get(&partition)?;
+        match partition.damaged.get(folder) {
+            Some((damage, is_listed)) => (!is_listed).then(|| Err(damage.clone())),
+            None => partition
+                .bases
+                .iter()
+                .find(|it| it.0 == folder)
+                .map(|it| Ok(it.1.clone())),
+        }
+    }
+
+    /// Returns the damage of all bases.
+    pub fn damage(&self) -> impl Iterator<Item = &Damage> {
+        let damaged = self.partitions.values().flat_map(|it| it.damaged.values());
+        damaged.map(|it| &it.0).chain(&self.unfinished)
+    }
+
+    /// Returns the damage of the bases that no newer one has replaced.
+    pub fn unreplaced_damage(&self) -> impl Iterator<Item = &Damage> {
+        self.partitions
+            .values()
+            .filter_map(OfPartition::last_damage)
+    }
+
+    /// Returns the oldest base of a partition.
+    #[must_use]
+    pub fn oldest(&self, partition: u32) -> Option<&Base> {
+        Some(&self.partitions.get(&partition)?.bases.first()?.1)
+    }
+
+    /// Returns whether a partition has no base after its last gap, or its newest one is damaged.
+    #[must_use]
+    pub fn lacks_base(&self, partition: u32) -> bool {
+        self.partitions.get(&partition).is_none_or(|it| {
+            let next = it.bases.last().map(|(_, base)| base.index + 1);
+            next.is_none() || next.as_ref() < it.gaps.keys().last() || it.last_damage().is_some()
+        })
     }
 
     /// Returns the bases from which the log leads to `time`; `None` if that is too early, or in a gap. A partition without one
@@ -62,9 +198,9 @@ impl Timeline {
     pub fn bases_for(&self, time: Millis) -> Option<Vec<&(String, Base)>> {
         let mut chosen = BTreeMap::new();
         // Children have higher numbers than their parents.
-        for (partition, bases) in self.bases.iter().rev() {
-            let gaps = bases.iter().filter(|(_, it)| it.gap_from < time.0);
-            let since = gaps.clone().map(|(_, it)| it.since).max().unwrap_or(0);
+        for (partition, OfPartition { bases, gaps, .. }) in self.partitions.iter().rev() {
+            let mut gaps = gaps.iter().filter(|(_, from)| **from < time);
+            let since = gaps.clone().next_back().map_or(0, |(since, _)| *since);
             let mut usable = bases.iter().filter(|(_, it)| {
                 let has_children = it.children.iter().all(|child| chosen.contains_key(child));
                 it.time <= time.0 && it.index + 1 >= since && has_children
@@ -72,7 +208,7 @@ impl Timeline {
             let is_old = |(_, it): &&(String, Base)| Millis(it.time) + MARGIN <= time;
             match usable.clone().rfind(is_old).or_else(|| usable.next()) {
                 Some(base) => drop(chosen.insert(*partition, base)),
-                None if gaps.clone().any(|(_, it)| it.gap_from > 0) => return None,
+                None if gaps.any(|(_, from)| from.0 > 0) => return None,
                 None => {}
             }
         }
@@ -83,11 +219,9 @@ impl Timeline {
     /// Returns all times that can be restored, if the log reaches `safe`.
     #[must_use]
     pub fn windows(&self, safe: Millis) -> Vec<Window> {
-        let bases = self.bases.values().flatten();
-        let changes = bases.flat_map(|(_, it)| [it.time, it.gap_from + 1].map(Millis));
         let mut windows: Vec<Window> = Vec::new();
         let mut is_open = false;
-        for time in BTreeSet::from_iter(changes.filter(|it| *it <= safe)) {
+        for time in self.changes(safe) {
             let was_open = std::mem::replace(&mut is_open, self.bases_for(time).is_some());
             match (was_open, is_open, windows.last_mut()) {
                 (false, true, _) => windows.push(Window {
@@ -104,33 +238,36 @@ impl Timeline {
     /// Returns the newest time up to `time` that has bases.
     #[must_use]
     pub fn newest_until(&self, time: Millis) -> Option<Millis> {
-        self.windows(time).last().map(|it| it.to)
+        let has_bases = |it: &Millis| self.bases_for(*it).is_some();
+        Some(time).filter(has_bases).or_else(|| {
+            let gaps = self.partitions.values().flat_map(|it| it.gaps.values());
+            BTreeSet::from_iter(gaps.copied().filter(|it| *it < time))
+                .into_iter()
+                .rfind(has_bases)
+        })
+    }
+
+    /// Returns the times up to `last` at which a window may begin, or before which it may end.
+    fn changes(&self, last: Millis) -> BTreeSet<Millis> {
+        let times = self.partitions.values().flat_map(|it| {
+            let of_bases = it.bases.iter().map(|(_, base)| base.time);
+            of_bases.chain(it.gaps.values().map(|from| from.0 + 1))
+        });
+        times.map(Millis).filter(|it| *it <= last).collect()
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use super::super::names;
+mod tests {
+    use super::super::testing::{base, seconds};
     use super::*;
 
-    pub(in super::super) fn seconds(seconds: u64) -> Millis {
-        Millis(seconds * 1_000)
-    }
-
-    /// Returns a base whose index is its time in seconds.
-    pub(in super::super) fn base(partition: u32, at: u64) -> Base {
-        Base {
-            partition,
-            index: at,
-            began: seconds(at).0,
-            time: seconds(at).0,
-            since: 1,
-            ..Base::default()
+    fn timeline(roots: u32, bases: &[Base]) -> Timeline {
+        let mut timeline = Timeline::new(roots);
+        for base in bases {
+            timeline.add_base(names::base(base), base.clone());
         }
-    }
-
-    pub(in super::super) fn timeline(roots: u32, bases: &[Base]) -> Timeline {
-        Timeline::new(roots, bases.iter().map(|it| (names::base(it), it.clone())))
+        timeline
     }
 
     fn chosen(timeline: &Timeline, at: u64) -> Option<Vec<(u32, u64)>> {
@@ -180,5 +317,54 @@ pub(super) mod tests {
         assert_eq!(chosen(&both, 400), Some(vec![(0, 100), (1, 400)]));
         let later = timeline(1, &[after_split, base(1, 400)]);
         assert_eq!(windows(&later, 500), [(400, 500)]);
+    }
+
+    #[test]
+    fn a_found_gap_needs_a_new_base_also_in_a_child_that_had_none() {
+        for partition in [0, 1] {
+            let mut timeline = timeline(1, &[base(0, 20)]);
+            timeline.add_gap(Gap {
+                partition,
+                since: 250,
+                from: seconds(200),
+            });
+            assert_eq!(windows(&timeline, 500), [(20, 200)]);
+            assert!(timeline.lacks_base(partition));
+            timeline.add_base(String::new(), base(partition, 300));
+            assert_eq!(windows(&timeline, 500), [(20, 200), (300, 500)]);
+            assert!(!timeline.lacks_base(partition));
+        }
+    }
+
+    #[test]
+    fn a_found_gap_corrects_a_manifest_that_dates_it_too_early() {
+        let mut timeline = timeline(
+            1,
+            &[
+                base(0, 20),
+                Base {
+                    since: 290,
+                    ..base(0, 300)
+                },
+            ],
+        );
+        assert_eq!(windows(&timeline, 500), [(300, 500)]);
+        timeline.add_gap(Gap {
+            partition: 0,
+            since: 290,
+            from: seconds(200),
+        });
+        assert_eq!(windows(&timeline, 500), [(20, 200), (300, 500)]);
+    }
+
+    #[test]
+    fn only_the_newest_base_has_to_be_replaced_if_it_is_damaged() {
+        for (damaged, other, lacks_base) in [(10, 100, false), (100, 10, true)] {
+            let mut timeline = timeline(1, &[base(0, 10), base(0, 100)]);
+            let (object, reason) = Default::default();
+            timeline.add_damaged(names::base(&base(0, damaged)), Damage { object, reason });
+            assert_eq!(chosen(&timeline, 500), Some(vec![(0, other)]));
+            assert_eq!(timeline.lacks_base(0), lacks_base);
+        }
     }
 }

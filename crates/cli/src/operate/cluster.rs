@@ -37,6 +37,10 @@ const LASTING_WARNINGS: &[&str] = &[
     "backup-failing",
     "backup-behind",
     "backup-gap",
+    "backup-damaged",
+    "backup-diverged",
+    "backup-not-shared",
+    "backup-url-differs",
     "backup-log-held",
     "sealed",
 ];

@@ -104,6 +104,13 @@ impl Inner {
                 Ok(_) => self.transfer_here(asked).await?,
                 Err(answer) => answer,
             },
+            request::Kind::CheckBackup(report) => match self.leads() {
+                Ok(_) => {
+                    let checked = self.hosting.check_backup(report).await;
+                    checked.map_or_else(answer::Kind::Failed, answer::Kind::BackupChecked)
+                }
+                Err(answer) => answer,
+            },
             request::Kind::Led(_) => {
                 let led = self.hosting.led();
                 let led = led.iter().map(|(partition, group)| (partition, group));

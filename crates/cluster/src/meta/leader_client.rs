@@ -94,6 +94,15 @@ impl Inner {
         }
     }
 
+    pub(super) async fn check_backup(&self, report: Bytes) -> Result<Bytes, String> {
+        let asked = self.ask_leader(Kind::CheckBackup(report), Instant::now() + RETRY_TIMEOUT);
+        match asked.await.map_err(|error| error.to_string())? {
+            answer::Kind::BackupChecked(result) => Ok(result),
+            answer::Kind::Failed(reason) => Err(reason),
+            other => Err(strange(&other)),
+        }
+    }
+
     /// Waits until this node's copy has applied an entry.
     async fn wait_applied(&self, index: Option<u64>, deadline: Instant) -> Result<(), Unavailable> {
         let mut applied = self.copy.applied();

@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, State};
 use longhaul_http_types::{
-    BackupStatus, Cluster, ClusterNode, ClusterPartition, Learner, MetaGroup, Move, MovePhase,
-    NodeChoice, NodeState, NodeStateRequest,
+    BackupStatus, BaseRenewal, Cluster, ClusterNode, ClusterPartition, ErrorCode, Learner,
+    MetaGroup, Move, MovePhase, NodeChoice, NodeState, NodeStateRequest,
 };
 use longhaul_proto::admin::v1 as admin;
 
@@ -44,6 +44,16 @@ pub(super) async fn get(State(dashboard): State<Dashboard>) -> Answer<Cluster> {
 pub(super) async fn backup(State(dashboard): State<Dashboard>) -> Answer<BackupStatus> {
     let status = dashboard.admin().backup_status().await?;
     answer(longhaul_backup::shown_status(status))
+}
+
+/// Lets the leader of each partition upload a new base for the continuous backup. Responds before they have.
+#[utoipa::path(post, path = "/api/v1/backup/bases", tag = "cluster", responses((status = 200, body = BaseRenewal)))]
+pub(super) async fn renew_bases(State(dashboard): State<Dashboard>) -> Answer<BaseRenewal> {
+    crate::audit::notes().object("renew bases", "the cluster".to_owned());
+    let requested_at = dashboard
+        .renew_bases()
+        .map_err(|reason| Refusal::new(ErrorCode::FailedPrecondition, reason))?;
+    answer(BaseRenewal { requested_at })
 }
 
 #[allow(clippy::cast_precision_loss)]

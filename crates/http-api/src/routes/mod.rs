@@ -131,6 +131,7 @@ pub(crate) fn all(body_bytes_max: usize) -> (axum::Router<Dashboard>, utoipa::op
         .routes(routes!(schedules::delete))
         .routes(routes!(cluster::get))
         .routes(routes!(cluster::backup))
+        .routes(routes!(cluster::renew_bases))
         .routes(routes!(cluster::transfer))
         .routes(routes!(cluster::set_state))
         .routes(routes!(live::live))

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Context;
-use longhaul_backup::in_bucket::{Base, BaseWriter, encoding, names};
+use longhaul_backup::in_bucket::{Base, BaseWriter, Millis, encoding, names};
 use longhaul_bucket::BucketError;
 use longhaul_config::Config;
 use longhaul_engine::upload::BaseMark;
@@ -55,11 +55,19 @@ impl BaseUploader {
                 if self.shared.metered.cannot_write() {
                     break;
                 }
-                if !progress.needs_base(self.shared.now(), self.shared.settings.keep) {
+                let is_repair = self.needs_repair(id, &progress);
+                let (now, requested) = (
+                    self.shared.now(),
+                    Millis(self.shared.exchange.lock().result.renew_before),
+                );
+                if !is_repair
+                    && !progress.needs_renewal(requested, now)
+                    && !progress.needs_base(now, self.shared.settings.keep)
+                {
                     continue;
                 }
                 match self.renew(id, &progress).await {
-                    Ok(()) => was_awaited |= !progress.mark.is_restorable(),
+                    Ok(()) => was_awaited |= is_repair || !progress.mark.is_restorable(),
                     Err(error) => {
                         tracing::debug!(partition = %id, %error, "could not upload a base")
                     }
@@ -70,6 +78,20 @@ impl BaseUploader {
                 drop(ContinuousBackup(self.shared.clone()).upload_now().await);
             }
         }
+    }
+
+    /// Returns whether the checker lacks a base of the partition, although it could have seen the last one.
+    fn needs_repair(&self, id: PartitionId, progress: &Progress) -> bool {
+        let lacked_at = {
+            let exchange = self.shared.exchange.lock();
+            exchange
+                .received_at
+                .filter(|_| exchange.result.lacking_bases.contains(&id.0.into()))
+        };
+        if lacked_at.is_none() {
+            self.update(id, progress, |it| it.repairs = 0);
+        }
+        lacked_at.is_some_and(|at| progress.needs_repair(at, self.shared.settings.interval))
     }
 
     /// Changes the progress of a partition, unless its leadership or a gap has come between.
@@ -84,9 +106,11 @@ impl BaseUploader {
         let partition = self.partitions.hosted(id).context("it has moved")?;
         let base = self.upload(&partition, progress).await?;
         tracing::debug!(partition = %id, bytes = base.bytes, "uploaded a base");
+        self.shared.exchange.lock().unsent.has_new_base = true;
         self.update(id, progress, |now| {
             now.mark.log_bytes = now.mark.log_bytes.saturating_sub(progress.mark.log_bytes);
             now.base_checked = Some(Instant::now());
+            (now.base_uploaded, now.repairs) = (Instant::now(), now.repairs + 1);
             now.mark.base = Some(BaseMark {
                 index: base.index,
                 time_ms: base.time,
@@ -118,6 +142,8 @@ impl BaseUploader {
             tracing::warn!(partition = %id, name, "a base has disappeared from the bucket; uploading a new one");
             self.shared.must_describe.store(true, Ordering::Relaxed);
             *self.shared.stored.lock() = None;
+            self.shared.exchange.lock().unsent.suspects_damage = true;
+            self.shared.has_news.notify_one();
             self.update(id, &progress, |it| {
                 (it.mark.base, it.mark.follows_split) = (None, false)
             });

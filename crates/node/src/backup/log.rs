@@ -19,6 +19,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use super::catalogs::Versions;
+use super::history::History;
+use super::missing_log::MissingLog;
 use super::progress::{Progress, new_mark};
 use super::{Request, Shared, report, term_led};
 use crate::files::Files;
@@ -34,6 +36,8 @@ pub(super) struct LogUploader {
     partitions: Partitions,
     files: Files,
     catalogs: Versions,
+    history: History,
+    missing: MissingLog,
     /// Counts the segments of this process.
     number: u64,
 }
@@ -55,6 +59,8 @@ impl LogUploader {
             partitions: node.partitions.clone(),
             files: node.files.clone(),
             catalogs,
+            history: History::default(),
+            missing: MissingLog::default(),
             number: 0,
         }
     }
@@ -71,9 +77,12 @@ impl LogUploader {
                 _ = ticks.tick() => {}
             }
             let outcome = self.round().await;
+            self.shared.has_news.notify_one();
             self.note_all(!callers.is_empty()).await;
             report::show_safe_time(&self.shared);
-            self.shared.uploaded.notify_one();
+            if outcome.is_ok() {
+                self.shared.uploaded.notify_one();
+            }
             for caller in callers {
                 // The caller may have gone.
                 drop(caller.send(outcome.clone()));
@@ -82,6 +91,12 @@ impl LogUploader {
     }
 
     async fn round(&mut self) -> Result<(), String> {
+        // Its error counts only after the partitions are prepared, so that gaps are noticed while the bucket fails.
+        let is_read = self
+            .history
+            .read(&self.shared)
+            .await
+            .map_err(|error| error.to_string());
         let (through, hosted) = (self.shared.now(), self.partitions.all_hosted());
         self.shared.progress.lock().retain(|id, progress| {
             self.partitions.hosted(*id).and_then(|it| term_led(&it)) == Some(progress.term)
@@ -90,14 +105,24 @@ impl LogUploader {
             let state = timeout(PARTITION_TIMEOUT, self.prepare(partition)).await;
             Some((partition.id(), state.ok()??))
         });
-        let (prepared, catalog) = tokio::join!(join_all(prepared), self.catalogs.upload());
+        let prepared = Vec::from_iter(join_all(prepared).await.into_iter().flatten());
+        is_read?;
+        let compared = self
+            .history
+            .compare(&self.shared, &self.files, &prepared)
+            .await;
+        compared.map_err(|error| error.to_string())?;
         let mut open = OpenSegment {
-            catalog: catalog.map_err(|error| error.to_string())?,
+            catalog: self
+                .catalogs
+                .upload()
+                .await
+                .map_err(|error| error.to_string())?,
             through,
             slices: Vec::new(),
             bytes: 0,
         };
-        for (id, state) in prepared.into_iter().flatten() {
+        for (id, state) in prepared {
             while !self.add_slice(&mut open, id, &state).await? {
                 self.upload(&mut open).await?;
             }
@@ -132,12 +157,23 @@ impl LogUploader {
                 None => mark,
             },
             old => {
+                if let Some(old) = old.as_ref().filter(|it| it.is_restorable())
+                    && self
+                        .missing
+                        .leave_to_another_voter(&self.shared, partition, old.index)
+                        .await
+                {
+                    return None;
+                }
                 // Noted first, so that no later leader takes the log for complete.
                 let mark = new_mark(destination, state.applied, old.as_ref());
                 note(partition, mark.clone()).await.then_some(())?;
                 // A gap that no base has ended yet only becomes longer.
                 if old.is_some_and(|it| it.safe_ms > it.gap_from_ms) {
-                    report::count_gap(id);
+                    report::count_gap(
+                        id.0.into(),
+                        "log entries were purged before they were in the bucket",
+                    );
                 }
                 mark
             }
@@ -197,7 +233,10 @@ impl LogUploader {
             return Ok(());
         }
         let (slices, seals): (_, Vec<_>) = std::mem::take(&mut open.slices).into_iter().unzip();
-        let catalog = open.catalog.clone();
+        let (catalog, checked) = (
+            open.catalog.clone(),
+            self.shared.exchange.lock().safe_time().map(|it| it.0),
+        );
         (open.bytes, self.number) = (0, self.number + 1);
         let name = names::segment(
             self.shared.now().max(open.through),
@@ -205,12 +244,17 @@ impl LogUploader {
             self.number,
         );
         let packed = self.files.blocking.run(move || {
-            let segment = Segment { slices, catalog };
+            let segment = Segment {
+                slices,
+                catalog,
+                checked,
+            };
             (encoding::pack(&segment.encode_to_vec()), segment)
         });
         let (object, segment) = packed.await.map_err(|error| error.to_string())?;
         let written = self.shared.bucket.put(&name, object).await;
         written.map_err(|error| error.to_string())?;
+        self.shared.exchange.lock().add_segment(name.clone());
         let mut all = self.shared.progress.lock();
         for (slice, seal) in segment.slices.iter().zip(seals) {
             if let Some(progress) = all.get_mut(&PartitionId(slice.partition as u16)) {

@@ -96,6 +96,13 @@ impl Objects for Metered {
     }
 
     fn delete(&self, name: String) -> Request<'_, ()> {
-        async move { self.count("delete", self.bucket.delete(&name).await) }.boxed()
+        async move {
+            match self.bucket.delete(&name).await {
+                // A bucket may forbid it on purpose.
+                Err(error) if error.is_forbidden => self.count("delete", Ok(())).and(Err(error)),
+                outcome => self.count("delete", outcome),
+            }
+        }
+        .boxed()
     }
 }

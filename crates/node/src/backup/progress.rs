@@ -15,6 +15,9 @@ const NOTE_INTERVALS: u32 = 6;
 /// A log below this size is not worth a new base.
 const BASE_AFTER_BYTES: u64 = 64 << 20;
 
+/// The longest pause between two bases that the checker asks for.
+const REPAIR_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
+
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
     /// The term of the leadership.
@@ -25,6 +28,10 @@ pub(super) struct Progress {
     pub(super) noted: (UploadMark, Instant),
     /// When the base was last seen in the bucket.
     pub(super) base_checked: Option<Instant>,
+    /// When this leader has uploaded its last base, or has begun to lead.
+    pub(super) base_uploaded: Instant,
+    /// The number of its bases since the checker last had a whole one.
+    pub(super) repairs: u32,
     /// The number of the seal with which the uploaded log ends.
     pub(super) seal: Option<u64>,
 }
@@ -50,6 +57,8 @@ impl Progress {
             noted: (mark.clone(), Instant::now()),
             mark,
             base_checked: None,
+            base_uploaded: Instant::now(),
+            repairs: 0,
             seal: None,
         }
     }
@@ -85,6 +94,20 @@ impl Progress {
             let age = now.since(time).max(time.since(now));
             age >= keep / 2 || self.mark.log_bytes > base.bytes.max(BASE_AFTER_BYTES)
         })
+    }
+
+    /// Returns whether a new base is due because the checker lacked one at `checked_at`. The checker needs time to see the last one, and
+    /// the pause doubles in case that none arrives whole.
+    pub(super) fn needs_repair(&self, checked_at: Instant, interval: Duration) -> bool {
+        let pause = interval
+            .saturating_mul(1 << self.repairs.min(16))
+            .min(REPAIR_PAUSE_MAX);
+        checked_at >= self.base_uploaded + pause
+    }
+
+    /// Returns whether an operator's request at `requested` makes a new base due. The clock of the requesting node may be ahead.
+    pub(super) fn needs_renewal(&self, requested: Millis, now: Millis) -> bool {
+        requested <= now && self.mark.base.is_some_and(|it| it.time_ms < requested.0)
     }
 
     /// Returns whether the partition is in a gap, which its next base ends.
@@ -146,6 +169,23 @@ mod tests {
                 bytes: base_mib * MIB,
             });
             assert_eq!(progress.needs_base(Millis(now), keep), is_due);
+        }
+    }
+
+    #[test]
+    fn repairs_that_do_not_help_get_rarer() {
+        for (repairs, seconds) in [(0, 5), (1, 10), (4, 80), (100, 3_600)] {
+            let progress = Progress {
+                repairs,
+                ..Progress::new(1, new_mark(1, 10, None))
+            };
+            let is_due = |seconds| {
+                progress.needs_repair(
+                    progress.base_uploaded + Duration::from_secs(seconds),
+                    INTERVAL,
+                )
+            };
+            assert_eq!([seconds - 1, seconds].map(is_due), [false, true]);
         }
     }
 }

@@ -61,16 +61,14 @@ pub(super) async fn tell_predecessor(
     };
     let predecessor = String::from_utf8_lossy(&predecessor).into_owned();
     let (folder, at_ms) = (root.below(&predecessor), shared.now());
-    let promoted = Promoted { cluster_id, at_ms }.encode();
+    let promoted = Promoted { cluster_id, at_ms };
     let owe = |is_owed| shared.owes_promotion.store(is_owed, Ordering::Relaxed);
     owe(true);
     loop {
         let description = folder.get(Description::NAME).await;
         // If the old cluster had another URL, its description never appears here, and no repair of this bucket helps.
         owe(!matches!(description, Ok(None)));
-        if matches!(description, Ok(Some(_)))
-            && folder.put(Promoted::NAME, promoted.clone()).await.is_ok()
-        {
+        if matches!(description, Ok(Some(_))) && promoted.write_if_first(&folder).await.is_ok() {
             break;
         }
         sleep(shared.settings.interval).await;

@@ -1,20 +1,23 @@
 //! The state of the backup for operators: metrics, findings, and this node's part of the status.
 
+use std::fmt::Display;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use longhaul_backup::in_bucket::Millis;
 use longhaul_config::ByteCount;
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_proto::admin::v1::backup_report::Uploaded;
+use longhaul_proto::admin::v1::backup_report::{Checked, Uploaded};
 use longhaul_proto::admin::v1::{BackupReport, BackupStatus, Finding, Severity};
-use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
+use longhaul_types::{Feature, NeedsUpgrade};
 use metrics::{counter, gauge};
 
 use super::{ContinuousBackup, Shared};
 use crate::findings::finding;
 
 const SAFE: &str = "longhaul_backup_safe_timestamp_seconds";
+const BROKEN: &str = "longhaul_backup_broken";
+const READ_BACK: &str = "longhaul_backup_read_back_timestamp_seconds";
 const INTERVAL: &str = "longhaul_backup_interval_seconds";
 const HELD: &str = "longhaul_backup_held_log_bytes";
 const HELD_MAX: &str = "longhaul_backup_held_log_max_bytes";
@@ -25,7 +28,9 @@ const BEHIND_INTERVALS: u32 = 10;
 
 pub(super) fn register(shared: &Shared) {
     gauge!(INTERVAL).set(shared.settings.interval);
-    gauge!(SAFE).set(0);
+    for name in [SAFE, BROKEN, READ_BACK] {
+        gauge!(name).set(0);
+    }
     counter!(GAPS).increment(0);
     show_held_log(0, shared.settings.log_max.0);
 }
@@ -36,16 +41,88 @@ pub(super) fn show_held_log(bytes: u64, bytes_max: u64) {
 }
 
 pub(super) fn show_safe_time(shared: &Shared) {
-    gauge!(SAFE).set(Duration::from_millis(safe_time(shared).0));
+    let safe = safe_time(shared);
+    gauge!(SAFE).set(Duration::from_millis(safe.0));
+    gauge!(READ_BACK).set(Duration::from_millis(
+        shared.exchange.lock().result.read_back,
+    ));
+    let is_broken = !damage(shared).is_empty() || (safe.0 == 0 && is_behind(shared, safe));
+    gauge!(BROKEN).set(u8::from(is_broken));
 }
 
-pub(super) fn count_gap(partition: PartitionId) {
+pub(super) fn count_gap(partition: u32, reason: impl Display) {
     counter!(GAPS).increment(1);
-    tracing::warn!(%partition, "log entries were purged before they were in the bucket; the backup has a gap until the next base");
+    tracing::warn!(
+        partition,
+        "{reason}; the backup has a gap until the next base"
+    );
 }
 
-/// Returns the lowest safe time of the partitions that this node leads; zero if one has none yet.
+/// Returns the store's error while requests fail, or one has ended the last read-back.
+fn failure(shared: &Shared) -> Option<String> {
+    let of_read_back = || {
+        Some(
+            shared
+                .checking
+                .lock()
+                .as_ref()?
+                .read_back_error
+                .as_ref()?
+                .to_string(),
+        )
+    };
+    shared.metered.error().or_else(of_read_back)
+}
+
+fn is_behind(shared: &Shared, safe: Millis) -> bool {
+    let late = shared.settings.interval * BEHIND_INTERVALS;
+    shared.began.lock().is_some_and(|it| it.elapsed() > late) && shared.now().since(safe) > late
+}
+
+/// Returns the findings about a bucket that answers, but cannot restore the present.
+fn damage(shared: &Shared) -> Vec<Finding> {
+    let (url, mut found) = (Phrase::name(&shared.url), Vec::new());
+    if let Some(diverged) = shared.diverged.get() {
+        let (partition, index) = (
+            Phrase::value(diverged.partition),
+            Phrase::value(diverged.index),
+        );
+        found.push(finding(
+            Severity::Critical,
+            "backup-diverged",
+            phrase!("nothing is uploaded, because {url} has another history of this cluster, from entry {index} of partition {partition} on", url, index, partition),
+            "a disk was rolled back, or a copy of the cluster runs; restore from the bucket to get that history back, or give all nodes another backup.url to keep this one",
+        ));
+    }
+    for (node, (damage, at)) in shared.checking.lock().iter().flat_map(|it| &it.unseen) {
+        if at.elapsed() < shared.settings.interval * BEHIND_INTERVALS {
+            let (node, damage) = (Phrase::name(node), Phrase::quote(damage));
+            found.push(finding(
+                Severity::Warning,
+                "backup-not-shared",
+                phrase!("the uploads of {node} cannot be read at {url}: {damage}", node, url, damage),
+                "let both nodes reach the same place: compare their mounts, backup.options and credentials",
+            ));
+        }
+    }
+    let damage = shared.exchange.lock().result.damage.clone();
+    if !damage.is_empty() {
+        let damage = Phrase::quote(damage);
+        found.push(finding(
+            Severity::Warning,
+            "backup-damaged",
+            phrase!("the backup in {url} is damaged: {damage}", url, damage),
+            "the nodes upload new bases by themselves; find out what deletes or changes objects, such as a lifecycle rule",
+        ));
+    }
+    found
+}
+
+/// Returns the safe time, or zero. Until the cluster has a checker, that is the lowest of the partitions that this node leads.
 fn safe_time(shared: &Shared) -> Millis {
+    if let Some(checked) = shared.exchange.lock().safe_time() {
+        return checked;
+    }
     let lowest = shared
         .progress
         .lock()
@@ -56,11 +133,25 @@ fn safe_time(shared: &Shared) -> Millis {
 }
 
 impl ContinuousBackup {
-    /// Returns what this node knows, without the safe time of the whole cluster.
+    /// Returns what this node knows.
     #[must_use]
     pub fn report(&self) -> BackupReport {
         let shared = &*self.0;
         let (from, stored_bytes) = shared.stored.lock().unwrap_or_default();
+        let error = failure(shared).or_else(|| Some(damage(shared).into_iter().next()?.what));
+        let (checked, read_back_ms) = {
+            let exchange = shared.exchange.lock();
+            let age_ms = exchange
+                .received_at
+                .map(|it| it.elapsed().as_millis() as u64);
+            (
+                exchange.safe_time().map(|it| Checked {
+                    safe_ms: it.0,
+                    age_ms,
+                }),
+                exchange.result.read_back,
+            )
+        };
         let progress = shared.progress.lock();
         let partitions = progress.iter().map(|(id, progress)| {
             let uploaded = Uploaded {
@@ -72,12 +163,14 @@ impl ContinuousBackup {
         });
         BackupReport {
             partitions: partitions.collect(),
+            checked,
             status: Some(BackupStatus {
                 url: shared.url.clone(),
                 restorable_from_ms: from.0,
                 stored_bytes,
                 held_log_bytes: shared.held_bytes.load(Ordering::Relaxed),
-                error: shared.metered.error().unwrap_or_default(),
+                error: error.unwrap_or_default(),
+                read_back_ms,
                 ..BackupStatus::default()
             }),
         }
@@ -87,7 +180,7 @@ impl ContinuousBackup {
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
         let shared = &*self.0;
-        let Some(began) = *shared.began.lock() else {
+        if shared.began.lock().is_none() {
             let what = Phrase::value(NeedsUpgrade(Feature::ContinuousBackup));
             let advice = "keep taking single backups until then";
             return vec![finding(
@@ -96,11 +189,19 @@ impl ContinuousBackup {
                 what,
                 advice,
             )];
-        };
-        let (url, mut found) = (Phrase::name(&shared.url), Vec::new());
+        }
+        let (url, mut found) = (Phrase::name(&shared.url), damage(shared));
+        if let Some(error) = shared.forbidden_deletion.lock().as_ref().map(Phrase::quote) {
+            found.push(finding(
+                Severity::Note,
+                "backup-not-expiring",
+                phrase!("{url} forbids deleting objects that are older than backup.keep: {error}", url, error),
+                "if that is intended, raise backup.keep to the bucket's retention, or let a lifecycle rule delete them; see docs/operate/buckets.md",
+            ));
+        }
         let mut warn =
             |kind, what, advice| found.push(finding(Severity::Warning, kind, what, advice));
-        if let Some(error) = shared.metered.error().map(Phrase::quote) {
+        if let Some(error) = failure(shared).map(Phrase::quote) {
             warn(
                 "backup-failing",
                 phrase!("requests to {url} fail: {error}", url, error),
@@ -117,14 +218,17 @@ impl ContinuousBackup {
                 "keep the old cluster stopped, and repair the bucket; this node then writes the file",
             );
         }
-        let (safe, late) = (
-            safe_time(shared),
-            shared.settings.interval * BEHIND_INTERVALS,
-        );
-        if began.elapsed() > late && shared.now().since(safe) > late {
-            let what = match Millis::unless_zero(safe.0).map(Phrase::value) {
-                Some(safe) => phrase!("changes since {safe} are not in {url}", safe, url),
-                None => phrase!("{url} has no restorable time yet", url),
+        let safe = safe_time(shared);
+        if is_behind(shared, safe) {
+            let failure = shared.exchange.lock().failure.as_ref().map(Phrase::quote);
+            let what = match (failure, Millis::unless_zero(safe.0).map(Phrase::value)) {
+                (Some(failure), _) => phrase!(
+                    "it is unknown what {url} can restore: {failure}",
+                    url,
+                    failure
+                ),
+                (None, Some(safe)) => phrase!("changes since {safe} are not in {url}", safe, url),
+                (None, None) => phrase!("{url} has no restorable time yet", url),
             };
             let advice = "wait until the bases are uploaded; if requests fail or are slow, check the store and the network";
             warn("backup-behind", what, advice);

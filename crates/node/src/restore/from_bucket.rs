@@ -1,16 +1,17 @@
 //! Restores a backup in a bucket.
 
 use anyhow::Context;
+use longhaul_auth::JOBS_HUB;
 use longhaul_backup::in_bucket::{Catalog, Catalogs, Damage, Millis, ReadError, Source};
 use longhaul_backup::manifest;
 use longhaul_cluster::catalog::Command;
 use longhaul_cluster::{decode_commands, encode_commands};
 use longhaul_config::Config;
-use longhaul_recovery::{Cut, Progress, Replay, ReplayError};
-use longhaul_types::PartitionMap;
+use longhaul_recovery::{Progress, Replay, ReplayError};
+use longhaul_types::HubId;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Contents, NewCluster, RowsAt, check_release, open_store};
+use super::{Contents, NewCluster, RowsAt, check_release, open_cut};
 use crate::data_dir::{Restoring, Scratch};
 use crate::formats::Formats;
 use crate::machine::Machine;
@@ -31,6 +32,8 @@ pub struct Replayed {
     pub time: Millis,
     /// The number of activities that had no result at that time.
     pub open_activities: usize,
+    /// The ids of the batch jobs that ran at that time.
+    pub batch_jobs: Vec<String>,
     /// Damage that the restore did not depend on.
     pub passed: Vec<Damage>,
     /// Whether a newer catalog than that of the keys is damaged.
@@ -52,19 +55,33 @@ impl Replayed {
         check_release(Formats::with_rows(source.description.rows_format), config)?;
         let restoring = Restoring::begin(&config.node.data_dir)?;
         let draft = Scratch(restoring.draft());
-        let cut = Cut::open(open_store(&draft.0.join(REPLAYED), config, machine)?)?;
-        let mut replay = Replay::new(source.clone(), cut, Millis::MAX, on_progress);
+        let cut = open_cut(
+            &draft.0.join(REPLAYED),
+            source.description.partitions,
+            config,
+            machine,
+        )?;
+        let mut replay = Replay::new(source, cut, Millis::MAX, on_progress);
         let time = replay.restore(at).await?;
         let (catalog, has_old_keys) = catalog_at(&mut replay, time).await?;
         let open_activities = replay.cut.open_activities()?;
+        let jobs_hub = catalog.hubs.iter().find(|(_, name)| *name == JOBS_HUB);
+        let jobs = jobs_hub
+            .map(|(id, _)| replay.cut.active_in(HubId(*id)))
+            .transpose()?;
         replay.cut.flush()?;
-        let map = replay.cut.map().context("the backup has no partition")?;
+
         Ok(Self {
             draft,
             restoring,
-            contents: Contents::of_bucket(&source, time, map, catalog)?,
+            contents: Contents::of_replay(&mut replay, time, catalog)?,
             time,
             open_activities,
+            batch_jobs: jobs
+                .iter()
+                .flatten()
+                .map(|it| it.id.as_str().to_owned())
+                .collect(),
             passed: replay.passed,
             has_old_keys,
         })
@@ -95,12 +112,19 @@ impl Replayed {
 }
 
 impl Contents {
-    pub(crate) fn of_bucket(
-        source: &Source,
+    pub(crate) fn of_replay(
+        replay: &mut Replay,
         time: Millis,
-        map: PartitionMap,
-        catalog: Catalog,
+        mut catalog: Catalog,
     ) -> anyhow::Result<Self> {
+        // A new task hub must not get the id, and so the instances, of one that was created after `time`.
+        for id in catalog.last_hub_id + 1..=replay.cut.last_hub()?.map_or(0, |it| it.0) {
+            add_hub(&mut catalog, id, &Catalog::default())?;
+        }
+        let (source, map) = (
+            replay.source(),
+            replay.cut.map().context("the backup has no partition")?,
+        );
         let listed = catalog.hubs.into_iter();
         Ok(Self {
             map,
@@ -135,10 +159,7 @@ pub async fn catalog_at(replay: &mut Replay, time: Millis) -> anyhow::Result<(Ca
     })?;
     let then = match catalogs.read(&source, version, &mut replay.passed).await {
         Err(ReadError::Damage(damage)) => {
-            let (timeline, before) = (
-                source.timeline().await?.0,
-                catalogs.last_time_before(version),
-            );
+            let (timeline, before) = (source.timeline().await?, catalogs.last_time_before(version));
             return Err(ReplayError::Unreachable {
                 reason: damage.to_string(),
                 newest: before.and_then(|it| timeline.newest_until(it)),
@@ -151,11 +172,64 @@ pub async fn catalog_at(replay: &mut Replay, time: Millis) -> anyhow::Result<(Ca
     for later in Vec::from_iter(catalogs.after(version)) {
         match catalogs.read(&source, later, &mut replay.passed).await {
             Err(ReadError::Damage(damage)) => replay.passed.push(damage),
-            newest => return Ok((with_keys_of(then, &newest?)?, has_old_keys)),
+            newest => {
+                let newest = newest?;
+                let then =
+                    with_used_hubs(then, (&catalogs, version), newest.last_hub_id, replay).await?;
+                return Ok((with_keys_of(then, &newest)?, has_old_keys));
+            }
         }
         has_old_keys = true;
     }
     Ok((then, has_old_keys))
+}
+
+/// Adds the task hubs up to `last_id` that only later versions have, although they have instances already. Those versions were dated
+/// too late, by a node that was down when they were committed.
+async fn with_used_hubs(
+    mut then: Catalog,
+    (catalogs, version): (&Catalogs, u64),
+    last_id: u32,
+    replay: &mut Replay,
+) -> anyhow::Result<Catalog> {
+    let (source, mut later) = (replay.source().clone(), then.clone());
+    let mut versions = Vec::from_iter(catalogs.after(version));
+    for id in then.last_hub_id + 1..=replay.cut.last_hub()?.map_or(0, |it| it.0).min(last_id) {
+        while later.last_hub_id < id
+            && let Some(next) = versions.pop()
+        {
+            later = catalogs.read(&source, next, &mut replay.passed).await?;
+        }
+        add_hub(&mut then, id, &later)?;
+    }
+    Ok(then)
+}
+
+/// Gives `then` the next task hub as `later` has it, in place of one with the same name.
+fn add_hub(then: &mut Catalog, id: u32, later: &Catalog) -> anyhow::Result<()> {
+    then.last_hub_id = id;
+    let Some(name) = later.hubs.get(&id) else {
+        then.deleted_hubs.push(id);
+        return Ok(());
+    };
+    let replaced = then
+        .hubs
+        .iter()
+        .find(|(_, it)| it.eq_ignore_ascii_case(name))
+        .map(|it| *it.0);
+    then.hubs.retain(|id, _| Some(*id) != replaced);
+    then.deleted_hubs.extend(replaced);
+    then.hubs.insert(id, name.clone());
+    let is_its_setting = |it: &Command| matches!(it, Command::SetHub(hub, _) | Command::ChangeQueues { hub, .. } if hub.as_str().eq_ignore_ascii_case(name));
+    let mut commands = decode_commands(&then.keys_and_settings)?;
+    commands.retain(|it| !is_its_setting(it));
+    commands.extend(
+        decode_commands(&later.keys_and_settings)?
+            .into_iter()
+            .filter(is_its_setting),
+    );
+    then.keys_and_settings = encode_commands(&commands);
+    Ok(())
 }
 
 fn with_keys_of(mut then: Catalog, newest: &Catalog) -> anyhow::Result<Catalog> {
@@ -269,6 +343,35 @@ mod tests {
                 ..then.clone()
             };
             assert_eq!(with_keys_of(then.clone(), &newest).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn a_task_hub_of_a_later_catalog_comes_with_its_settings() {
+        let catalog =
+            |last_hub_id, hubs: &[(u32, &str)], deleted: &[u32], commands: &[Command]| Catalog {
+                last_hub_id,
+                hubs: hubs
+                    .iter()
+                    .map(|(id, name)| (*id, (*name).to_owned()))
+                    .collect(),
+                deleted_hubs: deleted.to_vec(),
+                keys_and_settings: encode_commands(commands),
+            };
+        let later = catalog(3, &[(2, "orders")], &[], &[key(1), pause(2)]);
+        for (mut then, expected) in [
+            (
+                catalog(1, &[(1, "a")], &[], &[]),
+                catalog(2, &[(1, "a"), (2, "orders")], &[], &[pause(2)]),
+            ),
+            (
+                catalog(1, &[(1, "Orders")], &[], &[pause(1)]),
+                catalog(2, &[(2, "orders")], &[1], &[pause(2)]),
+            ),
+            (catalog(2, &[], &[], &[]), catalog(3, &[], &[3], &[])),
+        ] {
+            add_hub(&mut then, expected.last_hub_id, &later).unwrap();
+            assert_eq!(then, expected);
         }
     }
 }

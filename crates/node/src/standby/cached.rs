@@ -8,7 +8,7 @@ use longhaul_backup::in_bucket::names;
 use longhaul_bucket::{Bucket, Listed, Objects, Request};
 use parking_lot::Mutex;
 
-const BYTES_MAX: usize = 32 << 20;
+const BYTES_MAX: usize = 16 << 20;
 const COUNT_MAX: usize = 256;
 
 pub(super) struct Cached {

@@ -37,6 +37,11 @@ pub struct Status {
     pub lag_seconds: Option<f64>,
     /// Whether all partitions are sealed.
     pub is_sealed: bool,
+    /// Whether the cluster has uploaded within its last intervals.
+    #[serde(default)]
+    pub is_uploading: bool,
+    /// Names the cluster that has replaced the followed one, in a sentence.
+    pub replaced_by: Option<String>,
     /// Why it does not get on.
     pub error: Option<String>,
 }

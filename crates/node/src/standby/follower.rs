@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use longhaul_backup::in_bucket::{
-    Catalog, Dated, Description, Millis, Promoted, Source, choose, find_all,
+    Catalog, Description, Millis, OtherCluster, Promoted, Source, choose, find_all, names,
+    other_cluster, seems_to_run,
 };
 use longhaul_bucket::Bucket;
 use longhaul_cluster::durable_file::{DurableFile, Sync};
 use longhaul_config::Config;
 use longhaul_engine::TableFault;
 use longhaul_engine::seal::Seal;
-use longhaul_recovery::{Cut, Replay, ReplayError};
-use longhaul_storage::Store;
+use longhaul_partition::Clock;
+use longhaul_recovery::{Follow, Replay, ReplayError};
 use parking_lot::Mutex;
 use prost::Message;
 use serde::{Deserialize, Serialize};
@@ -26,16 +27,16 @@ use super::cached::Cached;
 use super::control::Status;
 use crate::data_dir::{self, STANDBY, hex};
 use crate::machine::Machine;
-use crate::restore::{catalog_at, open_store};
-
-const PROBE: &str = "probe-standby/object";
+use crate::restore::{catalog_at, open_cut};
 
 /// Time between two checkpoints. A standby that starts again reads the segments since the last one.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Bounds of the time between two looks into the bucket, which is half of the cluster's interval.
-const POLL_MIN: Duration = Duration::from_millis(250);
-const POLL_MAX: Duration = Duration::from_secs(5);
+/// The time between two steps while no backup is found. Afterwards it is the cluster's interval.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The number of steps between two looks for a cluster that has replaced the followed one.
+const STEPS_PER_LOOK: u32 = 8;
 
 /// The state that a standby needs besides its rows to go on, or to be promoted while the bucket is gone.
 #[derive(Clone, Serialize, Deserialize)]
@@ -55,8 +56,8 @@ pub(super) struct Checkpoint {
 pub(super) struct Following {
     pub(super) replay: Replay,
     pub(super) state: Checkpoint,
-    /// The segments that the last step has found. Without a further one, the safe time is the same.
-    seen: Option<BTreeSet<Dated>>,
+    pub(super) follow: Follow,
+    clock: Arc<dyn Clock>,
     /// The catalogs that segments had named when the catalog was read, and when that was.
     catalog_read: Option<(usize, Instant)>,
 }
@@ -65,10 +66,13 @@ pub(super) struct Follower {
     origin: Origin,
     status: Arc<Mutex<Status>>,
     store_dir: PathBuf,
-    store: Arc<dyn Store>,
+    config: Config,
+    machine: Machine,
     file: DurableFile,
     saved_at: Instant,
     can_write: bool,
+    /// The cluster that has replaced the followed one, and the number of steps until the next look for it.
+    replaced_by: (Option<OtherCluster>, u32),
     pub(super) following: Option<Following>,
 }
 
@@ -108,11 +112,13 @@ impl Follower {
         let mut follower = Self {
             origin,
             status,
-            store: open_store(&store_dir, config, machine)?,
+            config: config.clone(),
+            machine: machine.clone(),
             store_dir,
             file,
             saved_at: Instant::now(),
             can_write: false,
+            replaced_by: (None, 0),
             following: None,
         };
         state.map(|it| follower.begin(it)).transpose()?;
@@ -121,16 +127,19 @@ impl Follower {
     }
 
     fn begin(&mut self, state: Checkpoint) -> anyhow::Result<()> {
-        let source = Source {
-            bucket: Bucket::over(Arc::new(Cached::new(self.origin.bucket.below(&state.id)))),
-            id: state.id.clone(),
-            description: state.description.clone(),
-        };
-        let cut = Cut::open(self.store.clone())?;
+        let bucket = Bucket::over(Arc::new(Cached::new(self.origin.bucket.below(&state.id))));
+        let source = Source::new(&state.id, bucket, state.description.clone());
+        let cut = open_cut(
+            &self.store_dir,
+            state.description.partitions,
+            &self.config,
+            &self.machine,
+        )?;
         self.following = Some(Following {
             replay: Replay::new(source, cut, state.resume_from, drop),
             state,
-            seen: None,
+            follow: Follow::default(),
+            clock: self.machine.clock.clone(),
             catalog_read: None,
         });
         self.show(None);
@@ -140,6 +149,7 @@ impl Follower {
     /// Follows the backup. Returns an error that repeating does not mend. Can be cancelled at any time.
     pub(super) async fn run(&mut self) -> anyhow::Error {
         loop {
+            let began = Instant::now();
             match self.step().await.and(self.check_promotable().await) {
                 Err(error) if is_fatal(&error) => return error,
                 outcome => self.show(outcome.err().map(|error| format!("{error:#}"))),
@@ -147,8 +157,8 @@ impl Follower {
             let interval = self
                 .following
                 .as_ref()
-                .map_or(0, |it| it.state.description.interval_ms);
-            tokio::time::sleep(Duration::from_millis(interval / 2).clamp(POLL_MIN, POLL_MAX)).await;
+                .map_or(SEARCH_INTERVAL, |it| it.state.description.interval());
+            tokio::time::sleep_until(began + interval).await;
         }
     }
 
@@ -160,9 +170,11 @@ impl Follower {
             _ => {}
         }
         status.error = error;
+        status.replaced_by = self.replaced_by.0.as_ref().map(ToString::to_string);
         if let Some(following) = &self.following {
             status.cluster_id = Some(following.state.id.clone());
             status.replayed_until_ms = following.state.replayed;
+            status.is_uploading = following.is_uploading();
             status.is_sealed = following.seal().is_some();
         }
     }
@@ -199,15 +211,36 @@ impl Follower {
         let Some(following) = &self.following else {
             return Ok(());
         };
-        if let Some(other) = following.other_successor().await? {
-            bail!("cluster {other} has taken over; empty this directory to follow it");
+        let (now, (other, steps_left)) = (self.machine.clock.now().into(), &mut self.replaced_by);
+        if *steps_left == 0 {
+            *other = following
+                .other_successor()
+                .await?
+                .map(OtherCluster::Successor);
+            if other.is_none() && !following.is_uploading() {
+                let found = other_cluster(&self.origin.bucket, &following.state.id, now).await?;
+                *other = found.filter(|it| matches!(it, OtherCluster::Newer(_)));
+            }
+            *steps_left = STEPS_PER_LOOK;
+        }
+        *steps_left -= 1;
+        match other {
+            Some(other @ OtherCluster::Newer(_)) => {
+                bail!("{other}; to follow it, empty this directory, and start again with --cluster")
+            }
+            Some(other) => bail!("{other}; empty this directory to follow it"),
+            None => {}
         }
         if !self.can_write {
-            let bucket = &following.replay.source().bucket;
-            let written = bucket.put(PROBE, "probe".into()).await;
+            // The cluster deletes it.
+            let (_, name) = names::probe("standby", now);
+            let written = following
+                .replay
+                .source()
+                .bucket
+                .put(&name, "probe".into())
+                .await;
             written.context("a promotion has to write to the bucket, which fails")?;
-            // Only writing is needed.
-            drop(bucket.delete(PROBE).await);
             self.can_write = true;
         }
         Ok(())
@@ -258,48 +291,36 @@ fn is_fatal(error: &anyhow::Error) -> bool {
 
 impl Following {
     pub(super) async fn step(&mut self) -> anyhow::Result<()> {
-        let source = self.replay.source().clone();
-        if self.replay.needs_bases() {
-            let (timeline, _) = source.timeline().await?;
-            while self.replay.load_after_gaps(&timeline).await? {
-                self.seen = None;
-            }
-            ensure!(
-                self.replay.cut.map().is_some(),
-                "the cluster has not uploaded a base yet"
-            );
+        let outcome = self
+            .follow
+            .step(&mut self.replay, self.clock.now().into())
+            .await;
+        let reached = match &outcome {
+            Ok(safe) => Some(*safe),
+            Err(ReplayError::Unreachable { .. }) => self
+                .follow
+                .reached_so_far(&self.replay)
+                .max(self.state.replayed),
+            Err(_) => None,
+        };
+        if let Some(time) = reached.filter(|_| reached != self.state.replayed) {
+            self.read_catalog(time).await?;
+            self.state.replayed = reached;
         }
-        let unread = self.replay.unread().await?;
-        if self
-            .seen
-            .as_ref()
-            .is_some_and(|seen| unread.iter().all(|it| seen.contains(it)))
-        {
-            return Ok(());
-        }
-        let (safe, _) = source.safe_time().await?;
-        let safe = safe.context("the backup has no restorable time yet")?;
-        let seen = BTreeSet::from_iter(unread.iter().cloned());
-        // Listed again, because the safe time may be that of newer segments.
-        let is_there = self
-            .replay
-            .advance(safe, self.replay.unread().await?)
-            .await?;
-        let damage = std::mem::take(&mut self.replay.passed).pop();
-        if !is_there {
-            let lacking = format!("the bucket does not have everything up to {safe} yet");
-            bail!(damage.map_or(lacking, |it| it.to_string()));
-        }
-        self.read_catalog(safe).await?;
-        self.state.replayed = Some(safe).max(self.state.replayed);
-        self.seen = Some(seen);
-        Ok(())
+        Ok(outcome.map(drop)?)
+    }
+
+    fn is_uploading(&self) -> bool {
+        let (interval, now) = (self.state.description.interval(), self.clock.now().into());
+        self.follow
+            .last_upload()
+            .is_some_and(|it| seems_to_run(it, interval, now))
     }
 
     /// Reads the catalog again while it may have changed: soon after segments have named a new one.
     async fn read_catalog(&mut self, time: Millis) -> anyhow::Result<()> {
         let named = self.replay.catalogs().len();
-        let settling = 3 * Duration::from_millis(self.state.description.interval_ms);
+        let settling = 3 * self.state.description.interval();
         let (known, since) = self.catalog_read.unwrap_or((usize::MAX, Instant::now()));
         if known != named || since.elapsed() < settling {
             self.renew_catalog(time).await?;

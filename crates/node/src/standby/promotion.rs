@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use longhaul_backup::in_bucket::{Millis, Promoted, Record, Sealed};
+use anyhow::{Context, bail, ensure};
+use longhaul_backup::in_bucket::{Millis, Promoted, Record, seals};
 use longhaul_engine::seal::Seal;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::claims::Claims;
 use super::control::Promotion;
 use super::follower::{Follower, Following};
 use crate::data_dir::hex;
@@ -24,7 +25,7 @@ const SUPERSEDED_TIMEOUT: Duration = Duration::from_secs(30);
 const SUPERSEDED_INTERVAL: Duration = Duration::from_millis(500);
 
 const NOT_SEALED: &str = "the old cluster is not sealed, so changes would be lost; run `longhaul cluster seal` there first, or, if \
-                          it is gone, stop its workers and add --force";
+                          it is gone, stop its workers and add --force, which seals it for good";
 
 /// Returns the contents and the id of the new cluster. After an error, the standby can go on.
 pub(super) async fn decide(
@@ -49,15 +50,30 @@ pub(super) async fn decide(
         at_ms: machine.clock.now().into(),
     };
     let bucket = following.replay.source().bucket.clone();
-    let written = bucket.put(Promoted::NAME, promoted.encode());
+    let claims = Claims::new(&bucket, &promoted.cluster_id);
+    let announce = || bucket.put(Promoted::NAME, promoted.encode());
     let mut is_announced = true;
     if is_forced {
-        is_announced = matches!(timeout(BUCKET_TIMEOUT, written).await, Ok(Ok(())));
+        let (other, written) = tokio::join!(
+            timeout(BUCKET_TIMEOUT, claims.insist(promoted.at_ms)),
+            timeout(BUCKET_TIMEOUT, announce())
+        );
+        if let Ok(Ok(Some(other))) = other {
+            warnings.push(format!(
+                "another standby has begun to become cluster {other}; keep one of the two stopped"
+            ));
+        }
+        is_announced = matches!(written, Ok(Ok(())));
         if !is_announced {
             warnings.push("promoted.json could not be written, so the old cluster does not seal itself: keep it stopped. With the same backup.url, this node writes it when the bucket works".to_owned());
         }
     } else {
-        written.await.context(
+        if let Some(other) = claims.contend(promoted.at_ms).await? {
+            bail!(
+                "another standby is becoming cluster {other}; empty this directory to follow it, or, if it is gone, add --force"
+            );
+        }
+        announce().await.context(
             "cannot tell the old cluster, which may have sealed itself for good; try again",
         )?;
         await_seal(following).await?;
@@ -113,13 +129,12 @@ fn following(follower: &mut Follower) -> anyhow::Result<&mut Following> {
     following.context("the standby has not replayed the backup yet; see `longhaul standby status`")
 }
 
-fn contents(following: &Following) -> anyhow::Result<Contents> {
-    let (replay, time) = (
-        &following.replay,
+fn contents(following: &mut Following) -> anyhow::Result<Contents> {
+    let (time, catalog) = (
         following.state.replayed.unwrap_or_default(),
+        following.catalog()?,
     );
-    let map = replay.cut.map().context("the standby has no partition")?;
-    Contents::of_bucket(replay.source(), time, map, following.catalog()?)
+    Contents::of_replay(&mut following.replay, time, catalog)
 }
 
 /// Replays what the bucket has. Returns whether that is everything, because the old cluster is sealed.
@@ -140,6 +155,9 @@ async fn catch_up(
     if let Some(other) = &other {
         warnings.push(check_second_takeover(other, is_forced)?);
     }
+    if let Some(following) = &mut follower.following {
+        following.follow.search_next();
+    }
     follower.step().await?;
     let following = following(follower)?;
     let time = following.state.replayed.unwrap_or_default();
@@ -149,12 +167,12 @@ async fn catch_up(
 
 /// Returns whether all partitions end in the seal that `sealed.json` names, or are sealed for good.
 async fn has_everything(following: &mut Following) -> anyhow::Result<bool> {
-    let sealed = following.replay.source().record::<Sealed>().await?;
-    let sealed = sealed.map(|it| Seal::Sealed(it.seal));
+    let sealed = seals::read(following.replay.source())
+        .await?
+        .map(Seal::Sealed);
     if sealed.is_some() {
         // The seal of a partition may be later than the safe time, if the clocks of nodes differ.
-        let unread = following.replay.unread().await?;
-        following.replay.advance(Millis::MAX, unread).await?;
+        following.replay.reach_end().await?;
     }
     if !is_last_seal(following.seal(), sealed) || following.replay.cut.inconsistency()?.is_some() {
         return Ok(false);

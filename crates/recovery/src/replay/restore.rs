@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_backup::in_bucket::{Damage, Millis, ReadError, Timeline};
+use longhaul_backup::in_bucket::{Millis, ReadError, Segments, Timeline};
 
 use super::{Replay, ReplayError};
 
@@ -16,18 +16,18 @@ impl Replay {
     /// # Errors
     /// [`ReplayError`].
     pub async fn restore(&mut self, at: Option<Millis>) -> Result<Millis, ReplayError> {
-        let (mut timeline, damaged_bases) = self.source.timeline().await?;
         let (safe, damaged_segments) = self.source.safe_time().await?;
-        self.passed = damaged_bases;
-        let failed = |reason: String, timeline: &Timeline, before: Option<Millis>| {
-            let newest = before.and_then(|it| timeline.newest_until(it));
+        self.timeline = self.source.timeline().await?;
+        self.passed = self.timeline.unreplaced_damage().cloned().collect();
+        let beyond_safe = |reason| {
+            let newest = safe.and_then(|it| self.timeline.newest_until(it));
             Err(ReplayError::Unreachable { reason, newest })
         };
         if let Some(damage) = damaged_segments
             .first()
             .filter(|_| at.is_none() || at > safe)
         {
-            return failed(damage.to_string(), &timeline, safe);
+            return beyond_safe(damage.to_string());
         }
         let Some(safe) = safe else {
             let advice = "the backup has no restorable time yet; `longhaul cluster health` says what it waits for";
@@ -36,76 +36,48 @@ impl Replay {
         let is_single = self.source.origin().1.is_some();
         let time = match at.unwrap_or(safe) {
             time if is_single => time.min(safe),
-            time if time > safe => {
-                return failed(
-                    format!("{time} is not in the bucket"),
-                    &timeline,
-                    Some(safe),
-                );
-            }
+            time if time > safe => return beyond_safe(format!("{time} is not in the bucket")),
             time => time,
         };
-        loop {
-            let Some(bases) = timeline.bases_for(time) else {
-                let reason = why_not(time, &timeline, safe, self.passed.last());
-                return failed(reason, &timeline, Some(time));
-            };
-            let bases = Vec::from_iter(bases.into_iter().cloned());
-            let Some((folder, damage)) = self.load_only(&bases).await? else {
-                break;
-            };
-            timeline.remove(&folder);
-            self.passed.push(damage);
+        if !self.load_bases(time).await? {
+            let refusal = without_bases(time, &self.timeline, safe);
+            // A gap may be recorded as longer than it is, and lost objects may be back. Only the log can tell.
+            self.timeline.forget_records();
+            if !self.load_bases(time).await? {
+                return Err(refusal);
+            }
         }
         if is_single {
             return self.check(time);
         }
-        match self.reach(time).await {
-            Err(ReplayError::Unreachable { reason, newest }) => {
-                // Without a slice of its own, a partition has nothing after its base.
-                let bases = timeline.bases_for(time).into_iter().flatten();
-                let before = bases.map(|it| Millis(it.1.time.saturating_sub(1))).max();
-                failed(reason, &timeline, newest.max(before))
+        loop {
+            let mut segments = self.unread(time).await?;
+            if self.advance(time, &mut segments).await? {
+                return self.settle(time, &mut segments).await;
             }
-            reached => reached,
+            let refusal = self.stuck_before(time);
+            if !self.load_bases(time).await? {
+                return Err(refusal);
+            }
         }
     }
 
-    /// Loads these bases, and removes the partitions of an earlier attempt.
-    async fn load_only(
+    /// Goes a little beyond `time` if a base has the effect of a later entry, because clocks differ. Returns the time of the result.
+    async fn settle(
         &mut self,
-        bases: &[(String, longhaul_backup::in_bucket::Base)],
-    ) -> Result<Option<(String, Damage)>, ReplayError> {
-        for id in std::mem::take(&mut self.lanes).into_keys() {
-            self.cut.replace(id)?;
-        }
-        self.from = Millis::MAX;
-        self.load(bases).await
-    }
-
-    /// Replays up to `time`. Goes a little further if a base has the effect of a later entry, because clocks differ. Returns the
-    /// time of the result.
-    ///
-    /// # Errors
-    /// [`ReplayError`].
-    pub async fn reach(&mut self, time: Millis) -> Result<Millis, ReplayError> {
-        let mut reached = time;
-        for step in 1..=STEPS {
-            let is_there = self.advance(reached, self.unread().await?).await?;
-            if !is_there && reached == time {
-                let missing = format!("the log up to {time} is incomplete");
-                return Err(ReplayError::Unreachable {
-                    reason: self.passed.last().map_or(missing, Damage::to_string),
-                    newest: Millis::unless_zero(self.through().0),
-                });
-            }
+        time: Millis,
+        segments: &mut Segments,
+    ) -> Result<Millis, ReplayError> {
+        let (mut reached, mut is_there) = (time, true);
+        for _ in 0..STEPS {
             if !self.cut.rules.checks_result || self.cut.inconsistency()?.is_none() {
                 return Ok(reached);
             }
             if !is_there && self.cut.oldest_waiting().is_none() {
                 break;
             }
-            reached = time + STEP * step;
+            reached = reached + STEP;
+            is_there = self.advance(reached, segments).await?;
         }
         self.check(reached)
     }
@@ -121,15 +93,19 @@ impl Replay {
     }
 }
 
-/// Returns why there are no bases for `time`.
-fn why_not(time: Millis, timeline: &Timeline, safe: Millis, damage: Option<&Damage>) -> String {
+/// Returns the error of a `time` that has no bases.
+fn without_bases(time: Millis, timeline: &Timeline, safe: Millis) -> ReplayError {
     let mut windows = timeline.windows(safe).into_iter();
-    match (damage, windows.find(|it| it.from > time)) {
+    let reason = match (timeline.damage().last(), windows.find(|it| it.from > time)) {
         (Some(damage), _) => damage.to_string(),
         (None, Some(next)) => format!(
             "the bucket has nothing for {time}, but from {} on",
             next.from
         ),
         (None, None) => format!("the bucket has no base for each partition at {time}"),
+    };
+    ReplayError::Unreachable {
+        reason,
+        newest: timeline.newest_until(time),
     }
 }

@@ -23,9 +23,13 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub choice: BackupChoice,
 
-    /// Pause all task hubs, so that no work runs until `hub resume`
+    /// Pause all task hubs, so that no work, batch job or retention runs until `hub resume`
     #[arg(long)]
     pub paused: bool,
+
+    /// Do not ask if the old cluster or a successor may still run
+    #[arg(short, long)]
+    pub yes: bool,
 
     /// Do nothing if this node has data, if another node of `cluster.peers` restores the backup, or if one of them belongs
     /// to a cluster already; to run before each start of a node
@@ -66,9 +70,14 @@ pub enum StandbyCommand {
     Status(StandbyPlace),
     /// Make the standby on this machine the first node of a new cluster; refused unless the old cluster is sealed
     Promote {
-        /// Take over although the old cluster is not sealed, and lose its last changes; stop its workers first
+        /// Take over although the old cluster is not sealed, and lose its last changes; it seals itself for good if it still runs.
+        /// Stop its workers first
         #[arg(long)]
         force: bool,
+
+        /// With --force, do not ask if the old cluster still uploads, or another one has taken over
+        #[arg(short, long)]
+        yes: bool,
 
         /// The standby
         #[command(flatten)]

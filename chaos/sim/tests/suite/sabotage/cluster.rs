@@ -245,3 +245,11 @@ fn a_restore_that_delivers_messages_before_they_are_sent() {
 fn a_restore_that_acknowledges_messages_before_they_are_received() {
     check_cut(Sabotage::CutIgnoresReceivers);
 }
+
+#[test]
+fn a_safe_time_that_is_not_checked() {
+    let sabotage = Sabotage::SafeTimeFromUploads;
+    let seeds = seeds_for(sabotage).filter(|seed| cluster::loses_objects(*seed));
+    let promise = "every time that was reported as safe can be restored";
+    expect_caught(cluster::run_with_backup, seeds, sabotage, &[promise]);
+}

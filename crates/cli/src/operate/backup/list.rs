@@ -55,16 +55,15 @@ pub(super) async fn execute(
     Ok(Outcome::Done)
 }
 
-/// Reads only the manifests of bases and the newest segments, so other damage is not found.
+/// Reads only the list of bases and gaps, and the newest segments, so it misses damage that the cluster has not found.
 async fn windows(
     bucket: &Bucket,
     found: &Found,
     session: &mut Session<'_>,
 ) -> Result<Vec<Window>, ReadError> {
     let source = Source::open(bucket, &found.id).await?;
-    let ((timeline, of_bases), (safe, of_log)) =
-        (source.timeline().await?, source.safe_time().await?);
-    for damage in of_bases.into_iter().chain(of_log) {
+    let (timeline, (safe, of_log)) = (source.timeline().await?, source.safe_time().await?);
+    for damage in timeline.damage().chain(&of_log) {
         session.tell(damage);
     }
     Ok(safe.map(|safe| timeline.windows(safe)).unwrap_or_default())

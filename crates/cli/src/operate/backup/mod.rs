@@ -3,12 +3,14 @@
 mod bucket_args;
 mod create;
 mod list;
+mod renew;
 mod status;
 mod upload;
 mod verify;
 
 use std::num::NonZeroU32;
 use std::path::Path;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use longhaul_backup::in_bucket::Millis;
@@ -23,6 +25,16 @@ use super::{Failure, Outcome, Output, Session, Target};
 pub enum BackupCommand {
     /// Show how far the continuous backup of a running cluster has got; exits with 1 if no time can be restored
     Status(Box<Target>),
+    /// Upload a new base of each partition for the continuous backup, so that later times need no earlier object, and wait for that
+    Renew {
+        /// Stop waiting after this time; the cluster goes on
+        #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
+        timeout: Option<Duration>,
+
+        /// The cluster
+        #[command(flatten)]
+        target: Box<Target>,
+    },
     /// Copy all data of a running cluster into a directory or a bucket
     Create {
         /// Directory to write, which must be new or empty; only you can read the backup. Or a bucket, such as s3://BUCKET/PATH
@@ -114,6 +126,7 @@ pub(super) async fn execute(
 ) -> Result<Outcome, Failure> {
     match command {
         BackupCommand::Status(target) => status::execute(&target, session).await,
+        BackupCommand::Renew { timeout, target } => renew::execute(timeout, &target, session).await,
         BackupCommand::Create {
             place,
             keep,

@@ -48,6 +48,13 @@ fn describe(status: &BackupStatus, clock: &Clock) -> String {
             "restorable from",
             status.restorable_from.map(|it| clock.time(it)),
         ),
+        (
+            "read back",
+            status
+                .read_back_at
+                .map(|it| clock.time_and_age(it))
+                .or(status.safe_until.map(|_| "not yet".to_owned())),
+        ),
         ("stored", status.stored_bytes.map(text::bytes)),
         ("log that waits", held.map(text::bytes)),
         ("cluster", seal.map(str::to_owned)),

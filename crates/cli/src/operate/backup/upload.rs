@@ -147,7 +147,7 @@ async fn upload_rows(
 
 /// Checks all rows of a single backup against their checksums.
 async fn read_back(source: &Source, time: Millis) -> Result<(), Failure> {
-    let (timeline, _) = source.timeline().await?;
+    let timeline = source.timeline().await?;
     let incomplete =
         || Failure::failed("the bucket does not list the new backup; no old one was removed");
     for (folder, base) in timeline.bases_for(time).ok_or_else(incomplete)? {

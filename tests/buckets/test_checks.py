@@ -1,0 +1,149 @@
+"""The cluster reports what its bucket can restore, names what is at fault, and mends what it can."""
+
+import os
+import shutil
+
+from rig import Bucket, Rig, longhaul, mark, rfc3339, seconds, start_all, until
+from stand_in import StandIn
+
+
+def test_a_node_that_uploads_elsewhere_or_not_at_all_is_named_and_stops_the_safe_time(rig: Rig):
+    store, elsewhere = StandIn(rig), StandIn(rig)
+    first, _, odd = nodes = rig.cluster(["n1", "n2", "n3"], store.bucket.settings)
+    start_all(nodes)
+    first.wait_healthy()
+    first.wait_safe()
+    before = seconds(first.status()["safeUntil"])
+
+    def restart_with(settings: dict[str, str]) -> None:
+        odd.stop()
+        odd.set({**store.bucket.settings, **settings})
+        odd.start()
+        first.wait_healthy()
+
+    for settings, kind in [(elsewhere.bucket.settings, "backup-not-shared"), ({"backup.url": ""}, "backup-url-differs")]:
+        restart_with(settings)
+        first.ask("partition", "transfer-leader", 0, "--to", "n3")
+        led_at = mark()
+        rig.hub(first).start("any", instance_id=kind)
+        assert "n3" in first.wait_finding(kind)["what"]
+        first.wait_finding("backup-behind")
+        assert first.wait_finding(kind)["severity"] == "warning"
+        assert seconds(first.status()["safeUntil"]) < led_at
+        assert first.metric("longhaul_backup_safe_timestamp_seconds") < led_at
+
+    restart_with({})
+    first.wait_safe()
+    assert len(rig.hub(rig.restored("new", store.bucket)).query()) == 2
+    longhaul("restore", *store.bucket.arguments, "--at", rfc3339(before), "--data", rig.directory / "before")
+
+
+def test_a_lost_segment_is_named_and_new_bases_end_its_gap(rig: Rig):
+    store = StandIn(rig)
+    node = rig.backed_up("old", store.bucket)
+    standby = rig.standby("west", store.bucket)
+    until(lambda: node.status().get("readBackAt"), "the first read-back")
+    store.rule = lambda kind, name, _: (200, b"") if kind == "PUT" and ("/log/" in name or "/base/" in name) else None
+    rig.hub(node).start("any", instance_id="kept")
+    lost_at, puts = mark(), store.requests["PUT"]
+    until(lambda: store.requests["PUT"] > puts + 2, "uploads")
+    store.rule = lambda kind, name, _: (200, b"") if kind == "PUT" and name.endswith("/0001") else None
+    assert "is missing" in node.wait_finding("backup-damaged")["what"]
+    assert node.metric("longhaul_backup_broken") == 1
+    assert seconds(node.status()["safeUntil"]) < lost_at
+
+    store.rule = lambda *_: None
+    node.wait_safe()
+    standby.wait_replayed()
+    (_, gap_from), (gap_to, _) = store.bucket.windows()
+    assert gap_from < lost_at < gap_to
+    assert rig.hub(rig.restored("new", store.bucket)).query() == ["kept"]
+
+
+def test_an_operator_renews_the_bases(rig: Rig):
+    node = rig.backed_up("old")
+    rig.hub(node).start("any", instance_id="kept")
+    old = list(rig.bucket_directory.glob("*/base/*/*"))
+    node.ask("backup", "renew")
+    node.kill()
+    for base in old:
+        shutil.rmtree(base)
+    assert rig.hub(rig.restored("new", rig.bucket)).query() == ["kept"]
+
+
+def test_a_rolled_back_disk_is_noticed_and_leaves_the_lost_history_in_the_bucket(rig: Rig):
+    node = rig.backed_up("old")
+    node.stop()
+    snapshot = shutil.copytree(node.data, rig.directory / "snapshot")
+    rig.hub(node.start()).start("any", instance_id="undone")
+    node.wait_safe()
+    node.stop()
+    shutil.rmtree(node.data)
+    snapshot.rename(node.data)
+    # Meanwhile, its logs grow beyond those in the bucket, so only their content differs.
+    node.set({"backup.url": ""})
+    hub = rig.hub(node.start())
+    started = [hub.start("any") for _ in range(60)]
+    node.kill()
+    node.set(rig.bucket.settings)
+    for _ in range(2):
+        assert node.start().wait_finding("backup-diverged")["severity"] == "critical"
+        node.stop()
+    assert rig.hub(rig.restored("lost", rig.bucket)).query() == ["undone"]
+
+    other = Bucket((rig.directory / "other").as_uri())
+    node.set(other.settings)
+    node.start().wait_safe()
+    assert sorted(rig.hub(rig.restored("kept", other)).query()) == sorted(started)
+
+
+def test_a_copy_of_an_old_disk_does_not_stop_the_backup_of_the_original(rig: Rig):
+    node = rig.backed_up("n1")
+    node.stop()
+    copy = shutil.copytree(node.data, rig.directory / "copy")
+    hub = rig.hub(node.start())
+    for _ in range(40):
+        hub.start("any")
+    node.wait_safe()
+    node.stop()
+    original = node.data.rename(rig.directory / "original")
+    copy.rename(node.data)
+    node.start().wait_finding("backup-diverged")
+    node.kill()
+    shutil.rmtree(node.data)
+    original.rename(node.data)
+    node.start().wait_safe()
+
+
+def test_an_archived_base_is_replaced(rig: Rig):
+    store = StandIn(rig)
+    node = rig.backed_up("n1", store.bucket)
+    archived = min(name for name in list(store.objects) if name.endswith("/0001"))
+    node.stop()
+    store.rule = lambda kind, name, _: (403, b"InvalidObjectState") if (kind, name) == ("GET", archived) else None
+    node.start()
+    until(lambda: node.status().get("readBackAt"), node.status)
+    longhaul("backup", "verify", *store.bucket.arguments)
+
+
+def test_a_standby_stops_all_partitions_where_the_log_of_one_breaks_off(rig: Rig):
+    store = StandIn(rig)
+    old = rig.backed_up("east", store.bucket)
+    new = rig.standby("west", store.bucket)
+    new.kill()
+    rig.hub(old).start("any", instance_id="lost", input=f'"{os.urandom(9_000).hex()}"')
+    old.wait_safe()
+    lost = max(list(store.objects), key=lambda name: len(store.objects[name][0]))
+    old.ask("hub", "create", "later")
+    for hub in (rig.hub(old), rig.hub(old, "later")):
+        for _ in range(12):
+            hub.start("any")
+    old.wait_safe()
+    old.kill()
+    del store.objects[lost]
+    new.spawn()
+    until(lambda: "is missing" in (new.standby_status().get("error") or ""), new.standby_status)
+    new.standby("promote", "--force")
+    new.wait_healthy()
+    new.ask("hub", "create", "other")
+    assert rig.hub(new).query() == rig.hub(new, "other").query() == []
