@@ -57,7 +57,7 @@ pub struct Costs {
 }
 
 /// Returns the costs in a cluster with 8 or more partitions for each node: with a worker on one node, on half of them and on all.
-/// The seed decides only the order in which tasks run and messages arrive.
+/// The seed decides the order of tasks, and the slots of each worker. A worker with fewer slots makes more empty claims.
 ///
 /// # Panics
 /// The cluster does not form, or an orchestration does not complete.
