@@ -150,7 +150,7 @@ impl Check {
         Ok(())
     }
 
-    /// Adds what [`read_back`] has found.
+    /// Adds what [`read_back()`] has found.
     pub fn add(&mut self, flaw: Flaw) {
         self.found.push(flaw);
     }
