@@ -105,12 +105,20 @@ class Load:
             instance = f"{self._prefix}{client}-{number}"
             with self._lock:
                 self.started[instance] = number
-            self._insist(lambda: start(self._client, order.__name__, number, instance))
+            self._insist(lambda: self._start(instance, number))
             self._insist(lambda: self._client.wait_for_orchestration_completion(instance, timeout=60))
             with self._lock:
                 self.longest_s = max(self.longest_s, time.monotonic() - began)
             if self._ending.wait(PAUSE_S):
                 return
+
+    def _start(self, instance: str, number: int) -> None:
+        try:
+            self._client.schedule_new_orchestration(order, input=number, instance_id=instance)
+        except grpc.RpcError as error:
+            # An earlier attempt was successful, although its response was lost.
+            if error.code() != grpc.StatusCode.ALREADY_EXISTS:  # type: ignore[attr-defined]
+                raise
 
     def _insist(self, call: Any) -> None:
         while True:
@@ -129,15 +137,6 @@ class Load:
         expected = {instance: (OrchestrationStatus.COMPLETED, result_of(number))
                     for instance, number in self.started.items()}
         assert ended(self._client, self._prefix) == expected
-
-
-def start(client: DurableTaskSchedulerClient, name: str, value: object, instance: str) -> None:
-    """Starts an instance, unless an earlier attempt has done so, whose response was lost."""
-    try:
-        client.schedule_new_orchestration(name, input=value, instance_id=instance)
-    except grpc.RpcError as error:
-        if error.code() != grpc.StatusCode.ALREADY_EXISTS:  # type: ignore[attr-defined]
-            raise
 
 
 def ended(client: DurableTaskSchedulerClient, prefix: str) -> dict[str, tuple[OrchestrationStatus, Any]]:

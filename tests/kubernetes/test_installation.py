@@ -12,18 +12,15 @@ import re
 import ssl
 import subprocess
 import sys
-import time
 import urllib.request
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from durabletask.azuremanaged.client import DurableTaskSchedulerClient
-from durabletask.client import OrchestrationStatus
 
 from commands import CHANGE_WITHIN_S, CHART, COMMAND_WITHIN_S, REPOSITORY, apply, read, run
 from keda import Keda
-from load import Load, ended, order, result_of, scheduler, start
+from load import Load, ended, order, result_of, scheduler
 from manual import follow
 from release import Release
 from support.waiting import eventually
@@ -154,16 +151,11 @@ def test_workers_are_scaled_by_their_work(release: Release):
         },
     })
     metadata = {"taskhubName": "default", "maxConcurrentWorkItemsCount": "10", "keyFromEnv": release.admin_key()}
-    with Keda(release, workers, most, metadata) as keda, DurableTaskSchedulerClient(**scheduler(release)) as client:
+    with Keda(release, workers, most, metadata) as keda:
         def works_until_all_workers_run() -> bool:
-            prefix, steps = f"scaled-{time.time_ns():x}-", 5
-            instances = [f"{prefix}{number}" for number in range(500)]
-            plan = {"count": steps, "delay_ms": 0, "payload": ""}
-            with ThreadPoolExecutor(32) as pool:
-                list(pool.map(lambda it: start(client, "bench-sequence", plan, it), instances))
-            expected = dict.fromkeys(instances, (OrchestrationStatus.COMPLETED, steps))
-            eventually(lambda: ended(client, prefix) == expected,
-                       within=CHANGE_WITHIN_S, every=2, what="the completion of all instances")
+            result = release.longhaul("bench", "run", "hello5", "--no-worker", "--orchestrations=500",
+                                      f"--timeout={CHANGE_WITHIN_S}s", "--unit-duration=0s", "--output=json")
+            assert json.loads(result)["errors"]["count"] == 0, result
             return max(keda.replicas) == most
 
         def changes() -> str:
