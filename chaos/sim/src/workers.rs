@@ -51,6 +51,8 @@ pub(crate) struct WorkerPlan {
     pub(crate) freezes_for: Option<Duration>,
     /// How long after its node it starts.
     pub(crate) starts_after: Duration,
+    /// Its slots for each kind of work; `None` if each stream draws them.
+    pub(crate) slots: Option<u8>,
 }
 
 /// One worker program.
@@ -132,7 +134,10 @@ impl Worker {
         agent: &'static str,
         connection: &CancellationToken,
     ) -> (u64, Streaming<WorkItem>) {
-        let mut limit = || i32::try_from(self.rng.between(1, 8)).expect("small");
+        let mut limit = || {
+            let draw = || u8::try_from(self.rng.between(1, 8)).expect("small");
+            i32::from(self.plan.slots.unwrap_or_else(draw))
+        };
         let mut request = Request::new(GetWorkItemsRequest {
             max_concurrent_orchestration_work_items: limit(),
             max_concurrent_activity_work_items: limit(),

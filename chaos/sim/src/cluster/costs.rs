@@ -57,21 +57,26 @@ pub struct Costs {
 }
 
 /// Returns the costs in a cluster with 8 or more partitions for each node: with a worker on one node, on half of them and on all.
-/// The seed decides the order of tasks, and the slots of each worker. A worker with fewer slots makes more empty claims.
+/// The seed decides the order of tasks, and the `slots` of each worker unless they are given. Fewer slots mean more empty claims.
+/// A node that is up before the first one gets a further worker.
 ///
 /// # Panics
 /// The cluster does not form, or an orchestration does not complete.
 #[must_use]
-pub fn costs(nodes: u16, seed: u64) -> [Costs; 3] {
+pub fn costs(nodes: u16, slots: Option<u8>, seed: u64) -> [Costs; 3] {
+    let worker = WorkerPlan {
+        slots,
+        ..WorkerPlan::default()
+    };
     let counters = Counters::default();
     metrics::with_local_recorder(&counters, || {
-        let mut simulation = formed(nodes, seed);
+        let mut simulation = formed(nodes, worker.clone(), seed);
         simulation.until(SECOND, |_| false);
         let (at_rest, rested) = counters.during(&mut simulation, |_| {});
         let mut employed = 1;
         [1, nodes.div_ceil(2), nodes].map(|with_worker| {
             for host in std::mem::replace(&mut employed, with_worker)..with_worker {
-                simulation.employ(host.into(), WorkerPlan::default());
+                simulation.employ(host.into(), worker.clone());
             }
             simulation.until(SECOND, |_| false);
             let (loaded, took) =
@@ -96,7 +101,7 @@ pub fn costs(nodes: u16, seed: u64) -> [Costs; 3] {
     })
 }
 
-fn formed(nodes: u16, seed: u64) -> Simulation {
+fn formed(nodes: u16, worker: WorkerPlan, seed: u64) -> Simulation {
     let plan = ClusterPlan {
         seed,
         nodes: nodes.into(),
@@ -107,7 +112,7 @@ fn formed(nodes: u16, seed: u64) -> Simulation {
         replace_after: Duration::from_secs(600),
         keeps_log: true,
         holds_log: true,
-        workers: Some(vec![(HostId(1), WorkerPlan::default())]),
+        workers: Some(vec![(HostId(1), worker)]),
         ..ClusterPlan::of(0).0
     };
     let usual = longhaul_partition::Config::default();

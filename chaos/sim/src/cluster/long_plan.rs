@@ -204,7 +204,7 @@ fn workers(long: &LongPlan, nodes: u64, rng: &mut Rng) -> Vec<(HostId, WorkerPla
         names: rng.percent(50).then(|| all_names().collect()),
         refuses: true,
         freezes_for: freezes.then(|| long.ends - long.begins),
-        starts_after: Duration::ZERO,
+        ..WorkerPlan::default()
     };
     let others = match long.fault {
         LongFault::FrozenWorker => rng.pick(&[1, 1, 2]),
@@ -227,6 +227,7 @@ fn workers(long: &LongPlan, nodes: u64, rng: &mut Rng) -> Vec<(HostId, WorkerPla
             freezes_for: None,
             // So the first one gets the turn at which it freezes.
             starts_after: Duration::from_secs(if freezes { 12 } else { 0 }),
+            slots: None,
         };
         workers.push((HostId(rng.between(1, nodes)), plan));
     }

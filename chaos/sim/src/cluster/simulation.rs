@@ -347,11 +347,18 @@ impl Simulation {
         }));
     }
 
-    /// Starts a worker that runs everything, at the first node that is up.
+    /// Starts a worker that runs everything, at the first node that is up. It has the slots of the planned ones.
     pub(super) fn employ_anywhere(&mut self) {
         let first = self.processes().next();
         if let Some((number, _)) = first {
-            self.employ(number, WorkerPlan::default());
+            let slots = self.plan.workers.iter().flatten().find_map(|it| it.1.slots);
+            self.employ(
+                number,
+                WorkerPlan {
+                    slots,
+                    ..WorkerPlan::default()
+                },
+            );
         }
     }
 
