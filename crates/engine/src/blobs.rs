@@ -76,6 +76,8 @@ pub enum Disposition {
     Retry,
     /// The blob cannot be deleted. Its reference is kept, and not handed out again.
     Quarantined,
+    /// None of its sharers has the reference any more. It forgets them, and its due time becomes the present.
+    Unshared,
 }
 
 /// References with the ids of the other records that may have them.

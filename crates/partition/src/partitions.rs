@@ -288,6 +288,12 @@ impl Partitions {
         *self.0.allowed_level.lock()
     }
 
+    /// Returns whether the tombstones of blobs are held after they are due, for a continuous backup.
+    #[must_use]
+    pub fn delays_tombstones(&self) -> bool {
+        !self.0.setup.config.tombstone_delay.is_zero()
+    }
+
     /// Returns the worker streams of this node.
     #[must_use]
     pub fn worker_streams(&self) -> &WorkerStreams {

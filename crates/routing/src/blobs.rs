@@ -79,6 +79,10 @@ impl Router {
         hub: HubId,
         limit: usize,
     ) -> Result<DueTombstones, ReadError> {
+        let is_delayed = self.partitions().delays_tombstones();
+        if is_delayed && !self.has(Feature::UnsharedBlobs) {
+            return Ok(DueTombstones::default());
+        }
         let partitions = self.with_tombstones();
         let asked = partitions
             .iter()
@@ -99,13 +103,10 @@ impl Router {
             return Ok(sorted);
         }
         let needed = self.needed_blobs(hub, &due).await?;
-        for (id, Tombstone { reference, .. }) in due {
-            if needed.kept.contains(&reference) {
-                sorted.needed.push((id, Disposition::Done));
-            } else if needed.in_use.contains(&reference) {
-                sorted.needed.push((id, Disposition::Retry));
-            } else {
-                sorted.deletable.push((id, reference));
+        for (id, tombstone) in due {
+            match outcome_if_needed(&tombstone, &needed, is_delayed) {
+                Some(outcome) => sorted.needed.push((id, outcome)),
+                None => sorted.deletable.push((id, tombstone.reference)),
             }
         }
         Ok(sorted)
@@ -171,5 +172,64 @@ impl Router {
             Some(client.propose(Command::Blobs { hub, change }))
         });
         try_join_all(proposed).await.map(drop)
+    }
+}
+
+/// Returns the outcome of a due tombstone, unless its blob may be deleted.
+///
+/// A sharer may have dropped the reference a moment ago, so a backup still restores times that need the blob. Therefore, a tombstone
+/// that `is_delayed` for a backup waits once more after its sharers were found without the reference.
+fn outcome_if_needed(
+    tombstone: &Tombstone,
+    needed: &NeededBlobs,
+    is_delayed: bool,
+) -> Option<Disposition> {
+    if needed.kept.contains(&tombstone.reference) {
+        Some(Disposition::Done)
+    } else if needed.in_use.contains(&tombstone.reference) {
+        Some(Disposition::Retry)
+    } else if is_delayed && !tombstone.sharers.is_empty() {
+        Some(Disposition::Unshared)
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_engine::blobs::Sharer;
+    use longhaul_types::InstanceId;
+
+    use super::*;
+
+    #[test]
+    fn with_a_backup_a_blob_is_deleted_only_after_its_sharers_were_found_without_it() {
+        let needed = NeededBlobs {
+            kept: ["kept".into()].into(),
+            in_use: ["used".into()].into(),
+        };
+        let sharer = Sharer {
+            id: InstanceId::trusted("child"),
+            sent: 0,
+        };
+        for (reference, sharers, is_delayed, expected) in [
+            ("dropped", 1, false, None),
+            ("dropped", 1, true, Some(Disposition::Unshared)),
+            ("dropped", 0, true, None),
+            ("used", 1, true, Some(Disposition::Retry)),
+            ("kept", 1, true, Some(Disposition::Done)),
+            ("kept", 0, true, Some(Disposition::Done)),
+        ] {
+            let tombstone = Tombstone {
+                reference: reference.into(),
+                sharers: vec![sharer.clone(); sharers],
+                attempts: 0,
+            };
+            assert_eq!(
+                outcome_if_needed(&tombstone, &needed, is_delayed),
+                expected,
+                "{tombstone:?}, {is_delayed}"
+            );
+        }
     }
 }

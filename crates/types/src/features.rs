@@ -137,6 +137,8 @@ features! {
     CheckedBackup: 7, Catalog, "check the continuous backup or renew its bases",
         "The safe time is what the nodes have uploaded. No node [checks the bucket](backups.md#how-the-cluster-checks-it), and \
          `backup renew` is refused.";
+    UnsharedBlobs: 7, Catalog, "record that no instance shares a blob any more",
+        "With a continuous backup, upgraded nodes do not tell workers to delete [blobs](backups.md#what-the-bucket-holds).";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.

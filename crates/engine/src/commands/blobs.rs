@@ -72,6 +72,10 @@ fn resolve(
             add(context, hub, tombstone, delay);
         }
         Disposition::Quarantined => keep(context, hub, tombstone.reference)?,
+        Disposition::Unshared => {
+            tombstone.sharers.clear();
+            add(context, hub, tombstone, Duration::ZERO);
+        }
     }
     Ok(())
 }

@@ -94,6 +94,24 @@ fn a_tombstone_is_due_until_its_blob_is_deleted() {
 }
 
 #[test]
+fn an_unshared_tombstone_has_no_sharers_and_is_due_from_the_time_of_that_outcome() {
+    let (mut cluster, hub) = (enabled(), Cluster::key("a").hub);
+    purge_one(&mut cluster, REFERENCE);
+    let (purged_at, number) = (cluster.now, due(&mut cluster)[0].0);
+    cluster.pass(Duration::from_secs(60));
+    change(
+        &mut cluster,
+        BlobChange::Resolve(vec![(number, Disposition::Unshared)]),
+    );
+
+    let sharers = [purged_at, cluster.now].map(|time| {
+        let due = blobs::due(&mut cluster.partitions[0], hub, time, 10).expect("readable");
+        Vec::from_iter(due.iter().map(|(_, it)| it.sharers.len()))
+    });
+    assert_eq!(sharers, [vec![], vec![0]]);
+}
+
+#[test]
 fn a_custom_status_that_is_replaced_gets_a_tombstone() {
     let mut cluster = enabled();
     cluster.create("a", "Job");

@@ -46,6 +46,7 @@ pub(super) fn change_to_wire(change: &BlobChange) -> Change {
             Disposition::Done => b::Disposition::Done,
             Disposition::Retry => b::Disposition::Retry,
             Disposition::Quarantined => b::Disposition::Quarantined,
+            Disposition::Unshared => b::Disposition::Unshared,
         }),
     };
     match change {
@@ -63,6 +64,7 @@ pub(super) fn change(change: Change) -> Result<BlobChange, Corrupt> {
         Ok(b::Disposition::Done) => Ok((it.number, Disposition::Done)),
         Ok(b::Disposition::Retry) => Ok((it.number, Disposition::Retry)),
         Ok(b::Disposition::Quarantined) => Ok((it.number, Disposition::Quarantined)),
+        Ok(b::Disposition::Unshared) => Ok((it.number, Disposition::Unshared)),
         Err(_) => Err(out_of_range("disposition", it.disposition)),
     };
     Ok(match change {

@@ -226,6 +226,7 @@ fn any_blob_change() -> impl Strategy<Value = BlobChange> {
         Disposition::Done,
         Disposition::Retry,
         Disposition::Quarantined,
+        Disposition::Unshared,
     ]);
     prop_oneof![
         any::<bool>().prop_map(BlobChange::Enable),
