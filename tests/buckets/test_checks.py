@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import time
 
 from rig import Bucket, Rig, longhaul, mark, rfc3339, seconds, start_all, until
 from stand_in import StandIn
@@ -57,7 +58,27 @@ def test_a_lost_segment_is_named_and_new_bases_end_its_gap(rig: Rig):
     standby.wait_replayed()
     (_, gap_from), (gap_to, _) = store.bucket.windows()
     assert gap_from < lost_at < gap_to
+    assert node.wait_finding("backup-had-gap")["severity"] == "note"
     assert rig.hub(rig.restored("new", store.bucket)).query() == ["kept"]
+
+
+def test_a_lost_part_of_a_base_is_replaced_long_before_the_next_read_back(rig: Rig):
+    first, *_ = nodes = rig.cluster(["n1", "n2", "n3"], rig.bucket.settings)
+    start_all(nodes)
+    first.wait_healthy()
+    # After 8 MiB, the read-back pauses for over eight minutes.
+    started = [rig.hub(first).start("any", input=os.urandom(256 << 10).hex()) for _ in range(32)]
+    first.wait_safe()
+    renewed_at = mark()
+    first.ask("backup", "renew")
+    until(lambda: (at := first.status().get("readBackAt")) and seconds(at) > renewed_at, "a read-back")
+    for part in list(rig.bucket_directory.glob("*/base/00000/*/0001")):
+        part.unlink()
+    lost_at = time.time()
+    until(lambda: (at := first.status().get("restorableFrom")) and seconds(at) > lost_at, "a new base")
+    assert any("/0001 is missing" in node.log.read_text() for node in nodes)
+    first.wait_safe()
+    assert sorted(rig.hub(rig.restored("new", rig.bucket)).query()) == sorted(started)
 
 
 def test_an_operator_renews_the_bases(rig: Rig):
@@ -143,6 +164,7 @@ def test_a_standby_stops_all_partitions_where_the_log_of_one_breaks_off(rig: Rig
     del store.objects[lost]
     new.spawn()
     until(lambda: "is missing" in (new.standby_status().get("error") or ""), new.standby_status)
+    assert "backup renew" in new.standby_status()["error"]
     new.standby("promote", "--force")
     new.wait_healthy()
     new.ask("hub", "create", "other")

@@ -71,6 +71,7 @@ pub struct ContinuousBackup(Arc<Shared>);
 
 struct Shared {
     settings: longhaul_config::Backup,
+    node_name: String,
     url: String,
     /// The folder of this cluster.
     bucket: Bucket,
@@ -105,8 +106,8 @@ struct Shared {
     /// Size of the log that is kept only for the backup, and its present limit.
     held_bytes: AtomicU64,
     held_bytes_max: AtomicU64,
-    /// The oldest restorable time and the size of all objects, if this node leads the meta group.
-    stored: Mutex<Option<(Millis, u64)>>,
+    /// The result of the last expiry, if this node leads the meta group.
+    stored: Mutex<Option<expiry::Stored>>,
 }
 
 impl Shared {
@@ -138,6 +139,7 @@ impl ContinuousBackup {
         let shared = Arc::new(Shared {
             settings: config.backup.clone(),
             destination: xxh3_64(format!("{url}/{cluster}").as_bytes()),
+            node_name: config.node_name(),
             url,
             source: Source::new(&cluster, own.clone(), catalogs::description(config, node)),
             bucket: own,
@@ -181,7 +183,7 @@ impl ContinuousBackup {
                 tokio::join!(promotion, versions.record_all(), log, bases, expiry);
             }
         };
-        let checking = check(&shared, node, config, data, reported);
+        let checking = check(&shared, node, data, reported);
         let jobs = tokio::spawn(async move {
             tokio::join!(checking, held, telling, uploading);
         });
@@ -219,27 +221,30 @@ impl ContinuousBackup {
     }
 }
 
-/// Runs the exchange and the checker, once all nodes have them.
+/// Runs the exchange, and the checker once all nodes have one.
 fn check(
     shared: &Arc<Shared>,
     node: &Node,
-    config: &Config,
     data: &DataDir,
     reports: mpsc::Receiver<Reported>,
 ) -> impl Future<Output = ()> + use<> {
     let last = LastCheck::load(data.last_check_file(), node.files.blocking, shared);
-    let exchange = exchange::run(shared.clone(), node.meta.clone(), config.node_name(), last);
+    let exchange = exchange::run(shared.clone(), node.meta.clone(), last);
     let checker = Box::pin(checker::run(shared.clone(), node.meta.clone(), reports));
     let (shared, mut catalog) = (shared.clone(), node.catalog.clone());
-    async move {
+    let checking = async move {
         if catalog
             .wait_for(|it| it.level().has(Feature::CheckedBackup))
             .await
             .is_ok()
         {
             shared.exchange.lock().is_enabled = true;
-            tokio::join!(exchange, checker);
+            shared.has_news.notify_one();
+            checker.await;
         }
+    };
+    async move {
+        tokio::join!(exchange, checking);
     }
 }
 

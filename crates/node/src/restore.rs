@@ -67,6 +67,19 @@ pub struct Contents {
 }
 
 impl Contents {
+    /// Returns the task hubs that were paused, with their pauses.
+    pub fn pauses(&self) -> impl Iterator<Item = (&HubName, &Pause)> {
+        self.keys_and_settings
+            .iter()
+            .flatten()
+            .filter_map(|command| match command {
+                Command::ChangeQueues { hub, change, .. } => {
+                    Some((hub, change.pause.as_ref()?.as_ref()?))
+                }
+                _ => None,
+            })
+    }
+
     /// Pauses the task hubs that `is_chosen` accepts.
     ///
     /// # Errors

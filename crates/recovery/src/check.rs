@@ -10,20 +10,16 @@ mod chain;
 mod read_back;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use longhaul_backup::in_bucket::{
-    Catalogs, Damage, Dated, Gap, GrowingLog, LogEnd, Millis, ReadError, Segment, Segments, Source,
-    Timeline, names,
+    Catalogs, Damage, Dated, Gap, GrowingLog, Inventory, InventoryStep, LogEnd, Millis, ReadError,
+    Segment, Segments, Source, Timeline, names,
 };
 use longhaul_bucket::BucketError;
 
 use self::chain::Chain;
 pub use self::read_back::read_back;
 use crate::lane::Lane;
-
-/// How much the clocks of nodes may differ.
-const MARGIN: Duration = Duration::from_secs(60);
 
 /// A part of a backup that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +56,7 @@ pub struct Checked {
 pub struct Check {
     source: Source,
     log: GrowingLog,
+    inventory: Inventory,
     lanes: BTreeMap<u32, Lane>,
     timeline: Timeline,
     catalogs: Catalogs,
@@ -85,11 +82,7 @@ impl Check {
         let timeline = source.timeline().await?;
         let mut chain = Chain::new(&source).until_checked(log.tail.checked);
         for (partition, end) in &log.tail.ends {
-            chain.add(
-                *partition,
-                end.clone(),
-                timeline.oldest(*partition).map_or(0, |it| it.index) + 1,
-            );
+            chain.add(*partition, end.clone(), timeline.first_needed(*partition));
         }
         let mut found = Vec::new();
         chain.follow(|flaw| found.push(flaw)).await?;
@@ -102,6 +95,7 @@ impl Check {
             lanes: lanes.collect(),
             source,
             log,
+            inventory: Inventory::default(),
             timeline,
             catalogs: Catalogs::default(),
             named_catalogs: None,
@@ -141,6 +135,27 @@ impl Check {
         Ok(self.log.has_lost_segments())
     }
 
+    /// Lists the next part of the older log, if that is due. At the end of a round, it reads the description again, and lets
+    /// [`Check::conclude`] read the catalog.
+    ///
+    /// # Errors
+    /// A request has failed, or the description is damaged.
+    pub async fn list_older(&mut self, now: Millis) -> Result<InventoryStep, ReadError> {
+        if !self.inventory.is_due() {
+            return Ok(InventoryStep::NoLoss);
+        }
+        let bases = self.timeline.bases_for(Millis::MAX).unwrap_or_default();
+        let Some(from) = bases.iter().map(|it| Millis(it.1.began)).min() else {
+            return Ok(InventoryStep::NoLoss);
+        };
+        let step = self.inventory.step(&self.source, from, now).await?;
+        if step == InventoryStep::EndOfRound {
+            Source::open_folder(self.source.bucket.clone(), &self.source.id).await?;
+            self.whole_catalog = None;
+        }
+        Ok(step)
+    }
+
     /// Lists the bases again.
     ///
     /// # Errors
@@ -167,6 +182,7 @@ impl Check {
             // A damaged segment is a gap only if a later one needs it.
             if let Ok(segment) = &segment {
                 self.continue_lanes(segment, &dated).await?;
+                self.inventory.add(&dated.name);
                 self.log
                     .take(dated, self.diverged.is_none().then_some(segment), now);
             }
@@ -205,21 +221,22 @@ impl Check {
         Ok(())
     }
 
-    /// Records the flaws that were found in the bucket, for all readers. Returns the damage that was not known before.
+    /// Records the flaws that were found in the bucket, for all readers. Reports those that were not known before.
     ///
     /// # Errors
     /// A request has failed.
-    pub async fn record_flaws(&mut self) -> Result<Vec<Flaw>, ReadError> {
-        let mut new = Vec::new();
+    pub async fn record_flaws(&mut self, mut on_new: impl FnMut(Flaw)) -> Result<(), ReadError> {
         while let Some(flaw) = self.found.last().cloned() {
             let is_new = match flaw.clone() {
                 Flaw::Gap(gap, cause) => self.record_gap(gap, cause).await?,
                 Flaw::Base(name, damage) => self.record_base(&name, damage).await?,
             };
-            new.extend(is_new.then_some(flaw));
+            if is_new {
+                on_new(flaw);
+            }
             self.found.pop();
         }
-        Ok(new)
+        Ok(())
     }
 
     async fn record_gap(

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use longhaul_backup::in_bucket::{
-    Damage, Dated, Millis, ReadError, Segment, Segments, Selection, Slice, Source, Timeline,
+    CLOCK_SKEW, Damage, Dated, Millis, ReadError, SafeTime, Segment, Segments, Selection, Slice,
+    Source, Timeline,
 };
 use longhaul_bucket::BucketError;
 use longhaul_engine::TableFault;
@@ -20,7 +21,7 @@ use crate::lane::{Break, Lane};
 
 /// Segments are read from this long before the time at which they are expected, because the clocks of nodes differ. One that
 /// is still older is read when a later one names it.
-const MARGIN: Duration = Duration::from_secs(60);
+const MARGIN: Duration = CLOCK_SKEW;
 
 /// The reason why a time cannot be restored.
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +77,8 @@ pub struct Replay {
     /// Whether no partition is applied beyond the time that all have reached, because the result may be needed at any moment.
     keeps_together: bool,
     lanes: BTreeMap<PartitionId, Lane>,
+    /// The safe time of the slices that the lanes have taken since the last base was loaded.
+    safe: SafeTime,
     /// The segments of about the last two minutes that have been read.
     read: BTreeSet<Dated>,
     /// Segments before this time are not listed.
@@ -100,6 +103,7 @@ impl Replay {
         let lanes = cut.states().map(|(it, index)| (it.id, Lane::after(index)));
         Self {
             lanes: lanes.collect(),
+            safe: SafeTime::new(source.description.partitions),
             source,
             cut,
             passed: Vec::new(),
@@ -139,11 +143,11 @@ impl Replay {
     #[must_use]
     pub fn through(&self) -> Millis {
         let lanes = self.needed_lanes().into_values();
-        lanes
-            .map(|lane| lane.map(|it| it.through))
-            .min()
-            .flatten()
-            .unwrap_or_default()
+        let Some(of_lanes) = lanes.map(|lane| lane.map(|it| it.through)).min().flatten() else {
+            return Millis::default();
+        };
+        // A clock that is behind dates a split too early. The child needs no log for a time at which its parent was still whole.
+        of_lanes.max(self.safe.get().unwrap_or_default())
     }
 
     /// Returns the partitions that the cluster has by now, each with its lane if the cut has it.
@@ -399,6 +403,7 @@ impl Replay {
                     PushError::Store(fault) => fault.into(),
                 })?;
         }
+        self.safe.add_slice(slice, time);
         Ok(())
     }
 }

@@ -26,6 +26,14 @@ const REMEMBERED: [u64; 6] = [
     301_505, // A delayed start was not handed out after the clock was set back.
 ];
 
+/// The same for runs with a backup.
+const REMEMBERED_WITH_BACKUP: [u64; 4] = [
+    996, // A safe time needed the log of a child, because a clock that was behind had dated its split too early.
+    2_736, // A time was called safe although the first entries of a child were never uploaded.
+    3_286, // The gap of a child expired before the base from which it is split off.
+    4_591, // A base from a clock that was behind had the effect of an entry in another partition's gap.
+];
+
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
 const MUST_HAPPEN: [&str; 44] = [
     "stopped",
@@ -159,4 +167,10 @@ fn every_promise_is_kept_without_tokens() {
 #[test]
 fn seeds_that_have_found_a_bug_pass() {
     expect_kept(cluster::run, &REMEMBERED, SEEDS, &[]);
+    expect_kept(
+        cluster::run_with_backup,
+        &REMEMBERED_WITH_BACKUP,
+        SEEDS,
+        &[],
+    );
 }

@@ -6,10 +6,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use longhaul_bucket::{BucketError, Listed};
 
-use super::{Base, Millis, Source, Timeline, names};
-
-/// How much the clocks of nodes may differ.
-const MARGIN: Duration = Duration::from_secs(60);
+use super::{Base, CLOCK_SKEW, Millis, Source, Timeline, names};
 
 /// An hour gets no further segments once the safe time is this much later than its beginning.
 const HOUR_ENDS: Duration = Duration::from_secs(70 * 60);
@@ -32,6 +29,8 @@ struct Kept {
     bases: BTreeMap<u32, (String, Base)>,
     /// The time from which on they need the log.
     log_from: Millis,
+    /// Whether one of them is from before a split. Without its earlier gaps, the child would seem restorable from that split on.
+    needs_all_gaps: bool,
 }
 
 impl Kept {
@@ -42,8 +41,10 @@ impl Kept {
             .and_then(|it| timeline.bases_for(it))
             .unwrap_or_default();
         let began = bases.iter().map(|(_, base)| Millis(base.began)).min();
+        let all = || bases.iter().map(|it| &it.1);
         Self {
-            log_from: began.unwrap_or_default() - MARGIN,
+            needs_all_gaps: all().any(|it| timeline.is_split_after(it.partition, all())),
+            log_from: began.unwrap_or_default() - CLOCK_SKEW,
             bases: bases
                 .into_iter()
                 .map(|it| (it.1.partition, it.clone()))
@@ -55,7 +56,8 @@ impl Kept {
     /// without the gap after it.
     fn step_of(&self, name: &str) -> Option<u8> {
         if let Some(gap) = names::of_gap(name) {
-            return (gap.since <= self.bases.get(&gap.partition)?.1.index + 1).then_some(1);
+            let is_older = gap.since <= self.bases.get(&gap.partition)?.1.index + 1;
+            return (is_older && !self.needs_all_gaps).then_some(1);
         }
         let object = names::of_base_object(name)?;
         let (folder, base) = self.bases.get(&object.partition)?;
@@ -276,6 +278,26 @@ mod tests {
             names.map(|it| kept.step_of(&it)),
             [Some(0), Some(1), Some(1), None]
         );
+    }
+
+    #[test]
+    fn the_gap_of_a_child_stays_as_long_as_a_base_from_before_its_split() {
+        let store = Store::new(1);
+        let after_split = Base {
+            children: vec![1],
+            ..base(0, 1_000)
+        };
+        for base in [base(0, 100), base(1, 300), after_split] {
+            store.put_base(base);
+        }
+        let timeline = at_once(store.source.timeline());
+        let gap = names::gap(&Gap {
+            partition: 1,
+            since: 250,
+            from: seconds(200),
+        });
+        let step = |horizon| Kept::of(&timeline, seconds(9_000), seconds(horizon)).step_of(&gap);
+        assert_eq!([500, 2_000].map(step), [None, Some(1)]);
     }
 
     #[test]

@@ -9,6 +9,9 @@ use longhaul_http_types::{InvalidTime, Time};
 use longhaul_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
+/// How much the clocks of nodes may differ.
+pub const CLOCK_SKEW: Duration = Duration::from_secs(60);
+
 /// The last millisecond of the year 9999.
 const LAST: u64 = 253_402_300_799_999;
 

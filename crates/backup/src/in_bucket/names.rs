@@ -45,6 +45,12 @@ pub fn of_backup(folder: &str) -> Option<(&str, Option<Millis>)> {
     (id.len() == 32 && id.bytes().all(|it| it.is_ascii_hexdigit())).then_some((id, time))
 }
 
+/// Returns the folder with the segments of this hour.
+pub(super) fn hour(time: Millis) -> String {
+    let text = time.to_string();
+    [LOG, &text[..10], &text[11..13]].join("/")
+}
+
 /// Returns the folder with the segments of this minute.
 pub(super) fn minute(time: Millis) -> String {
     let text = time.to_string();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Millis, Segment};
+use super::{Millis, Segment, Slice};
 
 /// The safe time as far as some segments show it. Their order does not matter.
 #[derive(Debug, Clone, Default)]
@@ -23,12 +23,17 @@ impl SafeTime {
 
     /// Adds a segment of this time.
     pub fn add(&mut self, segment: &Segment, time: Millis) {
-        for slice in segment.slices.iter().filter(|it| it.has_base) {
-            if let Some(through) = Millis::unless_zero(slice.through) {
-                let of_partition = self.through.entry(slice.partition).or_default();
-                let known = of_partition.entry(slice.children.clone()).or_default();
-                *known = through.min(time).max(*known);
-            }
+        for slice in &segment.slices {
+            self.add_slice(slice, time);
+        }
+    }
+
+    /// Adds a slice of a segment of this time.
+    pub fn add_slice(&mut self, slice: &Slice, time: Millis) {
+        if let Some(through) = Millis::unless_zero(slice.through).filter(|_| slice.has_base) {
+            let of_partition = self.through.entry(slice.partition).or_default();
+            let known = of_partition.entry(slice.children.clone()).or_default();
+            *known = through.min(time).max(*known);
         }
     }
 
@@ -65,7 +70,6 @@ impl SafeTime {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Slice;
     use super::*;
 
     #[test]

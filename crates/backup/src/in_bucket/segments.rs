@@ -102,10 +102,17 @@ impl Segments {
         Ok(all)
     }
 
-    /// Returns how many segments were read, and how many are expected.
+    /// Returns how many segments were read, and how many are expected. After an outage of the bucket, later ones are needed, too.
     #[must_use]
     pub fn progress(&self) -> (usize, usize) {
-        (self.taken.min(self.expected), self.expected)
+        if self.taken <= self.expected {
+            (self.taken, self.expected)
+        } else {
+            (
+                self.taken,
+                self.taken + self.downloads.len() + self.queue.len(),
+            )
+        }
     }
 
     /// Returns whether [`Segments::read`] has got to the end.

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Base, Damage, Millis, names};
+use super::{Base, CLOCK_SKEW, Damage, Millis, names};
 
 /// A base that is this much older than the restored time has nothing that another partition has sent after that time, even if
 /// the clocks of nodes differ.
-const MARGIN: Duration = Duration::from_secs(60);
+const MARGIN: Duration = CLOCK_SKEW;
 
 /// Times that can be restored, with both ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,13 +120,17 @@ impl Timeline {
         }
     }
 
-    /// Forgets all gaps and the recorded damage, so that a replay finds out where they really are.
-    pub fn forget_records(&mut self) {
+    /// Forgets the recorded damage, and the gaps that keep `time` from being restored, so that a replay finds out where they really are.
+    /// Earlier gaps stay, because a replay that ran into one would advise a needlessly old time.
+    pub fn forget_records(&mut self, time: Millis) {
+        let newest = self.newest_until(time);
         for (folder, base) in std::mem::take(&mut self.set_aside) {
             self.add_base(folder, base);
         }
-        self.found_gaps.clear();
-        self.partitions.values_mut().for_each(|it| it.gaps.clear());
+        self.found_gaps.retain(|it| Some(it.from) < newest);
+        for partition in self.partitions.values_mut() {
+            partition.gaps.retain(|_, from| Some(*from) < newest);
+        }
     }
 
     /// Stops using a base of which an object could not be read.
@@ -181,6 +185,25 @@ impl Timeline {
     #[must_use]
     pub fn oldest(&self, partition: u32) -> Option<&Base> {
         Some(&self.partitions.get(&partition)?.bases.first()?.1)
+    }
+
+    /// Returns whether a partition was split off after these bases, so that a replay from them may need its log from the beginning.
+    pub(super) fn is_split_after<'a>(
+        &self,
+        partition: u32,
+        mut bases: impl Iterator<Item = &'a Base>,
+    ) -> bool {
+        partition >= self.roots && bases.all(|it| !it.children.contains(&partition))
+    }
+
+    /// Returns the index of the first entry of a partition that any restore may need.
+    #[must_use]
+    pub fn first_needed(&self, partition: u32) -> u64 {
+        let oldest = self.partitions.keys().filter_map(|it| self.oldest(*it));
+        let base = self
+            .oldest(partition)
+            .filter(|_| !self.is_split_after(partition, oldest));
+        base.map_or(0, |it| it.index) + 1
     }
 
     /// Returns whether a partition has no base after its last gap, or its newest one is damaged.
@@ -317,6 +340,7 @@ mod tests {
         assert_eq!(chosen(&both, 400), Some(vec![(0, 100), (1, 400)]));
         let later = timeline(1, &[after_split, base(1, 400)]);
         assert_eq!(windows(&later, 500), [(400, 500)]);
+        assert_eq!([both, later].map(|it| it.first_needed(1)), [1, 401]);
     }
 
     #[test]
@@ -366,5 +390,20 @@ mod tests {
             assert_eq!(chosen(&timeline, 500), Some(vec![(0, other)]));
             assert_eq!(timeline.lacks_base(0), lacks_base);
         }
+    }
+
+    #[test]
+    fn a_gap_that_has_ended_before_a_time_is_not_forgotten_for_it() {
+        let mut timeline = timeline(2, &[base(0, 20), base(1, 20), base(0, 110)]);
+        for (partition, since, from) in [(0, 105, 100), (1, 125, 120)] {
+            timeline.add_gap(Gap {
+                partition,
+                since,
+                from: seconds(from),
+            });
+        }
+        assert_eq!(chosen(&timeline, 130), None);
+        timeline.forget_records(seconds(130));
+        assert_eq!(chosen(&timeline, 130), Some(vec![(0, 110), (1, 20)]));
     }
 }

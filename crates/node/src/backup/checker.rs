@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use longhaul_backup::in_bucket::{Damage, ReadError, Source, Timeline};
+use longhaul_backup::in_bucket::{Damage, InventoryStep, ReadError, Source, Timeline};
 use longhaul_cluster::meta::Meta;
 use longhaul_proto::backup::v1::{CheckResult, UploadReport};
 use longhaul_recovery::{Check, Checked, Flaw};
@@ -41,12 +41,15 @@ struct Checker<'a> {
     listed_at: Instant,
     /// When the bases were listed; `None` if they have changed since.
     bases_read_at: Option<Instant>,
+    /// Whether the inventory of `check` has ended a round.
+    has_inventory: bool,
 }
 
 /// Checks whenever this node leads the meta group. Returns when that has stopped.
 pub(super) async fn run(shared: Arc<Shared>, meta: Meta, mut reports: mpsc::Receiver<Reported>) {
     let mut leadership = meta.leadership();
-    while leadership.wait_for(|it| it.is_leader).await.is_ok() {
+    // A closed channel keeps its last value, which may say that this node leads.
+    while leadership.wait_for(|it| it.is_leader).await.is_ok() && leadership.has_changed().is_ok() {
         let read_back = ReadBack::default();
         let checker = Checker {
             shared: &shared,
@@ -55,6 +58,7 @@ pub(super) async fn run(shared: Arc<Shared>, meta: Meta, mut reports: mpsc::Rece
             checked: Checked::default(),
             listed_at: Instant::now(),
             bases_read_at: None,
+            has_inventory: false,
         };
         tokio::select! {
             biased;
@@ -108,7 +112,7 @@ impl Checker<'_> {
             Some(check) => check,
             None => {
                 let source = Source::open_folder(shared.bucket.clone(), &shared.source.id).await?;
-                self.bases_read_at = None;
+                (self.bases_read_at, self.has_inventory) = (None, false);
                 self.check.insert(Check::begin(source, shared.now()).await?)
             }
         };
@@ -128,6 +132,17 @@ impl Checker<'_> {
             }
             self.listed_at = Instant::now();
         }
+        match check.list_older(shared.now()).await? {
+            InventoryStep::NoLoss => {}
+            InventoryStep::Loss => self.read_back.end_pause(),
+            InventoryStep::EndOfRound => {
+                self.bases_read_at = None;
+                // The first round does not notice what was lost before it, so that takes a read-back.
+                if !std::mem::replace(&mut self.has_inventory, true) {
+                    self.read_back.end_pause();
+                }
+            }
+        }
         if let Some(diverged) = check.diverged {
             history::stop_uploads(shared, diverged);
         }
@@ -136,8 +151,9 @@ impl Checker<'_> {
             check.read_bases().await?;
             self.bases_read_at = Some(Instant::now());
         }
+        let mut flaws = Vec::new();
         // Until a gap is recorded, the safe time ends before it.
-        let flaws = check.record_flaws().await.unwrap_or_default();
+        drop(check.record_flaws(|it| flaws.push(it)).await);
         flaws.iter().for_each(|flaw| announce(shared, flaw));
         let checked = check.conclude().await?;
         if reads_bases || !flaws.is_empty() {
@@ -147,8 +163,16 @@ impl Checker<'_> {
     }
 
     fn publish(&mut self, checked: Checked) {
-        if self.checked.damage.is_some() && checked.damage.is_none() {
-            self.read_back.begin_again();
+        match (&self.checked.damage, &checked.damage) {
+            (None, Some(damage)) => {
+                tracing::warn!(%damage, "the backup is damaged; uploading what it lacks")
+            }
+            (Some(_), None) => self.read_back.begin_again(),
+            _ => {}
+        }
+        if self.checked.lacking_bases.is_empty() != checked.lacking_bases.is_empty() {
+            // Lets the oldest restorable time be found again.
+            *self.shared.stored.lock() = None;
         }
         self.shared.checking.lock().get_or_insert_default();
         self.shared.exchange.lock().take(CheckResult {

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::last_check::LastCheck;
-use super::{ContinuousBackup, Shared, report};
+use super::{ContinuousBackup, Shared, history, report};
 
 /// Number of the segments in a report. The checker finds earlier ones through these.
 const SEGMENTS_MAX: usize = 256;
@@ -75,35 +75,42 @@ impl Exchange {
 }
 
 /// Sends a report after each upload of the log, and also while that hangs. Never returns.
-pub(super) async fn run(shared: Arc<Shared>, meta: Meta, node: String, mut last: LastCheck) {
+pub(super) async fn run(shared: Arc<Shared>, meta: Meta, mut last: LastCheck) {
     loop {
         drop(timeout(2 * shared.settings.interval, shared.has_news.notified()).await);
-        let sent = {
-            let mut exchange = shared.exchange.lock();
-            UploadReport {
-                node: node.clone(),
-                destination: shared.destination,
-                read_back: exchange.result.read_back,
-                renew_before: exchange.result.renew_before,
-                ..std::mem::take(&mut exchange.unsent)
-            }
-        };
-        let response = meta.check_backup(sent.encode_to_vec().into()).await;
-        let result =
-            response.and_then(|it| CheckResult::decode(it).map_err(|error| error.to_string()));
-        shared.exchange.lock().failure = result.as_ref().err().cloned();
-        match result {
-            Ok(result) => {
-                shared
-                    .must_describe
-                    .fetch_or(result.is_known && result.lacks_catalog, Ordering::Relaxed);
-                shared.exchange.lock().take(result);
-            }
-            Err(_) => shared.exchange.lock().unsent.suspects_damage |= sent.suspects_damage,
+        if shared.exchange.lock().is_enabled {
+            send_report(&shared, &meta).await;
         }
-        report::show_safe_time(&shared);
+        // Also without a checker, because the uploader notices another history, too.
         last.save(&shared).await;
     }
+}
+
+async fn send_report(shared: &Shared, meta: &Meta) {
+    let sent = {
+        let mut exchange = shared.exchange.lock();
+        UploadReport {
+            node: shared.node_name.clone(),
+            destination: shared.destination,
+            read_back: exchange.result.read_back,
+            renew_before: exchange.result.renew_before,
+            ..std::mem::take(&mut exchange.unsent)
+        }
+    };
+    let response = meta.check_backup(sent.encode_to_vec().into()).await;
+    let result = response.and_then(|it| CheckResult::decode(it).map_err(|error| error.to_string()));
+    shared.exchange.lock().failure = result.as_ref().err().cloned();
+    if let Ok(result) = result {
+        shared
+            .must_describe
+            .fetch_or(result.is_known && result.lacks_catalog, Ordering::Relaxed);
+        shared.exchange.lock().take(result);
+    } else {
+        let unsent = &mut shared.exchange.lock().unsent;
+        unsent.suspects_damage |= sent.suspects_damage;
+        unsent.has_new_base |= sent.has_new_base;
+    }
+    report::show_safe_time(shared);
 }
 
 impl ContinuousBackup {
@@ -132,12 +139,13 @@ impl ContinuousBackup {
     /// Asks the leaders of all partitions for new bases, and the checker to read the backup back. Returns the time of the request.
     ///
     /// # Errors
-    /// The request cannot reach them.
+    /// The request cannot reach them, or the uploads have ended.
     pub fn renew_bases(&self) -> Result<Millis, String> {
         let (mut exchange, now) = (self.0.exchange.lock(), self.0.now());
         if !exchange.is_enabled {
             return Err(NeedsUpgrade(Feature::CheckedBackup).to_string());
         }
+        history::refuse_if_diverged(&self.0).map_err(|error| error.to_string())?;
         exchange.failure.clone().map_or(Ok(()), Err)?;
         exchange.note_times(0, now.0);
         exchange.unsent.suspects_damage = true;

@@ -19,6 +19,17 @@ const INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
 /// A probe is deleted no earlier, because some stores allow one change of an object in a second.
 const PROBE_AGE: Duration = Duration::from_secs(3);
 
+/// The contents of the bucket after an expiry.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Stored {
+    /// The oldest restorable time.
+    pub(super) from: Millis,
+    /// The restorable times before and after the last gap that has ended.
+    pub(super) last_gap: Option<[Millis; 2]>,
+    /// Size of all objects.
+    pub(super) bytes: u64,
+}
+
 /// Never returns.
 pub(super) async fn run(shared: Arc<Shared>, meta: Meta, node: NodeId) {
     let (interval, keep) = (shared.settings.interval, shared.settings.keep);
@@ -106,13 +117,14 @@ async fn delete_expired(shared: &Shared, expiry: &mut Expiry, node: NodeId) -> a
     let bytes = expiry
         .run(source, &timeline, safe, now - shared.settings.keep)
         .await?;
-    let first = source
-        .timeline_after(&timeline)
-        .await?
-        .windows(safe)
-        .first()
-        .map(|it| it.from);
-    *shared.stored.lock() = Some((first.context("there is no base")?, bytes));
+    let windows = source.timeline_after(&timeline).await?.windows(safe);
+    *shared.stored.lock() = Some(Stored {
+        from: windows.first().context("there is no base")?.from,
+        last_gap: windows
+            .last_chunk()
+            .map(|[before, after]| [before.to, after.from]),
+        bytes,
+    });
     for folder in shared.bucket.folders("").await? {
         if folder.starts_with(names::PROBES) {
             delete_probes(shared, shared.bucket.list(&folder).await?, now - PROBE_AGE).await?;

@@ -112,7 +112,7 @@ async fn first_difference(files: &Files, id: PartitionId, segment: &Segment) -> 
         .map(|it| it.0)
 }
 
-fn refuse_if_diverged(shared: &Shared) -> Result<(), ReadError> {
+pub(super) fn refuse_if_diverged(shared: &Shared) -> Result<(), ReadError> {
     shared
         .diverged
         .get()

@@ -11,7 +11,7 @@ use longhaul_cluster::meta::Meta;
 use longhaul_recovery::{Flaw, read_back};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Shared;
 
@@ -35,6 +35,7 @@ const AVERAGE_BYTES_PER_SECOND: u64 = 16 << 10;
 #[derive(Default)]
 pub(super) struct ReadBack {
     restart: Notify,
+    end_of_pause: Notify,
     findings: Mutex<Findings>,
 }
 
@@ -70,6 +71,11 @@ impl ReadBack {
         self.restart.notify_one();
     }
 
+    /// Begins a pass now, or after the present one. So passes also end while objects keep disappearing.
+    pub(super) fn end_pause(&self) {
+        self.end_of_pause.notify_one();
+    }
+
     pub(super) fn take_findings(&self) -> Findings {
         std::mem::take(&mut self.findings.lock())
     }
@@ -79,7 +85,7 @@ impl ReadBack {
         let mut pause = first_pause(shared).await;
         loop {
             let pass = async {
-                sleep(pause).await;
+                drop(timeout(pause, self.end_of_pause.notified()).await);
                 self.pass(shared).await
             };
             pause = tokio::select! {

@@ -94,17 +94,7 @@ fn damage(shared: &Shared) -> Vec<Finding> {
             "a disk was rolled back, or a copy of the cluster runs; restore from the bucket to get that history back, or give all nodes another backup.url to keep this one",
         ));
     }
-    for (node, (damage, at)) in shared.checking.lock().iter().flat_map(|it| &it.unseen) {
-        if at.elapsed() < shared.settings.interval * BEHIND_INTERVALS {
-            let (node, damage) = (Phrase::name(node), Phrase::quote(damage));
-            found.push(finding(
-                Severity::Warning,
-                "backup-not-shared",
-                phrase!("the uploads of {node} cannot be read at {url}: {damage}", node, url, damage),
-                "let both nodes reach the same place: compare their mounts, backup.options and credentials",
-            ));
-        }
-    }
+    found.extend(unreadable_uploads(shared));
     let damage = shared.exchange.lock().result.damage.clone();
     if !damage.is_empty() {
         let damage = Phrase::quote(damage);
@@ -116,6 +106,50 @@ fn damage(shared: &Shared) -> Vec<Finding> {
         ));
     }
     found
+}
+
+/// Returns the finding about the nodes whose uploads the checker on this node cannot read. Either side may have the wrong place.
+fn unreadable_uploads(shared: &Shared) -> Option<Finding> {
+    let (checking, age_max) = (
+        shared.checking.lock(),
+        shared.settings.interval * BEHIND_INTERVALS,
+    );
+    let unseen = checking
+        .as_ref()?
+        .unseen
+        .iter()
+        .filter(|(_, (_, at))| at.elapsed() < age_max);
+    let (nodes, damage): (Vec<_>, Vec<_>) =
+        unseen.map(|(node, (damage, _))| (node, damage)).unzip();
+    let (nodes, damage) = (Phrase::names(nodes, ", "), Phrase::quote(damage.first()?));
+    let (reader, url) = (Phrase::name(&shared.node_name), Phrase::name(&shared.url));
+    Some(finding(
+        Severity::Warning,
+        "backup-not-shared",
+        phrase!(
+            "{reader} cannot read the uploads of {nodes} at {url}: {damage}",
+            reader,
+            nodes,
+            url,
+            damage
+        ),
+        "let these nodes reach the same place: compare their mounts, backup.options and credentials; the one that reads may be the wrong one",
+    ))
+}
+
+/// Returns the note about the last gap that new bases have ended, until that expires.
+fn past_gap(shared: &Shared) -> Option<Finding> {
+    let [from, to] = shared.stored.lock().as_ref()?.last_gap?.map(Phrase::value);
+    Some(finding(
+        Severity::Note,
+        "backup-had-gap",
+        phrase!(
+            "the times between {from} and {to} cannot be restored",
+            from,
+            to
+        ),
+        "later times are not affected; `longhaul backup list` shows all gaps, and the logs of the nodes have their causes",
+    ))
 }
 
 /// Returns the safe time, or zero. Until the cluster has a checker, that is the lowest of the partitions that this node leads.
@@ -137,7 +171,7 @@ impl ContinuousBackup {
     #[must_use]
     pub fn report(&self) -> BackupReport {
         let shared = &*self.0;
-        let (from, stored_bytes) = shared.stored.lock().unwrap_or_default();
+        let stored = shared.stored.lock().unwrap_or_default();
         let error = failure(shared).or_else(|| Some(damage(shared).into_iter().next()?.what));
         let (checked, read_back_ms) = {
             let exchange = shared.exchange.lock();
@@ -166,8 +200,8 @@ impl ContinuousBackup {
             checked,
             status: Some(BackupStatus {
                 url: shared.url.clone(),
-                restorable_from_ms: from.0,
-                stored_bytes,
+                restorable_from_ms: stored.from.0,
+                stored_bytes: stored.bytes,
                 held_log_bytes: shared.held_bytes.load(Ordering::Relaxed),
                 error: error.unwrap_or_default(),
                 read_back_ms,
@@ -191,6 +225,7 @@ impl ContinuousBackup {
             )];
         }
         let (url, mut found) = (Phrase::name(&shared.url), damage(shared));
+        found.extend(past_gap(shared));
         if let Some(error) = shared.forbidden_deletion.lock().as_ref().map(Phrase::quote) {
             found.push(finding(
                 Severity::Note,
@@ -228,9 +263,9 @@ impl ContinuousBackup {
                     failure
                 ),
                 (None, Some(safe)) => phrase!("changes since {safe} are not in {url}", safe, url),
-                (None, None) => phrase!("{url} has no restorable time yet", url),
+                (None, None) => phrase!("no time is known yet that {url} can restore", url),
             };
-            let advice = "wait until the bases are uploaded; if requests fail or are slow, check the store and the network";
+            let advice = "solve the other problems of the backup first; without any, wait for the bases, and check the speed of the store and the network";
             warn("backup-behind", what, advice);
         }
         let gaps = shared.progress.lock();

@@ -199,7 +199,7 @@ impl Follower {
         }
         let following = self.following.as_mut().expect("it has begun");
         let is_first = following.state.replayed.is_none();
-        following.step().await?;
+        following.step().await.map_err(with_remedy)?;
         if is_first || self.saved_at.elapsed() >= CHECKPOINT_INTERVAL {
             self.save()?;
         }
@@ -287,6 +287,16 @@ fn is_fatal(error: &anyhow::Error) -> bool {
         Some(ReplayError::NewerRelease(..) | ReplayError::Store(_))
     );
     is_of_replay || error.is::<TableFault>()
+}
+
+/// Adds the remedy to an error about missing or damaged objects.
+fn with_remedy(error: anyhow::Error) -> anyhow::Error {
+    if let Some(ReplayError::Unreachable { .. }) = error.downcast_ref() {
+        return anyhow::anyhow!(
+            "{error:#}; if the cluster still runs, `longhaul backup renew` there mends this, also while it is sealed"
+        );
+    }
+    error
 }
 
 impl Following {

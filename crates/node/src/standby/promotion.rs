@@ -60,7 +60,7 @@ pub(super) async fn decide(
         );
         if let Ok(Ok(Some(other))) = other {
             warnings.push(format!(
-                "another standby has begun to become cluster {other}; keep one of the two stopped"
+                "another standby has been promoted to cluster {other}, too; keep one of the two stopped"
             ));
         }
         is_announced = matches!(written, Ok(Ok(())));
@@ -126,7 +126,7 @@ fn is_last_seal(replayed: Option<Seal>, recorded: Option<Seal>) -> bool {
 fn following(follower: &mut Follower) -> anyhow::Result<&mut Following> {
     let following = follower.following.as_mut();
     let following = following.filter(|it| it.state.replayed.is_some());
-    following.context("the standby has not replayed the backup yet; see `longhaul standby status`")
+    following.context("the standby has not replayed the backup yet; see `longhaul standby status`, and if that names damage, use `longhaul restore --at`")
 }
 
 fn contents(following: &mut Following) -> anyhow::Result<Contents> {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use longhaul_backup::in_bucket::{
-    Damage, Gap, LogEnd, Millis, ReadError, Segment, Source, Tail, TailLimits, checked_until, names,
+    CLOCK_SKEW, Damage, Gap, LogEnd, Millis, ReadError, Segment, Source, Tail, TailLimits,
+    checked_until, names,
 };
 
-use super::{Flaw, MARGIN};
+use super::Flaw;
 
 /// The entries of a partition that are still to be found.
 struct Wanted {
@@ -70,16 +71,16 @@ impl<'a> Chain<'a> {
                 self.pass_gap(all, None, &mut on_flaw).await?;
                 continue;
             };
-            if Some(time + MARGIN) < self.checked {
+            if Some(time + CLOCK_SKEW) < self.checked {
                 continue;
             }
-            let segment: Segment = match self.source.message(&name).await {
-                Err(ReadError::Damage(damage)) => {
+            let segment: Segment = match self.source.try_message(&name).await? {
+                Ok(segment) => segment,
+                Err(damage) => {
                     self.pass_gap(all, Some((name, damage)), &mut on_flaw)
                         .await?;
                     continue;
                 }
-                read => read?,
             };
             self.checked = self.checked.map(|it| it.max(checked_until(&segment, time)));
             for wanted in all {
@@ -122,8 +123,10 @@ impl<'a> Chain<'a> {
             } = wanted;
             let end = before.ends.remove(&partition).unwrap_or_default();
             let from = before.safe.of(partition).max(before.safe.get());
-            // Without an earlier time or a lost object, the upload has begun here.
-            if end.next < next && (from.is_some() || cause.is_some()) {
+            // Without an earlier time or a lost object, the upload has begun here. For a child that is a gap, too, because a restore
+            // would otherwise expect its log from the split on.
+            let is_child = partition >= self.source.description.partitions;
+            if end.next < next && (from.is_some() || cause.is_some() || is_child) {
                 let gap = Gap {
                     partition,
                     since: next,

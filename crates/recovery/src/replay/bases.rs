@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use longhaul_backup::in_bucket::{Base, Damage, Gap, Millis, ReadError, names};
+use longhaul_backup::in_bucket::{Base, Damage, Gap, Millis, ReadError, SafeTime, names};
 use longhaul_backup::rows::RowReader;
 
 use super::{Progress, Replay, ReplayError, id};
@@ -93,6 +93,7 @@ impl Replay {
             return Ok(Err(damage));
         }
         let mut writer = self.cut.replace(id)?;
+        self.safe = SafeTime::new(source.description.partitions);
         if let Some(damage) = self.lanes.remove(&id).and_then(|it| it.broken?.damage) {
             self.pass(damage);
         }

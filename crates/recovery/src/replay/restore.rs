@@ -42,7 +42,7 @@ impl Replay {
         if !self.load_bases(time).await? {
             let refusal = without_bases(time, &self.timeline, safe);
             // A gap may be recorded as longer than it is, and lost objects may be back. Only the log can tell.
-            self.timeline.forget_records();
+            self.timeline.forget_records(time);
             if !self.load_bases(time).await? {
                 return Err(refusal);
             }
@@ -73,11 +73,16 @@ impl Replay {
             if !self.cut.rules.checks_result || self.cut.inconsistency()?.is_none() {
                 return Ok(reached);
             }
-            if !is_there && self.cut.oldest_waiting().is_none() {
+            if !is_there && self.cut.oldest_waiting().is_none() && !self.needs_bases() {
                 break;
             }
             reached = reached + STEP;
             is_there = self.advance(reached, segments).await?;
+            // That entry may be in a gap, so that only the next base has it.
+            while !is_there && self.load_bases(reached).await? {
+                *segments = self.unread(reached).await?;
+                is_there = self.advance(reached, segments).await?;
+            }
         }
         self.check(reached)
     }

@@ -175,7 +175,7 @@ fn index_of(replay: &Replay) -> u64 {
 
 fn conclude(check: &mut Check) -> Checked {
     at_once(check.read_bases()).unwrap();
-    at_once(check.record_flaws()).unwrap();
+    at_once(check.record_flaws(drop)).unwrap();
     at_once(check.conclude()).unwrap()
 }
 
