@@ -189,6 +189,12 @@ impl<'a> Chosen<'a> {
                 "this cluster has taken over from another one, whose times are restored with --cluster {before}"
             );
         }
+        if let (None, Err(error)) = (self.at, &replayed)
+            && self.source.origin().1.is_none()
+            && let Some(ReplayError::Unreachable { .. }) = error.downcast_ref()
+        {
+            eprintln!("{RENEW}");
+        }
         replayed.with_context(|| self.url.to_string())
     }
 }
@@ -226,16 +232,7 @@ pub fn verify(url: &Location, args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let bucket = args.choice.bucket.open(url)?;
     let (source, time, contents): (_, Millis, _) = block_on(async {
         let chosen = Chosen::find(url, &bucket, &args.choice).await?;
-        let replayed = chosen
-            .replay(&config, &machine)
-            .await
-            .inspect_err(|error| {
-                if args.choice.at.is_none()
-                    && matches!(error.downcast_ref(), Some(ReplayError::Unreachable { .. }))
-                {
-                    eprintln!("{RENEW}");
-                }
-            })?;
+        let replayed = chosen.replay(&config, &machine).await?;
         let time = replayed.time;
         if !replayed.passed.is_empty() {
             let lines = Vec::from_iter(replayed.passed.iter().map(ToString::to_string));
@@ -279,6 +276,11 @@ fn adapt(
 ) -> anyhow::Result<()> {
     check_partitions(args, contents, loaded)?;
     if args.paused {
+        for (hub, Pause { reason, .. }) in contents.pauses() {
+            eprintln!(
+                "warning: the task hub {hub} was paused already, with the reason {reason:?}; resuming it ends that pause, too"
+            );
+        }
         let pause = Pause {
             since: u64::try_from(machine.clock.now().seconds).unwrap_or(0),
             reason: Pause::RESTORED.to_owned(),

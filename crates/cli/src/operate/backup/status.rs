@@ -24,7 +24,7 @@ pub(super) async fn execute(
             "set backup.url on all nodes; see docs/operate/backups.md",
         )),
         (_, None) => Err(Failure::failed(
-            "no time can be restored yet; `longhaul cluster health` says why",
+            "the cluster knows no restorable time yet; `longhaul cluster health` says why",
         )),
         _ => Ok(Outcome::Done),
     }

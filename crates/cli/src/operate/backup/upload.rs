@@ -151,8 +151,8 @@ async fn read_back(source: &Source, time: Millis) -> Result<(), Failure> {
     let incomplete =
         || Failure::failed("the bucket does not list the new backup; no old one was removed");
     for (folder, base) in timeline.bases_for(time).ok_or_else(incomplete)? {
-        for number in 1..=base.parts {
-            source.content(&names::part(folder, number)).await?;
+        if let Some((_, damage)) = source.damage_of_base(folder, base.parts).await? {
+            return Err(ReadError::from(damage).into());
         }
     }
     Ok(())
