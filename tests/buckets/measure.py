@@ -3,7 +3,7 @@
     tests/buckets/run.sh measure [ROW...]
 
 LONGHAUL_BIN names the binary, which should be optimised. Each row compares runs of its own. `requests` takes 17 minutes,
-the others less than one.
+the others one or two.
 Planned changes of sites are counted by a test:
 
     LONGHAUL_SITE_CHANGES=100 tests/buckets/run.sh -n 0 -k planned
@@ -25,12 +25,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from rig import BackupNode, Bucket, Rig, longhaul, seconds, start_all, until
+from rig import BackupNode, Bucket, Rig, longhaul, rfc3339, seconds, start_all, until
 from secure_server import enable_loopback
-from stand_in import StandIn
+from stand_in import StandIn, folder_row, object_row
 from stores import SeaweedFs
 from support.hub import quick_reconnect
 from support.server import binary
+from support.waiting import eventually
 
 INTERVAL_S = 5
 DEFAULTS = {"backup.interval": f"{INTERVAL_S}s", "cluster.partitions": "8"}
@@ -40,6 +41,10 @@ RUNNING_INSTANCES = 100_000
 REPLAYED = 30_000
 # Longer than the pause between two read-backs.
 COUNTED_MINUTES = 8
+SLOW_REQUEST_S = 0.025
+SLOW_SEGMENTS = 20_000
+# Three nodes write 2,160.
+SEGMENTS_OF_HOUR = 2_500
 
 
 def bench(node: BackupNode, scenario: str, *arguments: Any) -> list[str]:
@@ -227,7 +232,65 @@ def requests(rig: Rig) -> str:
     return "; ".join(", ".join(f"{it[kind] / COUNTED_MINUTES:.1f} {kind}" for kind in ("PUT", "LIST", "GET")) for it in counts)
 
 
-ROWS = {row.__name__: row for row in (age, upload, hanging, idle, replay, lag, promotion, requests)}
+def slow_store(rig: Rig) -> str:
+    """Log objects of an idle cluster that a restore reads in a second, if a request takes 25 ms"""
+    store = StandIn(rig)
+    node = rig.backed_up("old", store.bucket)
+    node.wait_safe()
+    last = max(name for name in list(store.objects) if "/log/" in name)
+    node.wait_safe()
+    node.kill()
+    store.objects.update({f"{last}{number:06}": store.objects[last] for number in range(SLOW_SEGMENTS)})
+    store.rule = lambda *_: time.sleep(SLOW_REQUEST_S)
+    store.requests.clear()
+    began = time.monotonic()
+    longhaul("restore", *store.bucket.arguments, "--data", rig.directory / "new")
+    assert store.requests["GET"] >= SLOW_SEGMENTS, store.requests
+    return f"{SLOW_SEGMENTS / (time.monotonic() - began):,.0f}"
+
+
+class OldStore(StandIn):
+    """Also lists log objects of earlier hours, of one byte each, which it does not keep in memory."""
+
+    def __init__(self, rig: Rig) -> None:
+        super().__init__(rig)
+        self.hours: dict[str, int] = {}
+
+    def add_segments(self, count: int) -> None:
+        yesterday = time.time() - 86_400
+        self.hours = {time.strftime("%F/%H/", time.gmtime(yesterday - hour * 3_600)): min(SEGMENTS_OF_HOUR, count - first)
+                      for hour, first in enumerate(range(0, count, SEGMENTS_OF_HOUR))}
+
+    def rows(self, prefix: str, joins_folders: bool) -> set[str]:
+        rows = super().rows(prefix, joins_folders)
+        _, is_log, below = prefix.partition("/log/")
+        if is_log and joins_folders:
+            folders = (it.removeprefix(below).split("/")[0] for it in self.hours if it.startswith(below))
+            return rows | {folder_row(f"{prefix}{it}/") for it in folders}
+        # Objects that were written after the first base do not expire.
+        first, written = f"{prefix}00/{below[:10]}T{below[11:13]}-00-00.000Z-1-", rfc3339(time.time())
+        return rows | {object_row(f"{first}{number}", 1, written) for number in range(self.hours.get(below, 0))}
+
+
+def memory_of_expiry(rig: Rig, count: int) -> str:
+    store = OldStore(rig)
+    node = rig.backed_up(f"expiry-{count}", store.bucket, {"memory.limit": "256MiB"})
+    node.wait_safe()
+    node.kill()
+    store.add_segments(count)
+    node.start()
+    eventually(lambda: node.status().get("storedBytes", 0) >= count, within=600, every=2, what="the end of the expiry")
+    peak = peak_memory(node)
+    node.kill()
+    return f"{peak >> 10} MiB with {count:,}"
+
+
+def expiry(rig: Rig) -> str:
+    """Peak memory of a node that has looked for expired ones among so many log objects"""
+    return "; ".join(memory_of_expiry(rig, count) for count in (1_000, 10_000_000))
+
+
+ROWS = {row.__name__: row for row in (age, upload, hanging, idle, replay, lag, promotion, requests, slow_store, expiry)}
 
 
 def main(names: list[str]) -> None:

@@ -16,6 +16,14 @@ Answer = tuple[int, bytes]
 Rule = Callable[[str, str, Message], Answer | None]
 
 
+def folder_row(name: str) -> str:
+    return f"<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>"
+
+
+def object_row(name: str, size: int, written: str) -> str:
+    return f"<Contents><Key>{name}</Key><Size>{size}</Size><LastModified>{written}</LastModified></Contents>"
+
+
 class StandIn:
     """One address of a store. It counts its own requests, and shares `objects` with the stand-ins that get the same."""
 
@@ -63,7 +71,8 @@ class StandIn:
         if ruled := self.rule(kind, name, headers):
             return ruled
         if kind == "LIST":
-            return 200, self._list(query.get("prefix", ""), "delimiter" in query)
+            rows = self.rows(query.get("prefix", ""), "delimiter" in query)
+            return 200, f"<ListBucketResult>{''.join(sorted(rows))}</ListBucketResult>".encode()
         if kind == "GET":
             return (200, found[0]) if (found := self.objects.get(name)) else (404, b"")
         if kind == "PUT":
@@ -72,12 +81,13 @@ class StandIn:
             self.objects.pop(name, None)
         return 200, b""
 
-    def _list(self, prefix: str, joins_folders: bool) -> bytes:
+    def rows(self, prefix: str, joins_folders: bool) -> set[str]:
+        """Returns the rows of a list."""
         rows = set()
         for name, (content, written) in list(self.objects.items()):
             if not name.startswith(prefix):
                 continue
             folder, is_below, _ = name.removeprefix(prefix).partition("/")
-            rows.add(f"<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>" if is_below and joins_folders else
-                     f"<Contents><Key>{name}</Key><Size>{len(content)}</Size><LastModified>{rfc3339(written)}</LastModified></Contents>")
-        return f"<ListBucketResult>{''.join(sorted(rows))}</ListBucketResult>".encode()
+            is_folder = is_below and joins_folders
+            rows.add(folder_row(f"{prefix}{folder}/") if is_folder else object_row(name, len(content), rfc3339(written)))
+        return rows
