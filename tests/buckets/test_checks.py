@@ -72,6 +72,7 @@ def test_a_lost_part_of_a_base_is_replaced_long_before_the_next_read_back(rig: R
     renewed_at = mark()
     first.ask("backup", "renew")
     until(lambda: (at := first.status().get("readBackAt")) and seconds(at) > renewed_at, "a read-back")
+    assert not any("is damaged" in node.log.read_text() for node in nodes)
     for part in list(rig.bucket_directory.glob("*/base/00000/*/0001")):
         part.unlink()
     lost_at = time.time()

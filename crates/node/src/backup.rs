@@ -239,7 +239,6 @@ fn check(
             .is_ok()
         {
             shared.exchange.lock().is_enabled = true;
-            shared.has_news.notify_one();
             checker.await;
         }
     };

@@ -163,8 +163,10 @@ impl Checker<'_> {
     }
 
     fn publish(&mut self, checked: Checked) {
+        // A new backup lacks objects until its first upload.
+        let was_safe = self.shared.exchange.lock().result.safe > 0;
         match (&self.checked.damage, &checked.damage) {
-            (None, Some(damage)) => {
+            (None, Some(damage)) if was_safe => {
                 tracing::warn!(%damage, "the backup is damaged; uploading what it lacks")
             }
             (Some(_), None) => self.read_back.begin_again(),
