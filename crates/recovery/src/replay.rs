@@ -142,12 +142,18 @@ impl Replay {
     /// Returns the time before which everything that was acknowledged has been read.
     #[must_use]
     pub fn through(&self) -> Millis {
-        let lanes = self.needed_lanes().into_values();
-        let Some(of_lanes) = lanes.map(|lane| lane.map(|it| it.through)).min().flatten() else {
-            return Millis::default();
-        };
+        let needed = self.needed_lanes();
+        let of_lanes = needed
+            .values()
+            .map(|lane| lane.map(|it| it.through))
+            .min()
+            .flatten();
         // A clock that is behind dates a split too early. The child needs no log for a time at which its parent was still whole.
-        of_lanes.max(self.safe.get().unwrap_or_default())
+        let safe = self
+            .safe
+            .get()
+            .filter(|_| needed.keys().all(|it| self.has(*it)));
+        of_lanes.max(safe).unwrap_or_default()
     }
 
     /// Returns the partitions that the cluster has by now, each with its lane if the cut has it.

@@ -12,10 +12,12 @@ use longhaul_backup::in_bucket::{
 };
 use longhaul_backup::rows;
 use longhaul_bucket::{Bucket, MemoryObjects};
+use longhaul_engine::Command;
+use longhaul_engine::command::Batch;
 use longhaul_engine::tables::PartitionState;
-use longhaul_storage::records::{PartitionRow, Position, put_partition_row};
+use longhaul_storage::records::{PartitionRow, Position, encode_batch, put_partition_row};
 use longhaul_storage::{MemStore, keys};
-use longhaul_types::{PartitionCount, PartitionId};
+use longhaul_types::{NodeId, PartitionCount, PartitionId, PartitionMap, Timestamp};
 use prost::Message;
 
 use crate::{Check, Checked, Cut, Diverged, Follow, Replay, ReplayError, read_back};
@@ -396,4 +398,33 @@ fn damage_just_before_the_bases_is_not_reported() {
     let mut replay = backup.replay();
     at_once(replay.restore(None)).unwrap();
     assert_eq!(replay.passed, []);
+}
+
+#[test]
+fn a_safe_time_needs_no_log_of_a_child_whose_split_is_dated_too_early() {
+    let backup = Backup::new(&[1], 3);
+    let idle = Slice {
+        entries: Vec::new(),
+        through: minute(5).0,
+        ..slice(4)
+    };
+    backup.put_slice(&segment_name(5), idle);
+    // The clock of the next leader is behind.
+    let whole = PartitionMap::from(PartitionCount::new(1).unwrap());
+    let batch = Batch {
+        now: Timestamp::EPOCH.into(),
+        proposer: 0,
+        number: 0,
+        commands: vec![Command::Split {
+            map: whole.split(PartitionId(0)).unwrap(),
+            voters: vec![NodeId(1)],
+        }],
+    };
+    let split = Slice {
+        entries: vec![encode_batch(&batch)],
+        children: vec![1],
+        ..slice(4)
+    };
+    backup.put_slice(&segment_name(4), split);
+    assert_eq!(backup.restore(5), Ok(4));
 }
