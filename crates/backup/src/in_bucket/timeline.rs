@@ -219,7 +219,7 @@ impl Timeline {
     /// is split off its parent on the way.
     #[must_use]
     pub fn bases_for(&self, time: Millis) -> Option<Vec<&(String, Base)>> {
-        let mut chosen = BTreeMap::new();
+        let (mut chosen, mut avoidable) = (BTreeMap::new(), BTreeSet::new());
         // Children have higher numbers than their parents.
         for (partition, OfPartition { bases, gaps, .. }) in self.partitions.iter().rev() {
             let mut gaps = gaps.iter().filter(|(_, from)| **from < time);
@@ -230,11 +230,25 @@ impl Timeline {
             });
             let is_old = |(_, it): &&(String, Base)| Millis(it.time) + MARGIN <= time;
             match usable.clone().rfind(is_old).or_else(|| usable.next()) {
-                Some(base) => drop(chosen.insert(*partition, base)),
+                Some(base) => {
+                    chosen.insert(*partition, base);
+                    // A clock that is behind may have dated it before its split. The log from the split on does not depend on clocks.
+                    if *partition >= self.roots && since <= 1 && !is_old(&base) {
+                        avoidable.insert(*partition);
+                    }
+                }
                 None if gaps.any(|(_, from)| from.0 > 0) => return None,
                 None => {}
             }
         }
+        // A base from after a split needs one of the child.
+        chosen.retain(|partition, (_, base)| {
+            let is_used = !avoidable.contains(partition);
+            for child in base.children.iter().filter(|_| is_used) {
+                avoidable.remove(child);
+            }
+            is_used
+        });
         let has_roots = (0..self.roots).all(|it| chosen.contains_key(&it));
         has_roots.then(|| chosen.into_values().collect())
     }
@@ -405,5 +419,23 @@ mod tests {
         assert_eq!(chosen(&timeline, 130), None);
         timeline.forget_records(seconds(130));
         assert_eq!(chosen(&timeline, 130), Some(vec![(0, 110), (1, 20)]));
+    }
+
+    #[test]
+    fn a_child_is_split_off_unless_its_base_is_a_minute_old_or_ends_a_gap() {
+        let child = Base {
+            children: vec![2],
+            ..base(1, 100)
+        };
+        let mut timeline = timeline(1, &[base(0, 10), child, base(2, 110)]);
+        let all = Some(vec![(0, 10), (1, 100), (2, 110)]);
+        assert_eq!(chosen(&timeline, 159), Some(vec![(0, 10)]));
+        assert_eq!(chosen(&timeline, 160), all);
+        timeline.add_gap(Gap {
+            partition: 1,
+            since: 90,
+            from: seconds(80),
+        });
+        assert_eq!(chosen(&timeline, 159), all);
     }
 }
