@@ -480,6 +480,30 @@ tests:
                 Orchestrations wait for results from the other partition, which has no leader, or whose leader
                 cannot be reached. Check `longhaul partition list`.
 
+  - name: waiting work nearly fills its memory
+    interval: 10s
+    input_series:
+      - series: longhaul_memory_waiting_bytes{instance="n1:9090"}
+        values: 85x12
+      - series: longhaul_memory_waiting_limit_bytes{instance="n1:9090"}
+        values: 100x12
+      - series: longhaul_memory_waiting_bytes{instance="n2:9090"}
+        values: 85x12
+      - series: longhaul_memory_waiting_limit_bytes{instance="n2:9090"}
+        values: 110x12
+    alert_rule_test:
+      - alertname: LonghaulWaitingMemory
+        eval_time: 50s
+      - alertname: LonghaulWaitingMemory
+        eval_time: 1m10s
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "n1:9090" }
+            exp_annotations:
+              summary: Waiting work takes 85% of its memory on n1:9090
+              description: >-
+                At 100%, new instances are refused. Start the missing workers, terminate or purge instances, or give
+                the node more memory.
+
   - name: new work is refused for a minute
     interval: 10s
     input_series:

@@ -131,6 +131,18 @@ groups:
             Clients are told to retry later. If the disk is slow, use a faster one. Otherwise add nodes, or start fewer
             instances at a time.
 
+      - alert: LonghaulWaitingMemory
+        expr: >-
+          max by (cluster, namespace, service, instance)
+          (longhaul_memory_waiting_bytes / longhaul_memory_waiting_limit_bytes) >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Waiting work takes {{ $value | humanizePercentage }} of its memory on {{ $labels.instance }}"
+          description: >-
+            At 100%, new instances are refused. Start the missing workers, terminate or purge instances, or give the
+            node more memory.
+
       - alert: LonghaulClocksApart
         expr: max by (cluster, namespace, service) (longhaul_clock_skew_seconds) > 1
         for: 1m

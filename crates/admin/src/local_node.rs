@@ -134,6 +134,7 @@ impl LocalNode {
             status.safe_ms = self.last_backup.safe_ms();
         }
         let mut findings = (self.findings)();
+        findings.extend(longhaul_node::memory::waiting_finding(&self.partitions));
         findings.extend(self.safeguards.unfinished_upgrade.clone());
         findings.extend(
             self.safeguards

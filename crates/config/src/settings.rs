@@ -338,6 +338,9 @@ settings! {
         /// 512MiB. Starts, events and signals beyond the share of their task hub are refused with RESOURCE_EXHAUSTED;
         /// other calls wait.
         messages: MemorySize = "auto";
+        /// Memory for the work items and timers that wait in the partitions which the node leads; `auto` for a quarter of
+        /// `memory.limit`. Beyond it, calls that would create an instance or entity are refused with RESOURCE_EXHAUSTED.
+        waiting: MemorySize = "auto", at_least("1MiB");
     }
 
     /// The write-ahead log, shared by all partitions.

@@ -20,6 +20,7 @@ mod entity_failures;
 mod extended_sessions;
 mod inspect;
 mod load_item;
+mod memory;
 mod overdue;
 mod redelivery;
 mod slow_workers;

@@ -192,6 +192,10 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         self.len
     }
 
+    pub(crate) fn class_count(&self) -> usize {
+        self.classes.len()
+    }
+
     /// Returns the numbers of the flows and of the items in a class.
     pub(crate) fn size(&self, class: &Class) -> (usize, usize) {
         self.classes

@@ -15,10 +15,28 @@ use super::{Item, WorkKind};
 #[derive(Debug, Default)]
 pub(super) struct ItemTracker {
     instances: HashMap<InstanceKey, Items>,
+    size: Size,
     /// Number of parked items by kind.
     parked: [u64; 3],
     /// The tracked instances of which an item has been refused.
     refused: BTreeSet<InstanceKey>,
+}
+
+/// The numbers of a tracker's entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Size {
+    pub(super) instances: usize,
+    pub(super) instances_with_activities: usize,
+    pub(super) activities: usize,
+}
+
+impl Size {
+    /// Follows a change of the number of an instance's activities.
+    fn count_activities(&mut self, before: usize, after: usize) {
+        self.activities = self.activities + after - before;
+        self.instances_with_activities =
+            self.instances_with_activities + usize::from(after > 0) - usize::from(before > 0);
+    }
 }
 
 /// The tracked items of one instance; at least one.
@@ -179,6 +197,10 @@ impl Entry {
 }
 
 impl ItemTracker {
+    pub(super) fn size(&self) -> Size {
+        self.size
+    }
+
     pub(super) fn get_mut(&mut self, item: &Item) -> Option<&mut Entry> {
         let items = self.instances.get_mut(item.key())?;
         match item {
@@ -226,8 +248,10 @@ impl ItemTracker {
     pub(super) fn put(&mut self, item: &Item, place: ItemState, now: Timestamp) -> &mut Entry {
         if !self.instances.contains_key(item.key()) {
             self.instances.insert(item.key().clone(), Items::default());
+            self.size.instances += 1;
         }
         let items = self.instances.get_mut(item.key()).expect("just made sure");
+        let activities = items.activities.len();
         match item {
             Item::Turn(_) | Item::Batch(_) => match &mut items.turn {
                 Some(entry) => entry.go_to(place, now),
@@ -235,7 +259,10 @@ impl ItemTracker {
             },
             Item::Activity(_, seq) => match items.activities.entry(*seq) {
                 btree_map::Entry::Occupied(entry) => entry.into_mut().go_to(place, now),
-                btree_map::Entry::Vacant(entry) => entry.insert(Entry::new(place, now)),
+                btree_map::Entry::Vacant(entry) => {
+                    self.size.count_activities(activities, activities + 1);
+                    entry.insert(Entry::new(place, now))
+                }
             },
         }
     }
@@ -243,10 +270,13 @@ impl ItemTracker {
     /// Removes the item. Returns the state that it was in.
     pub(super) fn remove(&mut self, item: &Item) -> Option<ItemState> {
         let items = self.instances.get_mut(item.key())?;
+        let activities = items.activities.len();
         let entry = match item {
             Item::Turn(_) | Item::Batch(_) => items.turn.take(),
             Item::Activity(_, seq) => items.activities.remove(seq),
         }?;
+        self.size
+            .count_activities(activities, items.activities.len());
         if items.turn.is_none() && items.activities.is_empty() {
             self.forget(item.key());
         }
@@ -260,6 +290,7 @@ impl ItemTracker {
             return Vec::new();
         };
         let removed = std::mem::take(&mut items.activities);
+        self.size.count_activities(removed.len(), 0);
         if items.turn.is_none() {
             self.forget(key);
         }
@@ -270,6 +301,7 @@ impl ItemTracker {
 
     fn forget(&mut self, key: &InstanceKey) {
         self.instances.remove(key);
+        self.size.instances -= 1;
         self.refused.remove(key);
     }
 
@@ -382,6 +414,9 @@ impl ItemTracker {
     /// Returns whether there are no tracked items.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
-        self.instances.is_empty() && self.parked == [0; 3] && self.refused.is_empty()
+        self.instances.is_empty()
+            && self.parked == [0; 3]
+            && self.refused.is_empty()
+            && self.size == Size::default()
     }
 }

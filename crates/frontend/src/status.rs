@@ -5,7 +5,7 @@
 //! | bad request | see [`crate::validation`] | show the text to the caller |
 //! | the call had no effect | UNAVAILABLE | repeat the call by themselves |
 //! | outcome unknown | UNKNOWN, or UNAVAILABLE if a repetition is harmless | return UNKNOWN to the caller |
-//! | the leader's disk is full | RESOURCE_EXHAUSTED | show the text to the caller |
+//! | the leader's disk or memory is full | RESOURCE_EXHAUSTED | show the text to the caller |
 //! | a majority of the partition's replicas has lost its data | DATA_LOSS | show the text to the caller |
 //! | storage broken | INTERNAL | |
 //!
@@ -83,6 +83,9 @@ pub(crate) fn of_propose_error(error: &ProposeError, repeat: Repeat) -> Status {
             Status::unavailable(format!("nothing was changed, try again: {why}"))
         }
         (ProposeError::Overloaded, _) => overloaded(),
+        (ProposeError::MemoryFull(why), _) => {
+            Status::resource_exhausted(format!("nothing was changed: {why}"))
+        }
         (ProposeError::Full { pending, max }, _) => PENDING.full(*pending, *max).into(),
         (ProposeError::DiskFull { disk, waits: false }, _) => Status::resource_exhausted(format!(
             "nothing was changed: {disk}; try again when there is room"
@@ -101,8 +104,10 @@ pub(crate) fn of_propose_error(error: &ProposeError, repeat: Repeat) -> Status {
 }
 
 fn overloaded() -> Status {
-    let mut status =
-        Status::unavailable("nothing was changed: too much work is waiting, try again in a moment");
+    let mut status = Status::unavailable(
+        "nothing was changed: too much work is waiting for the log, try again in a moment; if this goes on, \
+         send fewer calls at a time, or use a faster disk",
+    );
     status.metadata_mut().insert(
         "grpc-retry-pushback-ms",
         MetadataValue::from(OVERLOAD_PUSHBACK.as_millis() as u64),
@@ -246,7 +251,7 @@ mod tests {
 
     #[test]
     fn only_what_may_be_repeated_is_unavailable() {
-        use ProposeError::{Full, NotApplied, Overloaded, Unknown};
+        use ProposeError::{Full, MemoryFull, NotApplied, Overloaded, Unknown};
         let full = || Full { pending: 7, max: 5 };
         let full_disk = |waits| ProposeError::DiskFull {
             disk: "the disk that holds /data is full".into(),
@@ -267,6 +272,11 @@ mod tests {
             (full(), Repeat::Harmless, Code::ResourceExhausted),
             (full(), Repeat::Doubles, Code::ResourceExhausted),
             (Overloaded, Repeat::Doubles, Code::Unavailable),
+            (
+                MemoryFull("no memory".into()),
+                Repeat::Doubles,
+                Code::ResourceExhausted,
+            ),
             (full_disk(false), Repeat::Doubles, Code::ResourceExhausted),
             (full_disk(true), Repeat::Harmless, Code::ResourceExhausted),
             (

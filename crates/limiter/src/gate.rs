@@ -459,6 +459,12 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             .map(|it| (&it.key, it.passing))
     }
 
+    /// Returns how many lanes and items it has.
+    #[must_use]
+    pub fn size(&self) -> (usize, usize) {
+        (self.lanes.len(), self.index.len())
+    }
+
     /// Returns the numbers of all lanes.
     pub fn lanes(&self) -> impl Iterator<Item = LaneView<'_, C, T>> {
         self.lanes.values().map(|lane| {

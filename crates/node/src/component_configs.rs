@@ -125,7 +125,8 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         unwritten_bytes_max: memory
             .of_replica(config.cluster.partitions as usize)
             .unwritten,
-        queue_bytes_max: bytes(memory.messages).min(usual.queue_bytes_max),
+        node_commands_bytes_max: bytes(memory.messages),
+        node_waiting_bytes_max: bytes(memory.waiting),
         checkpoint_interval: config.storage.checkpoint_interval,
         // The oldest base can be that old.
         tombstone_delay: (config.backup.url.0.as_ref()).map_or(usual.tombstone_delay, |_| {

@@ -240,7 +240,11 @@ impl Node {
     /// Registers the gauges of this node, whose data is in `data`.
     #[must_use]
     pub fn gauges(&self, data: &DataDir) -> NodeGauges {
-        let memory = MemoryGauges::register(self.machine.memory.limit, self.messages.clone());
+        let memory = MemoryGauges::register(
+            self.machine.memory.limit,
+            self.messages.clone(),
+            self.partitions.memory().clone(),
+        );
         let work = WorkGauges::register(
             self.partitions.clone(),
             self.machine.clock.clone(),

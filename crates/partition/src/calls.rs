@@ -216,8 +216,7 @@ impl Partition {
 
     /// Queues a command before the next one, without waiting for its reply.
     fn push_ahead(&self, command: Command) -> Result<(), ProposeError> {
-        let queue_bytes_max = self.shared.config.queue_bytes_max;
-        self.shared.queue.push(command, None, queue_bytes_max)
+        self.shared.queue.push(command, None)
     }
 }
 

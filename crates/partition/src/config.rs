@@ -16,8 +16,12 @@ pub struct Config {
     pub entry_commands_max: usize,
     /// Size of an entry's commands at which no further command is added, in bytes.
     pub entry_bytes_max: usize,
-    /// Size of the waiting commands above which new work is refused, in bytes.
+    /// Size of the commands that wait for an entry of one partition above which new work is refused, in bytes.
     pub queue_bytes_max: usize,
+    /// Size of [`crate::Memory::commands`].
+    pub node_commands_bytes_max: usize,
+    /// Size of [`crate::Memory::waiting`].
+    pub node_waiting_bytes_max: usize,
     /// Maximum number of active instances that a new leader reads at a time; it reads fewer if they are large.
     pub rebuild_page: usize,
     /// Size of the changes in memory above which they are written before the next entry is applied, in bytes, until
@@ -101,6 +105,8 @@ impl Default for Config {
             entry_commands_max: 512,
             entry_bytes_max: 1 << 20,
             queue_bytes_max: 64 << 20,
+            node_commands_bytes_max: 256 << 20,
+            node_waiting_bytes_max: 512 << 20,
             rebuild_page: 512,
             unwritten_bytes_max: 16 << 20,
             checkpoint_interval: Duration::from_secs(1),

@@ -18,6 +18,7 @@ use crate::clock::{Clock, Randomness, fresh_number};
 use crate::config::Config;
 use crate::errors::ProposeError;
 use crate::leader::{EarlierLeases, Leader, Notifications};
+use crate::memory::Budget;
 use crate::outbox::OutboxTransport;
 use crate::proposer::Queue;
 use crate::rate::Rate;
@@ -79,6 +80,8 @@ pub(crate) struct Shared {
     pub(crate) proposer: u64,
     pub(crate) core: Mutex<Core>,
     pub(crate) queue: Queue,
+    /// See [`crate::Memory::waiting`].
+    pub(crate) waiting_memory: Budget,
     /// Weak, because streams refer to partitions.
     pub(crate) worker_streams: WeakWorkerStreams,
     pub(crate) ready: ReadyCounts,
@@ -149,6 +152,7 @@ impl Shared {
         let leader = Leader::new(
             term,
             dispatcher,
+            &self.waiting_memory,
             &mut core.tables,
             earlier,
             self.now(),

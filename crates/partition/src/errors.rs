@@ -3,6 +3,8 @@
 use longhaul_engine::TableFault;
 use longhaul_types::NodeId;
 
+use crate::memory::FullBudget;
+
 /// A command was not applied, or its outcome is unknown.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
@@ -21,6 +23,9 @@ pub enum ProposeError {
     /// It had no effect, because too many commands are waiting.
     #[error("not applied: the partition has too much work waiting")]
     Overloaded,
+    /// It had no effect, because this node has no memory for it.
+    #[error("not applied: {0}")]
+    MemoryFull(FullBudget),
     /// It had no effect, because clients may add no more events or operations to this instance.
     #[error(
         "not applied: the instance's inbox is full: {pending} events or operations pending, limit {max}"

@@ -79,10 +79,9 @@ impl HostedPartition for Partition {
         });
         let (served, ended) = claimed.unwrap_or_default();
         for turn in ended {
-            let (queue, config) = (&self.shared.queue, &self.shared.config);
             let command = Command::CompleteTurn(Box::new(turn));
             // The queue refuses this command only if the partition is stopping. Then the next leader ends the turn.
-            let _ = queue.push(command, None, config.queue_bytes_max);
+            let _ = self.shared.queue.push(command, None);
         }
         served
     }

@@ -240,6 +240,11 @@ async fn take_back_overdue(partition: Partition) {
         {
             worker_streams.request_idle_check();
         }
+        // Leases, delays and task queues also change without a log entry.
+        partition.shared.with_leader(|leader, _, _| {
+            leader.count_memory();
+            Ok(())
+        });
         partition.shared.commands.update(OVERDUE_INTERVAL);
     }
 }

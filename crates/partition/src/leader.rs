@@ -1,6 +1,7 @@
 //! State of the replica that leads. It is not replicated: it carries out effects, replies to waiting callers and offers
 //! work.
 
+mod memory;
 mod rebuild;
 mod task_queues;
 
@@ -20,6 +21,7 @@ use longhaul_types::{Feature, HubId, PartitionId, Timestamp};
 
 use self::rebuild::Unread;
 use crate::attention::{Signs, Surveys};
+use crate::memory::Share;
 use crate::task_queues::Definitions;
 use crate::task_queues::limiters::Limiters;
 use crate::timers::{Alarm, By, Timers};
@@ -27,6 +29,9 @@ use crate::waiters::Waiters;
 
 /// If a clock is set back by more than this, it was wrong before.
 const SET_BACK_MIN: Duration = Duration::from_secs(1);
+
+/// The time of an alarm that was due and has failed.
+const AT_ONCE: Timestamp = Timestamp::EPOCH;
 
 /// How often an alarm that needs a later feature level checks whether the upgrade is over.
 const UPGRADE_POLL: Duration = Duration::from_secs(5);
@@ -37,6 +42,8 @@ pub(crate) struct Leader {
     pub(crate) term: u64,
     pub(crate) dispatcher: Dispatcher,
     pub(crate) timers: Timers,
+    /// Its part of [`crate::Memory::waiting`].
+    memory: Share,
     pub(crate) waiters: Waiters,
     pub(crate) signs: Signs,
     pub(crate) surveys: Surveys,
@@ -153,6 +160,9 @@ impl Leader {
                 self.run(tables, effect, notifications)?;
             }
         }
+        if let CommandTarget::Turn(key) | CommandTarget::Batch(key) = target {
+            self.drop_stale_alarms(tables, key)?;
+        }
         if let CommandTarget::Turn(key) = target {
             self.follow_instance(tables, key)?;
         }
@@ -225,10 +235,12 @@ impl Leader {
             Effect::TurnVoided { key } => {
                 self.dispatcher.void_turn(&key);
                 self.signs.follow(&key, tables.instance(&key)?);
+                self.drop_stale_alarms(tables, &key)?;
             }
             Effect::BatchVoided { key } => {
                 self.dispatcher.void_turn(&key);
                 self.dispatcher.batch_limits.remove(&key);
+                self.drop_stale_alarms(tables, &key)?;
             }
             Effect::OperationsFailed { key, failures } => {
                 self.dispatcher.operations_failed(&key, &failures);
@@ -244,6 +256,7 @@ impl Leader {
             Effect::ExpiryArmed { key, at } => self.arm(at, Alarm::Expire(key), notifications),
             Effect::ActivitiesVoided { key } => self.dispatcher.void_activities(&key),
             Effect::StatusChanged { key } => {
+                self.drop_stale_alarms(tables, &key)?;
                 if let Some(instance) = tables.instance(&key)? {
                     self.dispatcher.status_changed(&key, instance);
                     self.signs.follow(&key, Some(instance));
@@ -270,7 +283,7 @@ impl Leader {
 
     /// Arms an alarm again that was due and has failed.
     pub(crate) fn arm_again(&mut self, alarm: Alarm, notifications: &mut Notifications) {
-        self.arm(Timestamp::EPOCH, alarm, notifications);
+        self.arm(AT_ONCE, alarm, notifications);
     }
 
     /// Arms a durable timer by the time that its instance uses.

@@ -184,6 +184,7 @@ impl Machine for PartitionMachine {
                 leader
                     .sort(tables, &mut notifications)
                     .map_err(MachineFault::new)?;
+                leader.count_memory();
             }
             self.outcome = digest.finish(tables.partition());
             self.follow_time(tables.partition().clock);

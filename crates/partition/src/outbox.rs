@@ -105,11 +105,7 @@ async fn follow_splits(shared: &Shared) -> bool {
     }
     let (caller, outcome) = oneshot::channel();
     // If the queue refuses the command, it drops the caller.
-    drop(
-        shared
-            .queue
-            .push(Command::Route(map), Some(caller), usize::MAX),
-    );
+    drop(shared.queue.push(Command::Route(map), Some(caller)));
     matches!(outcome.await, Ok(Ok(Reply::Done)))
 }
 
@@ -136,7 +132,7 @@ async fn acknowledge(shared: &Shared) -> bool {
     let outcomes = commands.into_iter().map(|command| {
         let (caller, outcome) = oneshot::channel();
         // If the queue refuses the command, it drops the caller. That looks like any other lost outcome.
-        drop(shared.queue.push(command, Some(caller), usize::MAX));
+        drop(shared.queue.push(command, Some(caller)));
         outcome
     });
     let is_committed = join_all(outcomes)

@@ -82,9 +82,7 @@ impl Partition {
     /// Proposes a command and waits until it has been applied here, however long that takes.
     pub(crate) async fn submit(&self, command: Command) -> Result<Reply, ProposeError> {
         let (caller, answer) = oneshot::channel();
-        self.shared
-            .queue
-            .push(command, Some(caller), self.shared.config.queue_bytes_max)?;
+        self.shared.queue.push(command, Some(caller))?;
         answer.await.unwrap_or(Err(ProposeError::Unknown(
             "the partition stopped while the command was being committed",
         )))

@@ -22,6 +22,7 @@ use crate::config::Config;
 use crate::core::{Core, OnFault, Shared};
 use crate::jobs::{Jobs, LastCheckpoint};
 use crate::machine::PartitionMachine;
+use crate::memory::Memory;
 use crate::outbox::OutboxTransport;
 use crate::partition::Partition;
 use crate::proposer::Queue;
@@ -112,6 +113,7 @@ struct Directory {
     setup: Setup,
     map: KnownMap,
     tokens: Tokens,
+    memory: Memory,
     allowed_level: Arc<Mutex<FeatureLevel>>,
     worker_streams: WorkerStreams,
     task_queues: TaskQueues,
@@ -135,6 +137,7 @@ impl Partitions {
         Self(Arc::new(Directory {
             map: KnownMap(watch::Sender::new(setup.count.into())),
             tokens: Tokens::new(&setup.token_key),
+            memory: Memory::new(&setup.config),
             allowed_level: Arc::new(Mutex::new(setup.config.level)),
             worker_streams,
             task_queues: TaskQueues::default(),
@@ -294,6 +297,12 @@ impl Partitions {
         !self.0.setup.config.tombstone_delay.is_zero()
     }
 
+    /// Returns the memory that the partitions share.
+    #[must_use]
+    pub fn memory(&self) -> &Memory {
+        &self.0.memory
+    }
+
     /// Returns the worker streams of this node.
     #[must_use]
     pub fn worker_streams(&self) -> &WorkerStreams {
@@ -398,7 +407,8 @@ impl Directory {
                 bytes_since_durable: log.bytes().saturating_sub(kept_bytes),
                 bytes_since_written: 0,
             }),
-            queue: Queue::new(),
+            queue: Queue::new(setup.config.queue_bytes_max, &self.memory.commands),
+            waiting_memory: self.memory.waiting.clone(),
             worker_streams: self.worker_streams.downgrade(),
             ready: ReadyCounts::default(),
             reminder: Reminder::default(),

@@ -11,6 +11,7 @@
 mod inbox_limit;
 mod pace;
 mod queue;
+mod waiting_limit;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -142,7 +143,7 @@ impl Proposer {
         drop(core);
         self.taken = taken;
         if self.open.commands.is_empty() {
-            self.open.bytes = 0;
+            shared.queue.release(std::mem::take(&mut self.open.bytes));
         }
         self.open.is_full =
             self.open.commands.len() >= commands_max || self.open.bytes >= config.entry_bytes_max;
@@ -174,14 +175,21 @@ impl Proposer {
         if let Some(reason) = tables.partition().seal.refusal(command) {
             return Err(ProposeError::NotApplied(reason));
         }
+        let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
+        let before = in_flight.chain(&self.open.commands);
+        waiting_limit::admit(
+            &self.shared.waiting_memory,
+            leader,
+            tables,
+            command,
+            before.clone(),
+        )?;
         let config = &self.shared.config;
         self.inbox_limit
             .admit(tables, self.number, command, config.pending_events_max)?;
         if !config.early_turns || !self.pace.wants_early_turns(self.load()) {
             return Ok(false);
         }
-        let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
-        let before = in_flight.chain(&self.open.commands);
         let before = before.filter(|_| !config.risks_stale_early_turns);
         let offered = leader
             .dispatcher
@@ -238,6 +246,7 @@ impl Proposer {
         let mut core = self.shared.core.lock();
         let Some(term) = core.leader.as_ref().map(|leader| leader.term) else {
             drop(core);
+            self.shared.queue.release(entry.bytes);
             for caller in entry.callers {
                 refuse(caller, self.not_leader());
             }
@@ -274,7 +283,11 @@ impl Proposer {
 
     /// Replies to the callers of an entry that was not applied. The others got their replies when the entry was applied.
     fn finish(&mut self, number: u64, outcome: Result<(), Failure>) {
-        match self.in_flight.remove(&number) {
+        let entry = self.in_flight.remove(&number);
+        self.shared
+            .queue
+            .release(entry.as_ref().map_or(0, |it| it.bytes));
+        match entry {
             Some(entry) if outcome.is_ok() => self.pace.committed(entry.at.elapsed()),
             Some(_) | None => self.pace.failed(),
         }

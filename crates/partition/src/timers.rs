@@ -7,8 +7,11 @@ use std::time::Duration;
 use longhaul_dispatch::Offer;
 use longhaul_engine::command::{DueOperation, DueTimer};
 use longhaul_engine::{InstanceKey, Now};
-use longhaul_types::Timestamp;
+use longhaul_types::{HubId, InstanceId, Timestamp};
 use tokio::time::Instant;
+
+/// Estimated size of an alarm with its ids, in bytes.
+const ALARM_BYTES: usize = 450;
 
 /// Alarms by time. Those with equal times keep their order.
 #[derive(Debug, Default)]
@@ -17,6 +20,8 @@ pub(crate) struct Timers {
     due: BTreeMap<(Timestamp, u64), Alarm>,
     /// Alarms by the real time.
     planned: BTreeMap<(Timestamp, u64), Alarm>,
+    /// Where each alarm is, by its instance or entity, its kind and its number.
+    by_key: BTreeMap<(InstanceKey, Kind, u64), (By, Timestamp)>,
     /// Delayed work items by the time at which they are offered again.
     delayed: BTreeMap<(Instant, u64), Offer>,
     last: u64,
@@ -36,7 +41,33 @@ pub(crate) enum Alarm {
     Terminate(InstanceKey),
 }
 
+/// The variants of [`Alarm`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Fire,
+    Start,
+    Release,
+    Expire,
+    Terminate,
+}
+
+impl Kind {
+    const FIRST: Self = Self::Fire;
+}
+
 impl Alarm {
+    /// Returns its key in [`Timers::by_key`].
+    fn index_key(&self, number: u64) -> (InstanceKey, Kind, u64) {
+        let kind = match self {
+            Self::Fire(..) => Kind::Fire,
+            Self::Start(_) => Kind::Start,
+            Self::Release(_) => Kind::Release,
+            Self::Expire(_) => Kind::Expire,
+            Self::Terminate(_) => Kind::Terminate,
+        };
+        (self.key().clone(), kind, number)
+    }
+
     /// Returns its instance or entity.
     pub(crate) fn key(&self) -> &InstanceKey {
         match self {
@@ -63,16 +94,63 @@ impl Timers {
     pub(crate) fn arm(&mut self, by: By, at: Timestamp, alarm: Alarm) -> bool {
         self.last += 1;
         let key = (at, self.last);
-        let alarms = match by {
-            By::PartitionTime => &mut self.due,
-            By::RealTime => &mut self.planned,
-        };
+        self.by_key.insert(alarm.index_key(self.last), (by, at));
+        let alarms = self.alarms(by);
         alarms.insert(key, alarm);
         alarms.keys().next() == Some(&key)
     }
 
+    fn alarms(&mut self, by: By) -> &mut BTreeMap<(Timestamp, u64), Alarm> {
+        match by {
+            By::PartitionTime => &mut self.due,
+            By::RealTime => &mut self.planned,
+        }
+    }
+
+    fn remove(&mut self, by: By, (at, number): (Timestamp, u64)) -> Option<Alarm> {
+        let alarm = self.alarms(by).remove(&(at, number))?;
+        self.by_key.remove(&alarm.index_key(number));
+        Some(alarm)
+    }
+
+    /// Returns whether an instance or entity has alarms.
+    pub(crate) fn has_alarms(&self, key: &InstanceKey) -> bool {
+        let next = self.by_key.range((key.clone(), Kind::FIRST, 0)..).next();
+        next.is_some_and(|((of, ..), _)| of == key)
+    }
+
+    /// Counts the alarms of a task hub, up to `max`.
+    pub(crate) fn count_of_hub(&self, hub: HubId, max: usize) -> usize {
+        let first = InstanceKey::new(hub, InstanceId::trusted(""));
+        let alarms = self.by_key.range((first, Kind::FIRST, 0)..);
+        alarms
+            .take(max)
+            .filter(|((of, ..), _)| of.hub == hub)
+            .count()
+    }
+
+    /// Drops stale alarms of an instance or entity. Of each kind, it looks at them in the order in which they were armed, and stops
+    /// at the first that is not stale. So the turns of an instance with many timers cost no more than others.
+    pub(crate) fn drop_stale(
+        &mut self,
+        key: &InstanceKey,
+        is_stale: impl Fn(Timestamp, &Alarm) -> bool,
+    ) {
+        let mut from = (key.clone(), Kind::FIRST, 0);
+        while let Some((&(ref of, kind, number), &(by, at))) = self.by_key.range(&from..).next()
+            && of == key
+        {
+            if is_stale(at, &self.alarms(by)[&(at, number)]) {
+                self.remove(by, (at, number));
+            } else {
+                (from.1, from.2) = (kind, u64::MAX);
+            }
+        }
+    }
+
     /// Takes all alarms that go by the partition's time.
     pub(crate) fn take_by_partition_time(&mut self) -> Vec<(Timestamp, Alarm)> {
+        self.by_key.retain(|_, (by, _)| *by != By::PartitionTime);
         let due = std::mem::take(&mut self.due).into_iter();
         due.map(|((at, _), alarm)| (at, alarm)).collect()
     }
@@ -95,13 +173,18 @@ impl Timers {
         due.into_iter().chain(planned).chain(delayed).min()
     }
 
-    /// Returns when the next scheduled operation of an entity is due. Looks at all earlier alarms.
+    /// Returns when the next scheduled operation of an entity is due.
     pub(crate) fn next_operation(&self, key: &InstanceKey) -> Option<Timestamp> {
-        let is_of_it = |alarm: &Alarm| matches!(alarm, Alarm::Release(it) if it.key == *key);
-        self.planned
-            .iter()
-            .find(|(_, alarm)| is_of_it(alarm))
-            .map(|((at, _), _)| *at)
+        let [first, last] = [0, u64::MAX].map(|number| (key.clone(), Kind::Release, number));
+        self.by_key
+            .range(first..=last)
+            .map(|(_, (_, at))| *at)
+            .min()
+    }
+
+    /// Returns the estimated size of the alarms in bytes. The dispatcher counts the delayed items.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.by_key.len() * ALARM_BYTES
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -116,10 +199,10 @@ impl Timers {
 
     /// Takes the next alarm that is due at `now`.
     pub(crate) fn take_next_due(&mut self, now: Now) -> Option<Alarm> {
-        let by_time = [(&mut self.due, now.at), (&mut self.planned, now.real())];
-        by_time.into_iter().find_map(|(alarms, now)| {
-            let first = alarms.first_entry()?;
-            (first.key().0 <= now).then(|| first.remove())
+        let by_time = [(By::PartitionTime, now.at), (By::RealTime, now.real())];
+        by_time.into_iter().find_map(|(by, now)| {
+            let first = *self.alarms(by).keys().next().filter(|(at, _)| *at <= now)?;
+            self.remove(by, first)
         })
     }
 
@@ -132,8 +215,6 @@ impl Timers {
 
 #[cfg(test)]
 mod tests {
-    use longhaul_types::{HubId, InstanceId};
-
     use super::*;
 
     #[test]

@@ -17,6 +17,7 @@ use crate::document::Document;
 /// Kinds of warnings that remain until an operator acts, so that `longhaul cluster wait` does not wait for their end.
 const LASTING_WARNINGS: &[&str] = &[
     "disk-nearly-full",
+    "waiting-memory",
     "clocks-apart",
     "few-partitions",
     "paused-for-long",

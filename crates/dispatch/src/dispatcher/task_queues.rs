@@ -126,6 +126,11 @@ impl TaskQueues {
         self.hubs.iter().map(|(hub, it)| (*hub, &it.gate))
     }
 
+    /// Returns the number of instances that count against a limit.
+    pub(super) fn place_count(&self) -> usize {
+        self.hubs.values().map(|it| it.places.len()).sum()
+    }
+
     /// Returns whether no work of a hub is handed out.
     pub(super) fn is_paused(&self, hub: HubId) -> bool {
         self.gate(hub)

@@ -29,7 +29,7 @@ const STEP_TIME: Duration = Duration::from_secs(3);
 const AT_ONCE: usize = 8;
 /// Number of instances that are read at once. Before each such group, the step checks whether the job was canceled.
 const LOT: usize = 100;
-/// Pause before the next read while a partition has no leader.
+/// Pause before the next attempt while a partition has no leader, or refuses new instances.
 const UNAVAILABLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Result of the action for one instance.
@@ -172,6 +172,25 @@ async fn is_wanted(dashboard: &Dashboard, job: &InstanceKey) -> bool {
     })
 }
 
+/// Repeats a call while it fails with `code`, until the node stops or the job is canceled.
+async fn retry_on<T, F: Future<Output = Result<T, Refusal>>>(
+    code: ErrorCode,
+    dashboard: &Dashboard,
+    job: &InstanceKey,
+    call: impl Fn() -> F,
+) -> Result<T, Refusal> {
+    loop {
+        let refusal = match call().await {
+            Err(refusal) if refusal.code() == code => refusal,
+            outcome => return outcome,
+        };
+        if dashboard.stopping().is_cancelled() || !is_wanted(dashboard, job).await {
+            return Err(refusal);
+        }
+        tokio::time::sleep(UNAVAILABLE_PAUSE).await;
+    }
+}
+
 /// Returns whether a node may have begun the job's current step before.
 async fn is_repeated(dashboard: &Dashboard, job: &InstanceKey) -> bool {
     let Ok(Some(inspection)) = dashboard.router().client(job).inspect(job).await else {
@@ -282,18 +301,8 @@ impl Change<'_> {
         let (dashboard, Some(wanted)) = (self.dashboard, self.wanted) else {
             return Ok(Some(view));
         };
-        loop {
-            match selection::still_matching(dashboard, &view.key.id, wanted).await {
-                Err(refusal)
-                    if refusal.code() == ErrorCode::Unavailable
-                        && !dashboard.stopping().is_cancelled()
-                        && is_wanted(dashboard, self.job).await =>
-                {
-                    tokio::time::sleep(UNAVAILABLE_PAUSE).await;
-                }
-                found => return found,
-            }
-        }
+        let check = || selection::still_matching(dashboard, &view.key.id, wanted);
+        retry_on(ErrorCode::Unavailable, dashboard, self.job, check).await
     }
 
     /// Returns the id of the changed instance, or of the new one.
@@ -338,7 +347,9 @@ impl Change<'_> {
             }
             Operation::Copy => {
                 let copy = id_with_tenants(&id, id_separators, &id_of_copy(job.id.as_str(), &id));
-                return dashboard.copy(hub, &view.key, copy).await;
+                // The copies themselves may fill the memory for waiting work, until workers catch up.
+                let start = || dashboard.copy(hub, &view.key, copy.clone());
+                return retry_on(ErrorCode::TooManyRequests, dashboard, job, start).await;
             }
             Operation::Purge => {
                 let recursive = recursive.unwrap_or(false);

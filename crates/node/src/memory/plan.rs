@@ -11,6 +11,9 @@ use super::limit;
 /// Instances may take this part of the memory.
 const INSTANCES_PART: u64 = 8;
 
+/// Work items and timers may take this part.
+const WAITING_PART: u64 = 4;
+
 /// Blocks, write buffers and the newest records of the log may each take this part.
 const CACHE_PART: u64 = 32;
 const LOG_CACHE_MAX: u64 = 64 << 20;
@@ -38,6 +41,8 @@ pub struct Plan {
     pub limit: u64,
     /// Messages that are being received and processed.
     pub(crate) messages: u64,
+    /// Work items and timers, of all partitions together.
+    pub(crate) waiting: u64,
     /// Instances, of all partitions together.
     pub(crate) instances: u64,
     /// The newest records of the write-ahead log.
@@ -94,6 +99,7 @@ impl Plan {
                 MemorySize::Auto => (limit / MESSAGES_PART).min(MESSAGES_MAX),
                 MemorySize::Bytes(set) => set.0,
             },
+            waiting: part(config.memory.waiting, limit / WAITING_PART),
             instances: part(storage.instance_memory, limit / INSTANCES_PART),
             log_cache: part(config.wal.cache_size, cache.min(LOG_CACHE_MAX)),
             block_cache: part(storage.block_cache, cache),
@@ -148,6 +154,7 @@ mod tests {
             assert!(caches <= mib * MIB / 4, "{plan:?}");
             assert!(plan.partition_write_buffer <= plan.write_buffers);
             assert_eq!(plan.messages, mib * MIB / 8);
+            assert_eq!(plan.waiting, mib * MIB / 4);
         }
     }
 

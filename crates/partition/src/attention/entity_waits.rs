@@ -33,6 +33,10 @@ pub(super) struct UnacceptedEntities {
 }
 
 impl EntityWaits {
+    pub(super) fn len(&self) -> usize {
+        self.by_instance.len()
+    }
+
     pub(super) fn contains(&self, key: &InstanceKey) -> bool {
         self.by_instance.contains_key(key)
     }

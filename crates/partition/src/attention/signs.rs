@@ -24,6 +24,10 @@ const RUNS_MAX: u32 = 16;
 const PAGE_BYTES: usize = 256 << 10;
 const INSTANCE_BYTES_MIN: usize = 2 << 10;
 
+/// Estimated sizes of a flag or mark, and of the waits of an instance for entities, in bytes.
+const FLAG_BYTES: usize = 160;
+const ENTITY_WAIT_BYTES: usize = 600;
+
 /// The flags that follow from records, including those that are not raised yet.
 #[derive(Debug, Default)]
 pub(crate) struct Signs {
@@ -38,6 +42,12 @@ pub(crate) struct Signs {
 impl Signs {
     pub(super) fn get(&self, key: &InstanceKey) -> Option<&Flag> {
         self.flags.get(key)
+    }
+
+    /// Returns their estimated size in bytes.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        (self.flags.len() + self.marked.len()) * FLAG_BYTES
+            + self.entity_waits.len() * ENTITY_WAIT_BYTES
     }
 
     /// Returns the instances with a flag after a key, in order.

@@ -17,6 +17,7 @@ use longhaul_types::Timestamp;
 
 use super::{EarlierLeases, Leader, Notifications};
 use crate::attention::{Signs, Surveys};
+use crate::memory::Budget;
 use crate::task_queues::limiters::Limiters;
 use crate::timers::Timers;
 use crate::waiters::Waiters;
@@ -35,6 +36,7 @@ impl Leader {
     pub(crate) fn new(
         term: u64,
         dispatcher: Dispatcher,
+        memory: &Budget,
         tables: &mut dyn Tables,
         earlier: EarlierLeases,
         now: Now,
@@ -44,6 +46,7 @@ impl Leader {
             term,
             dispatcher,
             timers: Timers::default(),
+            memory: memory.share(),
             waiters: Waiters::default(),
             signs: Signs::default(),
             surveys: Surveys::default(),
@@ -87,6 +90,7 @@ impl Leader {
         for key in page.keys.iter().filter(|key| !key.id.is_entity()) {
             self.follow_instance(tables, key)?;
         }
+        self.count_memory();
         Ok(page.keys)
     }
 

@@ -129,6 +129,7 @@ fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
     let leader = Leader::new(
         1,
         dispatcher,
+        &crate::Budget::new(usize::MAX),
         tables,
         EarlierLeases::None,
         now,

@@ -5,6 +5,7 @@ mod clocks;
 mod early_turns;
 mod entity_batches;
 mod large_records;
+mod memory;
 mod remote_streams;
 mod shares;
 

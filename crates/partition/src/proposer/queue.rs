@@ -6,60 +6,79 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use longhaul_engine::Command;
 use longhaul_engine::command::StateChange;
-use longhaul_engine::message::{ChildEnd, Message, MessageBody};
+use longhaul_engine::message::{ChildEnd, Creation, Message, MessageBody};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::core::Caller;
 use crate::errors::ProposeError;
+use crate::memory::{Budget, FullBudget, Share};
 
 /// Approximate size of a command or message in an entry without its payloads, in bytes.
 const REST: usize = 200;
+
+/// Size of the commands that a partition may always have, however full the others are, in bytes.
+const RESERVED_BYTES: usize = 16 << 10;
 
 const REFUSED: &str = "longhaul_commands_refused_total";
 
 /// Commands waiting for an entry.
 pub(crate) struct Queue {
     waiting: Mutex<Waiting>,
+    /// See [`crate::Config::queue_bytes_max`].
+    bytes_max: usize,
     pub(super) grown: Notify,
     closed: AtomicBool,
     refused: metrics::Counter,
 }
 
-#[derive(Default)]
 struct Waiting {
     commands: VecDeque<(Command, usize, Option<Caller>)>,
     bytes: usize,
+    /// These commands, and those that were taken and have no outcome yet.
+    memory: Share,
 }
 
 impl Queue {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(bytes_max: usize, budget: &Budget) -> Self {
+        let waiting = Waiting {
+            commands: VecDeque::new(),
+            bytes: 0,
+            memory: budget.share(),
+        };
         Self {
-            waiting: Mutex::default(),
+            waiting: Mutex::new(waiting),
+            bytes_max,
             grown: Notify::new(),
             closed: AtomicBool::new(false),
             refused: metrics::counter!(REFUSED),
         }
     }
 
-    /// Queues a command. If too much is waiting already, refuses it if it starts new work.
+    /// Queues a command. If too much is waiting already, refuses it if it is a start, an event or a signal.
     pub(crate) fn push(
         &self,
         command: Command,
         caller: Option<Caller>,
-        bytes_max: usize,
     ) -> Result<(), ProposeError> {
         if self.closed.load(Ordering::Acquire) {
             return Err(ProposeError::NotApplied("the partition is stopping"));
         }
         let bytes = weight(&command);
-        let starts_work = starts_work(&command);
         let mut waiting = self.waiting.lock();
-        if waiting.bytes + bytes > bytes_max && starts_work && waiting.bytes > 0 {
+        let has_memory = fits(&waiting.memory, bytes);
+        let is_long = waiting.bytes + bytes > self.bytes_max && waiting.bytes > 0;
+        if (is_long || !has_memory) && starts_work(&command) {
             self.refused.increment(1);
             return Err(ProposeError::Overloaded);
         }
+        // Not `Overloaded`, after which gRPC libraries repeat a call. An event has no id, so its repetition could be taken for
+        // an equal event that was accepted: see [`crate::calls`].
+        if !has_memory && is_event(&command) {
+            return Err(FullBudget::Commands(waiting.memory.budget().bytes_max()).refuse());
+        }
         waiting.bytes += bytes;
+        waiting.memory.add(bytes);
         waiting.commands.push_back((command, bytes, caller));
         drop(waiting);
         self.grown.notify_one();
@@ -74,7 +93,8 @@ impl Queue {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Moves commands to `taken`, until there are `commands_max` of them or they have `bytes_max` bytes. Returns their size.
+    /// Moves commands to `taken`, until there are `commands_max` of them or they have `bytes_max` bytes. Returns their size,
+    /// which counts as used memory until [`Queue::release`].
     pub(super) fn take(
         &self,
         commands_max: usize,
@@ -94,11 +114,17 @@ impl Queue {
         bytes
     }
 
+    /// Releases the memory of commands that were taken, and have an outcome.
+    pub(super) fn release(&self, bytes: usize) {
+        self.waiting.lock().memory.release(bytes);
+    }
+
     /// Refuses all further commands, and those that are waiting.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
-        let waiting = std::mem::take(&mut *self.waiting.lock());
-        for (_, _, caller) in waiting.commands {
+        let mut refused = Vec::new();
+        self.release(self.take(usize::MAX, usize::MAX, &mut refused));
+        for (_, caller) in refused {
             refuse(
                 caller,
                 ProposeError::NotApplied("the partition is stopping"),
@@ -116,10 +142,30 @@ fn starts_work(command: &Command) -> bool {
     }
 }
 
+fn is_event(command: &Command) -> bool {
+    match command {
+        Command::Once { command, .. } => is_event(command),
+        Command::RaiseEvent { .. } => true,
+        Command::Send(message) => matches!(
+            message.body,
+            MessageBody::Event(_) | MessageBody::Start(_) | MessageBody::Operation { .. }
+        ),
+        _ => false,
+    }
+}
+
+/// Returns whether a partition has memory for a further command. It may use three quarters of what the others leave free, so
+/// that one whose log stands still does not stop them. A command that is larger than that is admitted alone.
+fn fits(memory: &Share, bytes: usize) -> bool {
+    let (own, budget) = (memory.bytes(), memory.budget());
+    let own_max = (budget.free() + own) / 4 * 3;
+    own + bytes <= own_max.max(RESERVED_BYTES) || budget.used() == 0
+}
+
 /// Returns the approximate size of a command in an entry: its payloads, and a fixed amount for the rest.
 fn weight(command: &Command) -> usize {
     let payloads = match command {
-        Command::CreateInstance(create) => create.creation.input.as_ref().map_or(0, Bytes::len),
+        Command::CreateInstance(create) => creation_weight(&create.creation),
         Command::RaiseEvent { event, .. } | Command::CompleteActivity { event, .. } => event.len(),
         Command::Suspend { reason, .. } | Command::Resume { reason, .. } => {
             reason.as_ref().map_or(0, Bytes::len)
@@ -163,7 +209,7 @@ fn weight(command: &Command) -> usize {
 
 fn message_weight(message: &Message) -> usize {
     let payload = match &message.body {
-        MessageBody::Start(creation) => creation.input.as_ref().map_or(0, Bytes::len),
+        MessageBody::Start(creation) => creation_weight(creation),
         MessageBody::Event(event) => event.len(),
         MessageBody::ChildEnded {
             end: ChildEnd::Completed(result),
@@ -174,12 +220,18 @@ fn message_weight(message: &Message) -> usize {
             ..
         } => failure.len(),
         MessageBody::Terminate { output, .. } => output.as_ref().map_or(0, Bytes::len),
-        MessageBody::Rewind(child) => child.creation.input.as_ref().map_or(0, Bytes::len),
+        MessageBody::Rewind(child) => creation_weight(&child.creation),
         MessageBody::Operation { operation, .. } => operation.event.len(),
         MessageBody::Answer { event, .. } => event.len(),
         MessageBody::Lock(_) | MessageBody::Unlock { .. } | MessageBody::LockGranted(_) => 0,
     };
     REST + payload
+}
+
+fn creation_weight(creation: &Creation) -> usize {
+    let tags = creation.tags.iter().flat_map(|tags| tags.iter());
+    let tags: usize = tags.map(|(key, value)| key.len() + value.len()).sum();
+    creation.input.as_ref().map_or(0, Bytes::len) + tags
 }
 
 pub(super) fn refuse(caller: Option<Caller>, error: ProposeError) {

@@ -197,6 +197,7 @@ fn any_failure() -> impl Strategy<Value = Failure> {
         leader.prop_map(|leader| Failure::NotLeader { leader }),
         why().prop_map(Failure::Unavailable),
         Just(Failure::Overloaded),
+        why().prop_map(Failure::MemoryFull),
         Just(Failure::Outdated),
         (any::<usize>(), any::<usize>()).prop_map(|(pending, max)| Failure::Full { pending, max }),
         (why(), any::<bool>()).prop_map(|(disk, waits)| Failure::DiskFull { disk, waits }),

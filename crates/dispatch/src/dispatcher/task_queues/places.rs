@@ -55,6 +55,10 @@ pub(super) struct Places {
 }
 
 impl Places {
+    pub(super) fn len(&self) -> usize {
+        self.accounts.len()
+    }
+
     /// Returns whether a pending instance holds a place.
     pub(super) fn is_starting(&self, id: &InstanceId) -> bool {
         self.starting.contains_key(id)

@@ -1,0 +1,50 @@
+//! Estimates the memory of a dispatcher from the numbers of its entries.
+//!
+//! The sizes include the unused room of maps, and ids of the length of a UUID.
+
+use longhaul_types::HubId;
+
+use super::Dispatcher;
+use crate::WorkKind;
+
+/// An instance or entity that has items, with its turn or batch.
+const INSTANCE_BYTES: usize = 740;
+/// The map of an instance's activities.
+const ACTIVITY_MAP_BYTES: usize = 600;
+const ACTIVITY_BYTES: usize = 285;
+/// The queue of a class, or a lane at a gate.
+const CLASS_BYTES: usize = 2_000;
+/// Further bytes of an item in each of these states.
+const GATED_BYTES: usize = 200;
+const DELAYED_BYTES: usize = 600;
+const LEASED_BYTES: usize = 500;
+/// An instance that counts against the limit of a task queue.
+const PLACE_BYTES: usize = 250;
+
+impl Dispatcher {
+    /// Returns the number of a task hub's items that wait for a worker or a permit.
+    pub fn queued_in(&self, hub: HubId) -> usize {
+        let queues = WorkKind::ALL
+            .into_iter()
+            .filter_map(|kind| self.queues.get(&(hub, kind)));
+        let queued: usize = queues.map(|it| it.queue.len() + it.given_back.len()).sum();
+        queued + self.task_queues.gate(hub).map_or(0, |gate| gate.size().1)
+    }
+
+    /// Returns its estimated size in bytes. The time that this takes depends only on the number of task hubs.
+    pub fn memory_bytes(&self) -> usize {
+        let tracked = self.tracker.size();
+        let queues = self.queues.values();
+        let classes = queues.map(|it| it.queue.class_count() + it.given_back.class_count());
+        let gates = self.task_queues.gates().map(|(_, gate)| gate.size());
+        let gated = gates.map(|(lanes, items)| lanes * CLASS_BYTES + items * GATED_BYTES);
+        tracked.instances * INSTANCE_BYTES
+            + tracked.instances_with_activities * ACTIVITY_MAP_BYTES
+            + tracked.activities * ACTIVITY_BYTES
+            + classes.sum::<usize>() * CLASS_BYTES
+            + gated.sum::<usize>()
+            + self.delays.len() * DELAYED_BYTES
+            + self.leases.len() * LEASED_BYTES
+            + self.task_queues.place_count() * PLACE_BYTES
+    }
+}

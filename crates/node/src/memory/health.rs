@@ -1,0 +1,54 @@
+//! Reports that waiting work is about to use up its memory, or has done so.
+
+use longhaul_http_types::phrase;
+use longhaul_partition::Partitions;
+use longhaul_proto::admin::v1::{Finding, Severity};
+
+use crate::findings::finding;
+
+const WARNING_PERCENT: usize = 80;
+
+const ADVICE: &str = "start workers for the work that waits, or terminate or purge instances; otherwise give the node more memory, \
+                      raise memory.waiting, or add nodes";
+
+/// Returns the finding about the memory for the waiting work of a node, if there is one.
+#[must_use]
+pub fn waiting_finding(partitions: &Partitions) -> Option<Finding> {
+    let waiting = &partitions.memory().waiting;
+    judge(waiting.used(), waiting.bytes_max())
+}
+
+fn judge(used: usize, max: usize) -> Option<Finding> {
+    let percent = used.saturating_mul(100) / max.max(1);
+    let what = match percent {
+        ..WARNING_PERCENT => return None,
+        WARNING_PERCENT..100 => phrase!(
+            "work items and timers take {percent} % of memory.waiting; at 100 %, new instances and entities are refused",
+            percent
+        ),
+        100.. => phrase!(
+            "work items and timers take {percent} % of memory.waiting, so new instances and entities are refused",
+            percent
+        ),
+    };
+    // Never critical, because `cluster wait` would then stop the restarts that give the nodes more memory.
+    Some(finding(Severity::Warning, "waiting-memory", what, ADVICE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_comes_before_the_refusals() {
+        for (used, expected) in [
+            (799, None),
+            (800, Some(false)),
+            (999, Some(false)),
+            (1_000, Some(true)),
+        ] {
+            let refuses = judge(used, 1_000).map(|it| it.what.contains("so new instances"));
+            assert_eq!(refuses, expected, "{used}");
+        }
+    }
+}

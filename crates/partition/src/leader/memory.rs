@@ -1,0 +1,59 @@
+//! Drops the alarms that can have no effect any more, and counts the memory of the work that still waits.
+
+use longhaul_engine::{Entity, Instance, InstanceKey, TableFault, Tables};
+use longhaul_types::Timestamp;
+
+use super::{AT_ONCE, Leader};
+use crate::timers::Alarm;
+
+/// Estimated size of an activity in the list of those that are withheld, in bytes.
+const WITHHELD_BYTES: usize = 140;
+
+impl Leader {
+    /// Updates this leader's share of the node's memory for waiting work.
+    pub(crate) fn count_memory(&mut self) {
+        let work = self.dispatcher.memory_bytes() + self.withheld.len() * WITHHELD_BYTES;
+        self.memory
+            .set(work + self.timers.memory_bytes() + self.signs.memory_bytes());
+    }
+
+    /// Drops the alarms of an instance or entity that its record no longer needs.
+    pub(super) fn drop_stale_alarms(
+        &mut self,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+    ) -> Result<(), TableFault> {
+        if !self.timers.has_alarms(key) {
+            return Ok(());
+        }
+        if key.id.is_entity() {
+            let entity = tables.entity(key)?;
+            self.timers.drop_stale(key, |at, alarm| {
+                !entity.is_some_and(|it| entity_needs(it, at, alarm))
+            });
+        } else {
+            let open = tables.instance(key)?.filter(|it| !it.status.is_terminal());
+            self.timers.drop_stale(key, |at, alarm| {
+                !open.is_some_and(|it| instance_needs(it, at, alarm))
+            });
+        }
+        Ok(())
+    }
+}
+
+fn instance_needs(instance: &Instance, at: Timestamp, alarm: &Alarm) -> bool {
+    match alarm {
+        Alarm::Fire(timer, _) => timer.execution == instance.execution,
+        Alarm::Start(_) => instance.scheduled_start == Some(at),
+        Alarm::Terminate(_) | Alarm::Release(_) | Alarm::Expire(_) => true,
+    }
+}
+
+fn entity_needs(entity: &Entity, at: Timestamp, alarm: &Alarm) -> bool {
+    match alarm {
+        Alarm::Release(_) => !entity.scheduled.is_empty(),
+        // An expiry that moves is armed again.
+        Alarm::Expire(_) => at == AT_ONCE || entity.expires_at().is_some_and(|it| it <= at),
+        Alarm::Fire(..) | Alarm::Start(_) | Alarm::Terminate(_) => true,
+    }
+}

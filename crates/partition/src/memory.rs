@@ -1,0 +1,133 @@
+//! Counts the memory that grows with the load, for all partitions of a node together.
+//!
+//! | budget | counts | refuses when it is full |
+//! |---|---|---|
+//! | commands | each command from its arrival until its log entry has an outcome, also if its caller has gone | starts, events, signals |
+//! | waiting | the work items and timers of the partitions that the node leads | calls that create an instance or entity |
+//!
+//! Everything else is counted but never refused, so that a full node can drain.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::config::Config;
+use crate::errors::ProposeError;
+
+const REFUSED: &str = "longhaul_memory_refused_total";
+
+/// The budgets of a node. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Memory {
+    /// For commands that wait for the log.
+    pub commands: Budget,
+    /// For work items and timers.
+    pub waiting: Budget,
+}
+
+/// An amount of memory that partitions share. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Budget {
+    bytes_max: usize,
+    used: Arc<AtomicUsize>,
+}
+
+/// The bytes of a budget that one owner uses. They are released when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Share {
+    budget: Budget,
+    bytes: usize,
+}
+
+/// The budget that has no room for a call, with its size in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FullBudget {
+    /// [`Memory::commands`].
+    #[error(
+        "the calls that wait for the log of a node use up their memory, {0} bytes; send fewer at a time, or raise memory.messages"
+    )]
+    Commands(usize),
+    /// [`Memory::waiting`].
+    #[error(
+        "the work items and timers that wait at a node use up their memory, {0} bytes; start workers, terminate or purge \
+         instances, or raise memory.waiting"
+    )]
+    Waiting(usize),
+}
+
+impl Memory {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            commands: Budget::new(config.node_commands_bytes_max),
+            waiting: Budget::new(config.node_waiting_bytes_max),
+        }
+    }
+}
+
+impl Budget {
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        let used = Arc::default();
+        Self { bytes_max, used }
+    }
+
+    /// Returns its size in bytes.
+    #[must_use]
+    pub fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
+    /// Returns the bytes in use, which may be more than its size.
+    #[must_use]
+    pub fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn free(&self) -> usize {
+        self.bytes_max.saturating_sub(self.used())
+    }
+
+    /// Returns an empty share.
+    pub(crate) fn share(&self) -> Share {
+        let budget = self.clone();
+        Share { budget, bytes: 0 }
+    }
+}
+
+impl Share {
+    pub(crate) fn budget(&self) -> &Budget {
+        &self.budget
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn add(&mut self, bytes: usize) {
+        self.set(self.bytes + bytes);
+    }
+
+    pub(crate) fn release(&mut self, bytes: usize) {
+        self.set(self.bytes - bytes);
+    }
+
+    pub(crate) fn set(&mut self, bytes: usize) {
+        let change = bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes));
+        if change != 0 {
+            // Wraps around, too, and so also subtracts.
+            self.budget.used.fetch_add(change, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+impl FullBudget {
+    /// Counts a refused call, and returns its error.
+    pub(crate) fn refuse(self) -> ProposeError {
+        metrics::counter!(REFUSED).increment(1);
+        ProposeError::MemoryFull(self)
+    }
+}

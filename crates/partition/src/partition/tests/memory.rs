@@ -1,0 +1,304 @@
+//! The partitions of a node share their memory for commands and waiting work, and a full node can drain.
+
+use longhaul_engine::Status;
+use longhaul_engine::batch::{BatchAnswer, OperationResult};
+use longhaul_engine::command::ReusePolicy;
+use longhaul_engine::history::entity_event::{self, OperationText};
+
+use super::*;
+use crate::FullBudget;
+use crate::testing::creation;
+
+const INPUT: usize = 100_000;
+const COMMANDS: usize = 10 * INPUT;
+const WAITING: usize = 200_000;
+const MONTH: Duration = Duration::from_secs(30 * 86_400);
+
+async fn small_node(partitions: u16) -> Node {
+    let config = Config {
+        node_commands_bytes_max: COMMANDS,
+        node_waiting_bytes_max: WAITING,
+        ..Config::default()
+    };
+    Node::with_partitions(config, partitions).await
+}
+
+fn owner(node: &Node, id: &str) -> Partition {
+    let mut all = node.partitions.all_hosted().into_iter();
+    let owner = all.find(|it| it.shared.range.read().covers(key(id).hashed()));
+    owner.expect("all are hosted")
+}
+
+fn large_start(id: &str, bytes: usize) -> Command {
+    let mut command = creation(id);
+    if let Command::CreateInstance(create) = &mut command {
+        create.creation.input = Some(vec![b'1'; bytes].into());
+    }
+    command
+}
+
+fn raise(id: &str, bytes: usize) -> Command {
+    let event = event::event_raised(Timestamp::EPOCH, "Go", Some(&vec![b'1'; bytes]));
+    Command::RaiseEvent {
+        key: key(id),
+        event,
+    }
+}
+
+fn terminate(id: &str, bytes: usize) -> Command {
+    let reason = Some(vec![b'1'; bytes].into());
+    Command::ForceTerminate {
+        key: key(id),
+        reason,
+    }
+}
+
+fn signal(entity: &str, request_id: &str, due: Option<Timestamp>) -> Command {
+    let text = OperationText {
+        request_id,
+        operation: "add",
+        scheduled: due,
+        input: None,
+        target: entity,
+    };
+    Command::SignalEntity {
+        key: key(entity),
+        request_id: request_id.into(),
+        event: entity_event::operation_signaled(event::INBOUND, Timestamp::EPOCH, text),
+        due,
+    }
+}
+
+/// Proposes a command to a stalled log, and gives up after a while. Returns the error if it was refused.
+async fn refusal(partition: &Partition, command: Command) -> Option<ProposeError> {
+    let outcome = tokio::time::timeout(Duration::from_millis(10), partition.propose(command)).await;
+    outcome.ok().map(|it| it.expect_err("the log is stalled"))
+}
+
+/// Starts instances until one is refused. Returns the ids of the others.
+async fn fill(node: &Node) -> Vec<String> {
+    let mut ids = Vec::new();
+    for id in (0..1_000).map(|number| number.to_string()) {
+        match owner(node, &id).propose(creation(&id)).await {
+            Ok(Reply::Done) => ids.push(id),
+            Err(ProposeError::MemoryFull(FullBudget::Waiting(WAITING))) => return ids,
+            other => panic!("{other:?}"),
+        }
+    }
+    panic!("nothing was refused");
+}
+
+async fn answer_turn(node: &Node, actions: Vec<Action>) {
+    let mut stream = node.stream(1);
+    let lease = node.partition().turn_lease(claim(node, &mut stream).await);
+    let answer = Answer {
+        actions: (1..)
+            .zip(actions)
+            .map(|(id, action)| Decided { id, action })
+            .collect(),
+        ..Answer::default()
+    };
+    let completed = node
+        .partition()
+        .complete_turn(lease.expect("leased"), answer)
+        .await;
+    completed.expect("committed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_of_callers_that_gave_up_count_for_all_partitions_until_they_are_committed() {
+    let node = small_node(8).await;
+    let memory = &node.partitions.memory().commands;
+    node.stall(true);
+    let mut accepted = 0;
+    for id in (0..40).map(|number| number.to_string()) {
+        match refusal(&owner(&node, &id), large_start(&id, INPUT)).await {
+            None => accepted += 1,
+            Some(error) => assert!(matches!(error, ProposeError::Overloaded), "{error}"),
+        }
+    }
+    assert_eq!((accepted, memory.used() / INPUT), (9, 9));
+
+    let partition = owner(&node, "0");
+    let event = refusal(&partition, raise("0", INPUT)).await;
+    assert!(
+        matches!(
+            event,
+            Some(ProposeError::MemoryFull(FullBudget::Commands(COMMANDS)))
+        ),
+        "{event:?}"
+    );
+    assert!(refusal(&partition, terminate("0", INPUT)).await.is_none());
+
+    node.stall(false);
+    until(|| memory.used() == 0).await;
+    let alone = owner(&node, "huge")
+        .propose(large_start("huge", 2 * COMMANDS))
+        .await;
+    assert_eq!(alone.expect("committed"), Reply::Done);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_whose_log_stands_still_leaves_memory_to_the_others() {
+    let node = small_node(2).await;
+    let [stuck, other] = &node.partitions.all_hosted()[..] else {
+        panic!("two partitions");
+    };
+    node.stall(true);
+    for _ in 0..20 {
+        refusal(stuck, raise("a", INPUT)).await;
+    }
+    assert_eq!(node.partitions.memory().commands.used() / INPUT, 7);
+    assert!(refusal(other, raise("b", INPUT)).await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_work_of_all_partitions_refuses_only_new_records_until_it_has_drained() {
+    let node = small_node(4).await;
+    let memory = node.partitions.memory();
+    let propose = async |id: &str, command| owner(&node, id).propose(command).await;
+    propose("@a@old", signal("@a@old", "1", None))
+        .await
+        .expect("there is room");
+    let ids = fill(&node).await;
+    assert!((WAITING..WAITING + 3_000).contains(&memory.waiting.used()));
+
+    let new = propose("@a@new", signal("@a@new", "1", None)).await;
+    assert!(matches!(new, Err(ProposeError::MemoryFull(_))), "{new:?}");
+    for (id, command) in [
+        ("@a@old", signal("@a@old", "2", None)),
+        ("0", raise("0", 1)),
+        ("0", creation("0")),
+    ] {
+        assert_eq!(propose(id, command).await.expect("it exists"), Reply::Done);
+    }
+
+    for id in &ids {
+        propose(id, terminate(id, 1)).await.expect("committed");
+    }
+    let keys = vec![key("@a@old")];
+    propose("@a@old", Command::Remove { keys })
+        .await
+        .expect("committed");
+    until(|| memory.waiting.used() + memory.commands.used() == 0).await;
+    propose("new", creation("new"))
+        .await
+        .expect("there is room again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_node_accepts_a_few_instances_of_each_other_task_hub() {
+    let node = small_node(1).await;
+    fill(&node).await;
+    for (hub, at) in [(0, None), (2, Some(node.clock.now() + MONTH))] {
+        let mut accepted = 0;
+        for number in 0..20 {
+            let mut command = creation_for(&number.to_string(), at);
+            if let Command::CreateInstance(create) = &mut command {
+                create.key.hub = HubId(hub);
+            }
+            accepted += usize::from(node.partition().propose(command).await.is_ok());
+        }
+        assert_eq!(accepted, 16, "{at:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_counts_the_work_that_it_reads_and_an_ended_one_nothing() {
+    let node = small_node(1).await;
+    let waiting = &node.partitions.memory().waiting;
+    fill(&node).await;
+    let (before, shared) = (waiting.used(), node.partition().shared);
+    let restarted = shared.restart_leadership(
+        &mut shared.core.lock(),
+        Shared::earlier_leases,
+        &mut Default::default(),
+    );
+    restarted.expect("readable");
+    assert_eq!(waiting.used(), before);
+    node.partitions.stop().await;
+    assert_eq!(waiting.used(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_timers_of_an_execution_leave_memory_when_it_ends() {
+    let complete = Action::Complete {
+        status: Status::Completed,
+        result: None,
+        failure: None,
+    };
+    let again = Action::ContinueAsNew {
+        input: None,
+        version: None,
+        carryover: Vec::new(),
+    };
+    let remove = Command::Remove {
+        keys: vec![key("a")],
+    };
+    for (command, turn, left) in [
+        (raise("a", 1), Some(vec![]), 6),
+        (raise("a", 1), Some(vec![complete]), 3),
+        (raise("a", 1), Some(vec![again]), 3),
+        (terminate("a", 1), None, 3),
+        (remove, None, 3),
+    ] {
+        let node = small_node(1).await;
+        let (case, fire_at) = (format!("{command:?} {turn:?}"), node.clock.now() + MONTH);
+        for id in ["a", "b"] {
+            node.create(id).await;
+            answer_turn(&node, vec![Action::CreateTimer { fire_at }; 3]).await;
+        }
+        node.partition().propose(command).await.expect("committed");
+        if let Some(actions) = turn {
+            answer_turn(&node, actions).await;
+        }
+        assert_eq!(node.partition().figures().timers, left, "{case}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_that_is_postponed_again_and_again_has_one_alarm() {
+    let node = small_node(1).await;
+    let first = node.clock.now();
+    for minutes in 1..=5 {
+        let mut command = creation_for("a", Some(first + Duration::from_secs(minutes * 60)));
+        if let Command::CreateInstance(create) = &mut command {
+            create.creation.execution = ExecutionId::new(minutes.to_string());
+            create.reuse = ReusePolicy::Replace(vec![Status::Pending, Status::Terminated]);
+        }
+        node.partition().propose(command).await.expect("committed");
+    }
+    assert_eq!(node.partition().figures().timers, 1);
+    claim(&node, &mut node.stream(1)).await;
+    assert_eq!(node.clock.now().since(first).as_secs(), 300);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entity_has_an_alarm_for_its_expiry_only_without_a_state() {
+    let node = small_node(1).await;
+    let (partition, mut stream) = (node.partition(), node.stream(1));
+    let later = signal("@a@b", "later", Some(node.clock.now() + MONTH));
+    partition.propose(later).await.expect("committed");
+    for (request, state, alarms) in [
+        ("set", Some(Bytes::from_static(b"1")), 1),
+        ("delete", None, 2),
+        ("read", None, 2),
+    ] {
+        partition
+            .propose(signal("@a@b", request, None))
+            .await
+            .expect("committed");
+        let lease = partition.batch_lease(claim(&node, &mut stream).await);
+        let answer = BatchAnswer {
+            results: vec![OperationResult::Completed(None)],
+            state,
+            ..BatchAnswer::default()
+        };
+        partition
+            .complete_batch(lease.expect("leased"), answer)
+            .await
+            .expect("committed");
+        assert_eq!(partition.figures().timers, alarms, "{request}");
+        tokio::time::advance(Duration::from_secs(120)).await;
+    }
+}
