@@ -186,6 +186,8 @@ fn components(world: &World, process: ProcessId, config: &Config, machine: &Mach
             risks_stale_early_turns: plan.risks_stale_early_turns,
             entry_commands_max: plan.entry_commands_max,
             rebuild_page: plan.rebuild_page,
+            window_items_max: plan.window_items,
+            index_slice_rows: plan.index_slice_rows,
             queue_bytes_max: plan.queue_bytes_max,
             durable_checkpoint_bytes: plan.durable_checkpoint_bytes,
             // Workers may fail any number of times without an operation being given up.

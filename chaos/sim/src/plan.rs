@@ -71,6 +71,10 @@ pub struct Plan {
     pub risks_stale_early_turns: bool,
     /// Number of instances that a new leader reads at a time.
     pub rebuild_page: usize,
+    /// Number of ready items that a leader keeps in memory once they are written.
+    pub window_items: usize,
+    /// Number of rows for which a checkpoint builds or regroups the index of waiting work.
+    pub index_slice_rows: usize,
     /// Whether most workers echo no tokens, are slow, and run their items one after the other.
     pub without_tokens: bool,
 }
@@ -300,6 +304,9 @@ impl Plan {
             early_turns: rng.percent(80),
             risks_stale_early_turns: rng.percent(50),
             rebuild_page: rng.pick(&[1, 2, 512]),
+            // Not drawn, so that the seeds of earlier bugs keep their plans.
+            window_items: [1, 2, 4, 16, 32_768][(seed % 5) as usize],
+            index_slice_rows: [1, 3, 2_048][(seed % 3) as usize],
             without_tokens: false,
         }
     }

@@ -52,6 +52,14 @@ pub enum Sabotage {
     WrongAnswer,
     /// The store sometimes keeps an older record of an entity.
     StaleEntities,
+    /// The index of waiting work lacks some alarms.
+    LostAlarms,
+    /// The index of waiting work lacks some rows of ready work.
+    LostReadyRows,
+    /// The index of waiting work keeps the rows of work that has ended.
+    KeptReadyRows,
+    /// The index of waiting work keeps the first number of rows that each class has had.
+    StaleClassCounts,
     /// A signal is acknowledged and dropped.
     LostSignal,
     /// A repeated signal is treated as a new one.
@@ -104,7 +112,7 @@ pub enum Sabotage {
     ClustersOfOne,
     /// A replica installs only half the rows of a snapshot.
     HalfSnapshot,
-    /// Snapshots lack the rows that mark instances with pending work, such as timers.
+    /// Snapshots lack the rows that mark instances with pending work, and the alarms.
     SnapshotWithoutTimers,
     /// The controller ends a move before the group has changed its voters.
     MoveEndsEarly,
@@ -266,6 +274,36 @@ impl Alteration for Stale {
     }
 }
 
+/// Writes the index of waiting work wrongly.
+struct WrongIndex(Sabotage, AtomicU64);
+
+impl Alteration for WrongIndex {
+    fn write(&self, rows: &dyn Rows, batch: RowBatch) -> Result<(), TableFault> {
+        let is_hit = || (self.1.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(LOST_ONE_IN);
+        let mut kept = without(&batch, |key| {
+            Ok(match (self.0, keys::Kind::of(key)) {
+                (Sabotage::LostAlarms, Some(keys::Kind::Alarm))
+                | (Sabotage::LostReadyRows, Some(keys::Kind::Waiting)) => is_hit(),
+                (Sabotage::StaleClassCounts, Some(keys::Kind::Class)) => {
+                    key != keys::waiting::STATE && rows.get(key)?.is_some()
+                }
+                _ => false,
+            })
+        })?;
+        for operation in batch
+            .operations()
+            .filter(|_| self.0 == Sabotage::KeptReadyRows)
+        {
+            if let Operation::Delete { key } = operation
+                && keys::Kind::of(key) == Some(keys::Kind::Waiting)
+            {
+                kept.put(key, &[]);
+            }
+        }
+        rows.write(kept)
+    }
+}
+
 /// Returns the batch without the puts for which `is_lost` returns true.
 fn without(
     batch: &RowBatch,
@@ -326,6 +364,12 @@ pub(crate) fn sabotaged(sabotage: Sabotage, rows: Arc<dyn Rows>) -> Arc<dyn Rows
         Sabotage::LeakyStore => Altered::new(rows, Leaky::default()),
         Sabotage::StaleEntities => Altered::new(rows, Stale::default()),
         Sabotage::LazyStore => Altered::new(rows, Lazy),
+        Sabotage::LostAlarms
+        | Sabotage::LostReadyRows
+        | Sabotage::KeptReadyRows
+        | Sabotage::StaleClassCounts => {
+            Altered::new(rows, WrongIndex(sabotage, AtomicU64::default()))
+        }
         _ => rows,
     }
 }

@@ -339,7 +339,8 @@ settings! {
         /// other calls wait.
         messages: MemorySize = "auto";
         /// Memory for the work items and timers that wait in the partitions which the node leads; `auto` for a quarter of
-        /// `memory.limit`. Beyond it, calls that would create an instance or entity are refused with RESOURCE_EXHAUSTED.
+        /// `memory.limit`. Most of a larger backlog waits on disk. If the rest does not fit, calls that would create an instance
+        /// or entity are refused with RESOURCE_EXHAUSTED.
         waiting: MemorySize = "auto", at_least("1MiB");
     }
 

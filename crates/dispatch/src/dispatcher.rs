@@ -12,7 +12,7 @@
 //! instances.
 //!
 //! An item is in one of these states, or the dispatcher does not know it. A queue entry only identifies the item. The
-//! work itself is read from the partition's state when the item is claimed.
+//! work itself is read from the partition's state when the item is claimed. Items beyond the `windows` wait only on disk.
 
 mod claim;
 mod early;
@@ -24,11 +24,13 @@ mod memory;
 mod overdue;
 mod redelivery;
 mod slow_workers;
+mod stored_work;
 mod stuck;
 mod takeover;
 mod task_queues;
 mod tokenless;
 mod waiting;
+mod windows;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,6 +44,7 @@ use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::Answer;
 use longhaul_limiter::Priority;
 use longhaul_types::{HashRange, HubId, PartitionId, Timestamp};
+use longhaul_waiting::{Index, Windows};
 
 use super::backlogs::{Backlogs, LedPartition};
 use super::batch_limits::BatchLimits;
@@ -61,6 +64,7 @@ pub use inspect::{Backlog, HeldWork, ItemLocation, ItemStatus, StreamAddress};
 pub use overdue::OverdueClass;
 pub use redelivery::Overlong;
 use slow_workers::Stalled;
+pub use stored_work::Activities;
 pub use stuck::{Source, StuckWork};
 pub use takeover::RECONNECT_MAX;
 pub use takeover::Takeover;
@@ -70,6 +74,7 @@ pub use task_queues::{FailureCause, Holders, Orphans, QueueFigures, RunningItem,
 use tokenless::Ballot;
 pub use tokenless::{Attribution, TokenlessAnswer};
 use waiting::Waiting;
+pub use windows::{UnreadSource, UnreadTenants};
 
 /// The work items of one partition, at its leader.
 #[derive(Debug)]
@@ -116,6 +121,11 @@ pub struct Dispatcher {
     /// Streams from which a turn was taken over, and which get no new items for a while.
     stalled: Vec<Stalled>,
     task_queues: TaskQueues,
+    /// `None` while all waiting work has to stay in memory.
+    index: Option<Arc<dyn Index>>,
+    windows: Windows,
+    /// Items that were ready by this time may have been leased by an earlier leader.
+    led_since: Timestamp,
 }
 
 /// A delayed item, as the dashboard and the CLI show it.
@@ -246,6 +256,9 @@ impl Dispatcher {
             changes: HashMap::default(),
             stalled: Vec::new(),
             task_queues: TaskQueues::default(),
+            index: None,
+            windows: Windows::default(),
+            led_since: Timestamp::MAX,
         }
     }
 
@@ -262,6 +275,12 @@ impl Dispatcher {
         Self { led, ..self }
     }
 
+    /// Sets the time at which the leadership has begun, which is also the time for the calls that follow.
+    pub fn begin_at(&mut self, now: Timestamp) {
+        self.time_is(now);
+        self.led_since = now;
+    }
+
     /// Sets the time for the calls that follow. It never goes backwards.
     pub fn time_is(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
@@ -273,12 +292,11 @@ impl Dispatcher {
         self.ready_since = since;
     }
 
-    /// Returns the number of queued items.
+    /// Returns the number of items that need no permit and wait for a worker, in memory or on disk.
     pub fn queued(&self) -> usize {
-        self.queues
-            .values()
-            .map(|waiting| waiting.queue.len())
-            .sum()
+        let unread = self.unread_work().filter(|it| it.need.is_none());
+        let queued = self.queues.values().map(|waiting| waiting.queue.len());
+        queued.chain(unread.map(|it| it.items as usize)).sum()
     }
 
     /// Returns whether an item of this hub and kind is queued whose class `admit` accepts.
@@ -398,7 +416,7 @@ impl Dispatcher {
         let place = ItemState::Queued { ticket, lost };
         let since = self.ready_since.unwrap_or(self.now);
         let tracked = self.tracker.put(&item, place, since);
-        if self.ready_since.is_some() {
+        if self.ready_since.is_some_and(|it| it <= self.led_since) {
             tracked.inherit();
         }
         self.task_queues.note_item(&item);

@@ -48,9 +48,9 @@ mod worker_streams;
 pub use backlogs::{Backlogs, LedPartition};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
-    Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate, Offer,
-    OverdueClass, Overlong, Served, Settled, Source, StuckWork, Takeover, ignored_priority,
-    instant,
+    Activities, Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate,
+    Offer, OverdueClass, Overlong, Served, Settled, Source, StuckWork, Takeover, UnreadSource,
+    UnreadTenants, ignored_priority, instant,
 };
 pub use dispatcher::{
     Attribution, Backlog, FailureCause, HeldWork, Holders, ItemLocation, ItemStatus, Orphans,
@@ -66,6 +66,7 @@ pub use lease::{AbandonDelay, Claimed, LeaseId, PartialTooLarge};
 pub use load::Load;
 use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;
+use longhaul_waiting::ItemId;
 pub use name_stats::{DurationHistogram, NameStats};
 pub use pacing::ThreadPool;
 pub use patience::Patience;
@@ -99,7 +100,24 @@ pub enum Item {
     Activity(InstanceKey, u64),
 }
 
+impl From<ItemId> for Item {
+    fn from((key, number): ItemId) -> Self {
+        match number {
+            0 => Self::main_of(&key),
+            seq => Self::Activity(key, seq),
+        }
+    }
+}
+
 impl Item {
+    /// Returns its name in the index of waiting work.
+    pub(crate) fn id(&self) -> ItemId {
+        match self {
+            Self::Turn(key) | Self::Batch(key) => (key.clone(), 0),
+            Self::Activity(key, seq) => (key.clone(), *seq),
+        }
+    }
+
     /// Returns the item of which an instance has only one: its turn, or its batch if it is an entity.
     pub(crate) fn main_of(key: &InstanceKey) -> Self {
         if key.id.is_entity() {

@@ -11,6 +11,9 @@ use std::time::Duration;
 /// Longest delay of an item that is not parked.
 pub(super) const DELAY_MAX: Duration = Duration::from_secs(60);
 
+/// Setbacks in a row from which a first turn gets only the permits that no other work wants.
+pub(super) const SETBACKS_FOR_LEFTOVERS: u32 = 2;
+
 /// The reason why an item is offered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RedeliveryReason {

@@ -9,7 +9,7 @@ use foldhash::HashMap;
 use longhaul_engine::InstanceKey;
 use longhaul_types::Timestamp;
 
-use super::{Item, WorkKind};
+use super::Item;
 
 /// The tracked items.
 #[derive(Debug, Default)]
@@ -20,6 +20,10 @@ pub(super) struct ItemTracker {
     parked: [u64; 3],
     /// The tracked instances of which an item has been refused.
     refused: BTreeSet<InstanceKey>,
+    /// Numbers of the items by [`Entry::setbacks_kept`].
+    kept: [usize; 2],
+    /// The watched items that have changed their state or were removed.
+    vacated: Vec<Item>,
 }
 
 /// The numbers of a tracker's entries.
@@ -74,8 +78,20 @@ pub(super) struct Entry {
     since: Timestamp,
     /// Whether it has come back from a worker, or is older than this leadership.
     is_redelivered: bool,
+    /// After how many setbacks it was last delayed in memory.
+    setbacks_kept: Option<Setbacks>,
+    /// Whether it is queued and has room in a window, which has to learn when that ends.
+    is_watched: bool,
     /// Recent failures. Few items have any.
     failures: Option<Box<FailureHistory>>,
+}
+
+/// How often an item has come back. Both kinds have their own room in memory, so that items which keep coming back leave some for those
+/// that a stopping worker has given back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Setbacks {
+    One,
+    Several,
 }
 
 /// The state of an item.
@@ -137,6 +153,8 @@ impl Entry {
             place,
             since,
             is_redelivered: false,
+            setbacks_kept: None,
+            is_watched: false,
             failures: None,
         }
     }
@@ -189,6 +207,13 @@ impl Entry {
     pub(super) fn rest_of_round(&self, now: Timestamp) -> Duration {
         let failures = self.failures.as_ref();
         failures.map_or(Duration::ZERO, |it| it.next_round.since(now))
+    }
+
+    fn setbacks(&self) -> Setbacks {
+        match self.failures.as_ref().map_or(0, |it| it.setbacks) {
+            0 | 1 => Setbacks::One,
+            _ => Setbacks::Several,
+        }
     }
 
     fn is_parked(&self) -> bool {
@@ -252,7 +277,7 @@ impl ItemTracker {
         }
         let items = self.instances.get_mut(item.key()).expect("just made sure");
         let activities = items.activities.len();
-        match item {
+        let entry = match item {
             Item::Turn(_) | Item::Batch(_) => match &mut items.turn {
                 Some(entry) => entry.go_to(place, now),
                 vacant => vacant.insert(Entry::new(place, now)),
@@ -264,7 +289,69 @@ impl ItemTracker {
                     entry.insert(Entry::new(place, now))
                 }
             },
+        };
+        if std::mem::take(&mut entry.is_watched) {
+            self.vacated.push(item.clone());
         }
+        entry
+    }
+
+    /// Returns whether an item is queued and has neither a lost lease nor failures; `None` if it is not tracked.
+    pub(super) fn is_plainly_queued(&self, item: &Item) -> Option<bool> {
+        let entry = self.get(item)?;
+        Some(
+            matches!(entry.place, ItemState::Queued { lost: None, .. }) && entry.failures.is_none(),
+        )
+    }
+
+    /// Lets [`ItemTracker::take_vacated`] return the item after its next change.
+    pub(super) fn watch(&mut self, item: &Item) {
+        self.get_mut(item)
+            .into_iter()
+            .for_each(|it| it.is_watched = true);
+    }
+
+    pub(super) fn unwatch(&mut self, item: &Item) {
+        self.get_mut(item)
+            .into_iter()
+            .for_each(|it| it.is_watched = false);
+    }
+
+    pub(super) fn has_vacated(&self) -> bool {
+        !self.vacated.is_empty()
+    }
+
+    /// Returns the watched items that have changed their state or were removed since the last call.
+    pub(super) fn take_vacated(&mut self) -> Vec<Item> {
+        std::mem::take(&mut self.vacated)
+    }
+
+    /// Counts an item among those that are delayed in memory after as many setbacks, until it is removed.
+    pub(super) fn keep(&mut self, item: &Item) {
+        let Some(entry) = self.get_mut(item) else {
+            return;
+        };
+        let setbacks = entry.setbacks();
+        if let Some(before) = entry.setbacks_kept.replace(setbacks) {
+            self.kept[before as usize] -= 1;
+        }
+        self.kept[setbacks as usize] += 1;
+    }
+
+    /// Returns whether [`ItemTracker::keep`] would raise that number above a limit.
+    pub(super) fn would_exceed(&self, item: &Item, limit: usize) -> bool {
+        self.get(item).is_some_and(|it| {
+            it.setbacks_kept != Some(it.setbacks()) && self.kept[it.setbacks() as usize] >= limit
+        })
+    }
+
+    /// Stops counting an entry that was removed.
+    fn release(&mut self, item: &Item, entry: &Entry) {
+        self.parked[item.kind() as usize] -= u64::from(entry.is_parked());
+        if let Some(setbacks) = entry.setbacks_kept {
+            self.kept[setbacks as usize] -= 1;
+        }
+        self.vacated.extend(entry.is_watched.then(|| item.clone()));
     }
 
     /// Removes the item. Returns the state that it was in.
@@ -280,7 +367,7 @@ impl ItemTracker {
         if items.turn.is_none() && items.activities.is_empty() {
             self.forget(item.key());
         }
-        self.parked[item.kind() as usize] -= u64::from(entry.is_parked());
+        self.release(item, &entry);
         Some(entry.place)
     }
 
@@ -294,8 +381,9 @@ impl ItemTracker {
         if items.turn.is_none() {
             self.forget(key);
         }
-        let parked = removed.values().filter(|entry| entry.is_parked()).count();
-        self.parked[WorkKind::Activity as usize] -= parked as u64;
+        for (seq, entry) in &removed {
+            self.release(&Item::Activity(key.clone(), *seq), entry);
+        }
         removed.into_values().map(|entry| entry.place).collect()
     }
 
@@ -417,6 +505,7 @@ impl ItemTracker {
         self.instances.is_empty()
             && self.parked == [0; 3]
             && self.refused.is_empty()
+            && self.kept == [0; 2]
             && self.size == Size::default()
     }
 }

@@ -180,10 +180,15 @@ pub struct Group {
 impl Summary {
     /// Counts an instance.
     pub fn count(&mut self, key: &InstanceKey, flag: Flag) {
+        self.count_like(key, flag, 1);
+    }
+
+    /// Counts a number of instances that have the reason and the name of this one.
+    pub fn count_like(&mut self, key: &InstanceKey, flag: Flag, count: u64) {
         let names = self.reasons.entry((key.hub, flag.reason)).or_default();
-        names.total += 1;
+        names.total += count;
         let first = (flag.since, key.id.clone());
-        names.add(flag.name, Group { count: 1, first });
+        names.add(flag.name, Group { count, first });
     }
 
     /// Adds the instances of another partition.

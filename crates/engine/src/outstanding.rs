@@ -8,7 +8,7 @@ use crate::commands::terminate;
 use crate::dispatch;
 use crate::effects::Effect;
 use crate::entity::Scheduled;
-use crate::instance::{Activity, Timer};
+use crate::instance::{Activity, Instance, Timer};
 use crate::key::InstanceKey;
 use crate::lists::map;
 use crate::now::Now;
@@ -103,6 +103,18 @@ pub fn outstanding_messages(tables: &mut dyn Tables) -> Result<Vec<Effect>, Tabl
     Ok(effects)
 }
 
+/// Returns an [`Effect::TerminationArmed`] if a termination waits for a worker, which gets its time from `now` on.
+#[must_use]
+pub fn termination_effect(
+    key: &InstanceKey,
+    instance: &Instance,
+    now: Timestamp,
+) -> Option<Effect> {
+    instance
+        .is_terminating()
+        .then(|| terminate::deadline(key, now))
+}
+
 fn of_instance(
     tables: &mut dyn Tables,
     key: &InstanceKey,
@@ -114,11 +126,7 @@ fn of_instance(
     };
     effects.extend(dispatch::turn_effect(key, instance, now));
     effects.extend(dispatch::start_effect(key, instance, now));
-    effects.extend(
-        instance
-            .is_terminating()
-            .then(|| terminate::deadline(key, now)),
-    );
+    effects.extend(termination_effect(key, instance, now));
     let execution = instance.execution.clone();
     map::visit(tables, key, |seq, activity: &Activity| {
         effects.push(Effect::ActivityReady {

@@ -98,7 +98,9 @@ impl<'a> Work<'a> {
         )
     }
 
-    fn tenant(&self, key: &TenantKey) -> Tenant {
+    /// Returns its tenant in a task queue with this key.
+    #[must_use]
+    pub fn tenant(&self, key: &TenantKey) -> Tenant {
         let name = match key {
             TenantKey::Tag(name) => self.tag(name),
             TenantKey::IdPrefix(separator) => {

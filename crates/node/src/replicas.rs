@@ -88,6 +88,7 @@ impl Replicas {
         let share = self.share_of_memory(catalog);
         for partition in self.partitions.all_hosted() {
             partition.limit_memory(share.instances, share.unwritten);
+            partition.limit_waiting_work(share.waiting);
         }
         self.update_metrics(failed);
         outcome

@@ -195,6 +195,25 @@ impl Shared {
         ))
     }
 
+    /// Calls `read` with a new survey that knows the flags of some instances, also those that the leader does not keep in memory.
+    fn survey_of<R>(
+        &self,
+        (leader, tables): (&mut Leader, &mut dyn Tables),
+        (hub, selector): (Option<HubId>, &Selector),
+        keys: &[InstanceKey],
+        read: impl FnOnce(&Leader, Survey) -> R,
+    ) -> Result<R, TableFault> {
+        let skipped = if leader.lacks_signs() { keys } else { &[] };
+        let added = leader
+            .signs
+            .add_skipped(tables, skipped, self.config.patience)?;
+        let mut survey = self.begin_survey(leader, tables, hub, selector)?;
+        survey.read_records(leader, tables, keys)?;
+        let result = read(leader, survey);
+        added.iter().for_each(|key| leader.signs.forget(key));
+        Ok(result)
+    }
+
     /// Reads a page of the shared survey, which it begins if necessary. Returns the summary after the last page.
     fn summarize(
         &self,
@@ -209,11 +228,12 @@ impl Shared {
                 (survey, Summary::default(), Duration::ZERO)
             }
         };
-        if survey.read_page(leader, |key, flag| summary.count(&key, flag)) {
+        if survey.read_page(leader, |key, flag| summary.count(&key, flag))? {
             leader.surveys.running = Some((survey, summary, spent + began.elapsed()));
             return Ok(None);
         }
         summary.is_partial = !survey.is_complete(leader);
+        survey.count_unlisted(&mut summary);
         let summary = Arc::new(summary);
         // The last page does not count, so a survey of one page is never used again.
         let reused_for = (spent * REUSE_FACTOR).min(REUSE_MAX);
@@ -261,10 +281,11 @@ impl Partition {
     /// [`ReadError`].
     pub fn flags(&self, keys: &[InstanceKey]) -> Result<Vec<Option<Flag>>, ReadError> {
         let flags = self.shared.with_leader(|leader, tables, _| {
-            let survey = self
-                .shared
-                .begin_survey(leader, tables, None, &Selector::default())?;
-            Ok(keys.iter().map(|key| survey.flag_of(leader, key)).collect())
+            let all = (None, &Selector::default());
+            self.shared
+                .survey_of((leader, tables), all, keys, |leader, survey| {
+                    keys.iter().map(|key| survey.flag_of(leader, key)).collect()
+                })
         });
         flags.ok_or_else(|| self.not_leading())
     }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   every interval                freeze (locked, short) ─► wait for the log ─► write one batch ─► mark clean, evict
+//!   sooner, while the index of waiting work needs upkeep
 //!   every 8 MiB of log, at stop   … then flush storage, and let the log be purged
 //! ```
 //!
@@ -18,12 +19,17 @@ use longhaul_engine::TableFault;
 use longhaul_replication::{Group, Stopped};
 use longhaul_storage::tables::{Checkpoint, Durability};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::core::{Core, Shared};
+use crate::leader::Notifications;
 use crate::relief;
 
 /// How often a partition whose checkpoint interval is zero checks whether its log can be purged.
 const WRITE_THROUGH_LOOK: Duration = Duration::from_secs(1);
+
+/// Least pause between two checkpoints for the upkeep of the index. Otherwise it is as long as the last one has taken.
+const UPKEEP_PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// Changes up to one log entry that are to be written to storage.
 pub(crate) struct Frozen {
@@ -39,7 +45,8 @@ pub(crate) struct Frozen {
 
 impl Frozen {
     /// Freezes the changes so far. Must be called between two entries, while no other checkpoint is being written.
-    pub(crate) fn of(core: &mut Core) -> Self {
+    pub(crate) fn of(shared: &Shared, core: &mut Core) -> Self {
+        prepare_index(shared, core);
         if !core.tables.is_checkpointing() {
             core.bytes_since_written = 0;
         }
@@ -75,15 +82,33 @@ impl Frozen {
         let Some(checkpoint) = self.checkpoint.take() else {
             return Ok(());
         };
-        let written = checkpoint.write()?;
-        let replaced = {
+        let mut written = checkpoint.write()?;
+        let (report, mut notifications) = (written.take_report(), Notifications::default());
+        let (replaced, followed) = {
             let mut core = shared.core.lock();
-            (core.generation == self.generation).then(|| core.tables.complete(written))
+            let before = core.tables.index().map(|(_, state)| state.is_complete);
+            log_build(
+                shared,
+                before,
+                report.as_ref().map(|it| it.state.is_complete),
+            );
+            let replaced =
+                (core.generation == self.generation).then(|| core.tables.complete(written));
+            let Core { tables, leader, .. } = &mut *core;
+            let followed = match (leader, &report, &replaced) {
+                (Some(leader), Some(report), Some(_)) => {
+                    let report = (report, shared.waiting_limits());
+                    leader.follow_checkpoint(tables, report, shared.now(), &mut notifications)
+                }
+                _ => Ok(()),
+            };
+            (replaced, followed)
         };
+        shared.wake(notifications);
         shared.written.notify_waiters();
         // Dropped without the lock, because there is much memory to free.
         drop(replaced);
-        Ok(())
+        followed
     }
 
     /// Ignores an error if the tables have been replaced meanwhile, because writing to replaced rows can fail in any
@@ -100,28 +125,49 @@ impl Frozen {
     }
 }
 
+/// Logs a build of the index of waiting work that takes several checkpoints. The arguments say whether the index, if any, is complete.
+fn log_build(shared: &Shared, before: Option<bool>, after: Option<bool>) {
+    let partition = shared.id;
+    match (before, after) {
+        (None, Some(false)) => tracing::info!(%partition, "building the index of waiting work"),
+        (Some(false), Some(true)) => tracing::info!(%partition, "built the index of waiting work"),
+        _ => {}
+    }
+}
+
+/// Sets the inputs of the index of waiting work. Returns whether it needs a checkpoint for its upkeep.
+fn prepare_index(shared: &Shared, core: &mut Core) -> bool {
+    let now = shared.clock.now();
+    core.tables.prepare_index(now, shared.task_queues.known())
+}
+
 /// Writes checkpoints until `end` is true.
 pub(crate) async fn run(shared: Arc<Shared>, group: Group, mut end: watch::Receiver<bool>) {
     let interval = match shared.config.checkpoint_interval {
         Duration::ZERO => WRITE_THROUGH_LOOK,
         interval => interval,
     };
+    let mut pause = interval;
     loop {
         tokio::select! {
             biased;
             _ = end.wait_for(|end| *end) => return,
-            () = tokio::time::sleep(interval) => {}
+            () = tokio::time::sleep(pause) => {}
         }
         let guard = shared.checkpointing.lock().await;
-        let (unwritten, not_durable) = {
-            let core = shared.core.lock();
-            (core.bytes_since_written, core.bytes_since_durable)
+        let began = Instant::now();
+        let (is_needed, not_durable) = {
+            let mut core = shared.core.lock();
+            (
+                prepare_index(&shared, &mut core) || core.bytes_since_written > 0,
+                core.bytes_since_durable,
+            )
         };
         if not_durable >= shared.config.durable_checkpoint_bytes {
             if group.checkpoint().await.is_err() {
                 return;
             }
-        } else if unwritten > 0 {
+        } else if is_needed {
             match write(&shared, &group).await {
                 Ok(Ok(())) => {}
                 Ok(Err(fault)) => {
@@ -132,6 +178,11 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group, mut end: watch::Recei
             }
         }
         drop(guard);
+        pause = if is_needed && prepare_index(&shared, &mut shared.core.lock()) {
+            began.elapsed().max(UPKEEP_PAUSE_MIN).min(interval)
+        } else {
+            interval
+        };
     }
 }
 

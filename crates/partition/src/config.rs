@@ -22,6 +22,11 @@ pub struct Config {
     pub node_commands_bytes_max: usize,
     /// Size of [`crate::Memory::waiting`].
     pub node_waiting_bytes_max: usize,
+    /// Maximum number of ready items that a leader keeps in memory once they are written. It keeps fewer if its part of
+    /// [`crate::Memory::waiting`] is too small.
+    pub window_items_max: usize,
+    /// Number of unchanged rows for which one checkpoint builds or regroups the index of waiting work.
+    pub index_slice_rows: usize,
     /// Maximum number of active instances that a new leader reads at a time; it reads fewer if they are large.
     pub rebuild_page: usize,
     /// Size of the changes in memory above which they are written before the next entry is applied, in bytes, until
@@ -107,6 +112,8 @@ impl Default for Config {
             queue_bytes_max: 64 << 20,
             node_commands_bytes_max: 256 << 20,
             node_waiting_bytes_max: 512 << 20,
+            window_items_max: 32_768,
+            index_slice_rows: longhaul_storage::INDEX_SLICE_ROWS,
             rebuild_page: 512,
             unwritten_bytes_max: 16 << 20,
             checkpoint_interval: Duration::from_secs(1),

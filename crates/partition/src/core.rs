@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use longhaul_dispatch::{Dispatcher, ReadyCounts, Reminder, Tokens, WeakWorkerStreams};
 use longhaul_engine::{FeatureLevel, Now, Reply, TableFault, Tables};
@@ -17,7 +17,7 @@ use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
 use crate::config::Config;
 use crate::errors::ProposeError;
-use crate::leader::{EarlierLeases, Leader, Notifications};
+use crate::leader::{EarlierLeases, Leader, Notifications, WaitingLimits};
 use crate::memory::Budget;
 use crate::outbox::OutboxTransport;
 use crate::proposer::Queue;
@@ -48,9 +48,10 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    /// Returns the approximate size of the next checkpoint in bytes.
+    /// Returns about how many bytes stay in memory until the next checkpoint: its changes, and the work that they have caused.
     pub(crate) fn unwritten_bytes(&self) -> u64 {
-        self.bytes_since_written + self.tables.changed_bytes()
+        let work = self.leader.as_ref().map_or(0, |it| it.unwritten_bytes);
+        self.bytes_since_written + self.tables.changed_bytes() + work
     }
 }
 
@@ -82,6 +83,10 @@ pub(crate) struct Shared {
     pub(crate) queue: Queue,
     /// See [`crate::Memory::waiting`].
     pub(crate) waiting_memory: Budget,
+    /// This replica's part of it, in bytes.
+    pub(crate) waiting_bytes_max: AtomicUsize,
+    /// Wakes the job that reads waiting work.
+    pub(crate) reading_wanted: Notify,
     /// Weak, because streams refer to partitions.
     pub(crate) worker_streams: WeakWorkerStreams,
     pub(crate) ready: ReadyCounts,
@@ -160,20 +165,32 @@ impl Shared {
         )?;
         let leader = core.leader.insert(leader);
         leader.define(self.task_queues.all(), notifications);
+        leader.open_index(
+            &mut core.tables,
+            self.waiting_limits(),
+            self.now(),
+            notifications,
+        )?;
         self.read_page(leader, &mut core.tables, notifications)?;
+        notifications.reading = true;
         leader.sort(&mut core.tables, notifications)
     }
 
-    /// Lets a new leader read the next page of its work, and counts the instances by name while their records are in memory.
+    /// Lets a new leader read the next page of its work.
     pub(crate) fn read_page(
         &self,
         leader: &mut Leader,
         tables: &mut PartitionTables,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        let after = leader.last_read().cloned();
-        let keys = leader.read_page(tables, self.config.rebuild_page, self.now(), notifications)?;
-        tables.count_running(after.as_ref(), &keys, !leader.is_reading())
+        leader.read_next_page(tables, self.config.rebuild_page, self.now(), notifications)
+    }
+
+    pub(crate) fn waiting_limits(&self) -> WaitingLimits {
+        WaitingLimits::new(
+            self.waiting_bytes_max.load(Ordering::Relaxed),
+            self.config.window_items_max,
+        )
     }
 
     /// Uses other rows from now on. Returns the earlier tables, which should be dropped without the lock.
@@ -244,6 +261,9 @@ impl Shared {
         }
         if notifications.task_queues {
             self.task_queues_changed.notify_one();
+        }
+        if notifications.reading {
+            self.reading_wanted.notify_one();
         }
     }
 

@@ -2,22 +2,22 @@
 //!
 //! It contains only facts. Callers draw the conclusions.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
     Backlog, DispatchStats, Dispatcher, Item, ItemStatus, RecentWork, ignored_priority,
 };
-use longhaul_engine::entity::Failures;
+use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
 use longhaul_engine::seal::Seal;
-use longhaul_engine::{Entity, InstanceKey, Now, Status, TableFault, Tables};
+use longhaul_engine::{Entity, InstanceKey, Now, ReadBudget, Status, TableFault, Tables};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
 
 use crate::errors::ReadError;
 use crate::partition::Partition;
-use crate::timers::Timers;
 
 /// Maximum number of entries in [`Inspection::awaited`].
 pub const AWAITED_MAX: usize = 200;
@@ -123,14 +123,14 @@ impl Partition {
         let inspected = self.shared.with_leader(|leader, tables, _| {
             let here = Here {
                 dispatcher: &leader.dispatcher,
-                timers: &leader.timers,
                 node,
                 now,
                 is_sealed: tables.partition().seal != Seal::Open,
             };
             if key.id.is_entity() {
+                let next_operation = next_operation(tables, key)?;
                 let entity = tables.entity(key)?;
-                return Ok(entity.map(|entity| here.of_entity(key, entity)));
+                return Ok(entity.map(|entity| here.of_entity(key, entity, next_operation)));
             }
             let lists = FirstEntries::read(tables, key)?;
             let instance = tables.instance(key)?;
@@ -182,12 +182,34 @@ impl Partition {
         stats
     }
 
-    /// Returns the number of instances that have not ended, by task hub and name; `None` if another replica leads. Reads no
-    /// records.
+    /// Returns the number of instances that have not ended, by task hub and name; `None` if another replica leads. Reads
+    /// records only at its first call, and only those with unwritten changes.
     #[must_use]
     pub fn running(&self) -> Option<Vec<crate::Running>> {
-        self.shared.with_leader(|_, tables, _| Ok(tables.running()))
+        self.shared.with_leader(|_, tables, _| {
+            tables.count_running_by_index()?;
+            Ok(tables.running())
+        })
     }
+}
+
+/// Returns when the next scheduled operation of an entity is due. Of a long list, it reads only as much as a [`ReadBudget`] allows.
+fn next_operation(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+) -> Result<Option<Timestamp>, TableFault> {
+    let inline = tables.entity(key)?.map(|it| it.scheduled.inline.values());
+    let (mut next, mut bytes) = (inline.into_iter().flatten().map(|it| it.due).min(), 0);
+    map::visit(tables, key, |_, scheduled: &Scheduled| {
+        next = next.into_iter().chain([scheduled.due]).min();
+        bytes += scheduled.operation.event.len() as u64;
+        if bytes < ReadBudget::BYTES {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    })?;
+    Ok(next)
 }
 
 /// The entries of an instance's lists that an inspection shows.
@@ -218,7 +240,6 @@ impl FirstEntries {
 /// The leader's state at the time of an inspection.
 struct Here<'a> {
     dispatcher: &'a Dispatcher,
-    timers: &'a Timers,
     node: NodeId,
     now: Now,
     is_sealed: bool,
@@ -261,7 +282,17 @@ impl Here<'_> {
                 version: activity.version.clone(),
                 scheduled_at: activity.scheduled_at,
                 standing: self
-                    .in_real_time(self.dispatcher.activity_standing(key, *seq, self.node))
+                    .in_real_time(
+                        self.dispatcher
+                            .activity_standing(key, *seq, self.node)
+                            .or_else(|| {
+                                self.dispatcher.unread_activity(
+                                    (key, *seq),
+                                    (instance, activity),
+                                    self.now,
+                                )
+                            }),
+                    )
                     .map(|it| ItemStatus {
                         ignored_priority: ignored_priority(
                             &Item::Activity(key.clone(), *seq),
@@ -302,7 +333,11 @@ impl Here<'_> {
             at: self.now.real(),
             record,
             work: self
-                .in_real_time(self.dispatcher.turn_standing(key, self.node))
+                .in_real_time(
+                    self.dispatcher
+                        .turn_standing(key, self.node)
+                        .or_else(|| self.dispatcher.unread_turn(key, instance, self.now)),
+                )
                 .map(|it| ItemStatus {
                     ignored_priority: ignored_priority(&Item::Turn(key.clone()), instance, None),
                     ..it
@@ -314,17 +349,19 @@ impl Here<'_> {
         }
     }
 
-    fn of_entity(&self, key: &InstanceKey, entity: &Entity) -> Inspection {
+    fn of_entity(
+        &self,
+        key: &InstanceKey,
+        entity: &Entity,
+        next_operation: Option<Timestamp>,
+    ) -> Inspection {
         let view = entity.view(key, true);
         let record = Recorded {
             name: key.id.entity_name().unwrap_or_default().into(),
             version: None,
             status: None,
             changed_at: entity.modified_at.unwrap_or(entity.created_at),
-            scheduled_start: match entity.scheduled.spilled {
-                0 => entity.scheduled.inline.values().map(|it| it.due).min(),
-                _ => self.timers.next_operation(key),
-            },
+            scheduled_start: next_operation,
             pending: view.map_or(0, |view| view.backlog.into()),
             lock_requests: entity.queue.counts().locks,
             suspension: None,
@@ -337,7 +374,11 @@ impl Here<'_> {
         Inspection {
             at: self.now.real(),
             record,
-            work: self.in_real_time(self.dispatcher.turn_standing(key, self.node)),
+            work: self.in_real_time(
+                self.dispatcher
+                    .turn_standing(key, self.node)
+                    .or_else(|| self.dispatcher.unread_batch(key, entity, self.now)),
+            ),
             awaited: Vec::new(),
             more: 0,
             is_sealed: self.is_sealed,

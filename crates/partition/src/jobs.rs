@@ -6,13 +6,15 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_dispatch::HostedPartition as _;
+use longhaul_engine::{Command, Tables as _};
 use longhaul_replication::Leadership;
+use longhaul_types::Feature;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::checkpoint;
 use crate::core::Shared;
-use crate::leader::Notifications;
+use crate::leader::{Leader, Notifications};
 use crate::outbox;
 use crate::partition::{OVERDUE_INTERVAL, Partition};
 use crate::{attention, proposer, split, task_queues};
@@ -23,8 +25,11 @@ const TIMERS_PER_COMMAND_MAX: usize = 256;
 /// Maximum time that the timer task sleeps, so that no timer waits for long after a clock was set.
 const SLEEP_MAX: Duration = Duration::from_secs(30);
 
-/// Pause between two pages that a new leader reads, in which commands get the partition's lock.
+/// Pause between two pages that a leader reads, in which commands get the partition's lock.
 const PAGE_PAUSE: Duration = Duration::from_millis(1);
+
+/// How often a leader that is short of memory looks whether its partition has got an index, instead of reading further records.
+const INDEX_POLL: Duration = Duration::from_millis(100);
 
 /// Pause before timers are proposed again after a failure.
 const TIMERS_PAUSE: Duration = Duration::from_millis(100);
@@ -60,6 +65,7 @@ impl Jobs {
         let (end_checkpoints, checkpoints_end) = watch::channel(false);
         let others = vec![
             tokio::spawn(follow_leadership(partition.clone(), leadership)),
+            tokio::spawn(read_waiting_work(partition.clone())),
             tokio::spawn(run_timers(partition.clone())),
             tokio::spawn(take_back_overdue(partition.clone())),
             tokio::spawn(remind_streams(partition.clone())),
@@ -123,7 +129,7 @@ async fn remind_streams(Partition { shared, .. }: Partition) {
 async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>) {
     let shared = &partition.shared;
     let mut leadership = partition.group.leadership();
-    // Ends when all work is read, and the leases of earlier leaders are known.
+    // Ends when the leases of earlier leaders are known.
     let mut taking_over: BoxFuture<'_, ()> = pending().boxed();
     loop {
         let now = *leadership.borrow_and_update();
@@ -138,7 +144,7 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
                 shared.end_leadership(over);
             }
             if now.is_leader && core.leader.is_none() {
-                taking_over = take_over(&partition).boxed();
+                taking_over = partition.offer_withheld().boxed();
                 let earlier = shared.earlier_leases();
                 shared.begin_leadership(&mut core, now.term, earlier, &mut notifications)
             } else {
@@ -157,7 +163,7 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
         loop {
             tokio::select! {
                 biased;
-                () = shared.replaced_leader.notified() => taking_over = take_over(&partition).boxed(),
+                () = shared.replaced_leader.notified() => taking_over = partition.offer_withheld().boxed(),
                 changed = leadership.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,
@@ -168,22 +174,47 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
     }
 }
 
-/// Takes over the work and the leases of earlier leaders.
-async fn take_over(partition: &Partition) {
-    tokio::join!(biased; partition.offer_withheld(), read_pages(&partition.shared));
-}
-
-async fn read_pages(shared: &Shared) {
+/// Reads the work from before a leadership, and the rows of the index that commands and claims have left to read.
+async fn read_waiting_work(Partition { shared, .. }: Partition) {
     loop {
-        tokio::time::sleep(PAGE_PAUSE).await;
-        let has_more = shared.with_leader(|leader, tables, notifications| {
-            shared.read_page(leader, tables, notifications)?;
-            Ok(leader.is_reading())
-        });
-        if has_more != Some(true) {
-            return;
+        shared.reading_wanted.notified().await;
+        loop {
+            tokio::time::sleep(PAGE_PAUSE).await;
+            if ask_for_index(&shared) && shared.waiting_memory.is_half_full() {
+                tokio::time::sleep(INDEX_POLL).await;
+                continue;
+            }
+            let step = (shared.config.rebuild_page, shared.now());
+            let next = shared.with_leader(|leader, tables, notifications| {
+                leader.read_on(tables, step, notifications)
+            });
+            match next.flatten() {
+                None => break,
+                Some(Duration::ZERO) => {}
+                Some(pause) => {
+                    drop(tokio::time::timeout(pause, shared.reading_wanted.notified()).await)
+                }
+            }
         }
     }
+}
+
+/// Returns whether this replica leads, has waiting work, and is about to get an index of it. Raises the feature level for that, because
+/// an idle partition, or one that refuses all starts, has no command with which the level would rise.
+fn ask_for_index(shared: &Shared) -> bool {
+    let allowed = *shared.allowed_level.lock();
+    let core = shared.core.lock();
+    let has_work = |it: &Leader| it.is_reading() || it.memory_bytes() > 0;
+    let is_wanted = allowed.has(Feature::WaitingIndex)
+        && core.tables.index().is_none()
+        && core.leader.as_ref().is_some_and(has_work);
+    let is_below = core.tables.partition().level < allowed;
+    drop(core);
+    if is_wanted && is_below {
+        // If it is refused, the next call proposes it again.
+        drop(shared.queue.push(Command::RaiseFeatureLevel(allowed), None));
+    }
+    is_wanted
 }
 
 /// Fires timers and ends delays when they are due, never before.
@@ -195,7 +226,7 @@ async fn run_timers(partition: Partition) {
             let level = *shared.allowed_level.lock();
             let due = leader.take_due(tables, now, TIMERS_PER_COMMAND_MAX, level, notifications)?;
             notifications.timers = false;
-            Ok((due.commands(), leader.timers.idle(now)))
+            Ok((due.commands(), leader.idle(now)))
         });
         let (commands, idle) = due.unwrap_or_default();
         if commands.is_empty() {
@@ -245,6 +276,7 @@ async fn take_back_overdue(partition: Partition) {
             leader.count_memory();
             Ok(())
         });
+        ask_for_index(&partition.shared);
         partition.shared.commands.update(OVERDUE_INTERVAL);
     }
 }

@@ -1,16 +1,18 @@
 //! State of the replica that leads. It is not replicated: it carries out effects, replies to waiting callers and offers
 //! work.
 
+mod alarms;
+mod indexed;
 mod memory;
 mod rebuild;
 mod task_queues;
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use longhaul_dispatch::{Class, CommandTarget, Delayed, Dispatcher, Item, Offer, WorkKind};
+use longhaul_dispatch::{Class, CommandTarget, Delayed, Dispatcher, Offer, WorkKind};
 use longhaul_engine::command::{DueOperation, DueTimer};
 use longhaul_engine::read_budget::load_record;
 use longhaul_engine::{
@@ -19,6 +21,8 @@ use longhaul_engine::{
 };
 use longhaul_types::{Feature, HubId, PartitionId, Timestamp};
 
+use self::indexed::Indexed;
+pub(crate) use self::indexed::WaitingLimits;
 use self::rebuild::Unread;
 use crate::attention::{Signs, Surveys};
 use crate::memory::Share;
@@ -29,9 +33,6 @@ use crate::waiters::Waiters;
 
 /// If a clock is set back by more than this, it was wrong before.
 const SET_BACK_MIN: Duration = Duration::from_secs(1);
-
-/// The time of an alarm that was due and has failed.
-const AT_ONCE: Timestamp = Timestamp::EPOCH;
 
 /// How often an alarm that needs a later feature level checks whether the upgrade is over.
 const UPGRADE_POLL: Duration = Duration::from_secs(5);
@@ -44,6 +45,8 @@ pub(crate) struct Leader {
     pub(crate) timers: Timers,
     /// Its part of [`crate::Memory::waiting`].
     memory: Share,
+    /// Size of the waiting work that has come into memory since the last checkpoint, as of [`Leader::count_memory`].
+    pub(crate) unwritten_bytes: u64,
     pub(crate) waiters: Waiters,
     pub(crate) signs: Signs,
     pub(crate) surveys: Surveys,
@@ -51,8 +54,12 @@ pub(crate) struct Leader {
     pub(crate) outbox: BTreeMap<PartitionId, Timestamp>,
     /// The last delivered message for each partition, until it is removed from the outbox.
     pub(crate) delivered: BTreeMap<PartitionId, u64>,
-    /// `None` once all work from before this leadership is known.
+    /// The records that a new leader has to read; `None` once it has.
     unread: Option<Unread>,
+    /// The instances and entities whose alarms were read out of turn; `None` once all work is in memory or in the index.
+    read_early: Option<BTreeSet<InstanceKey>>,
+    /// `None` while the partition has no index of waiting work.
+    indexed: Option<Indexed>,
     earlier: EarlierLeases,
     /// Activities from before this leadership, until it is known which of them are leased.
     withheld: Vec<Offer>,
@@ -85,6 +92,7 @@ pub(crate) struct Notifications {
     pub(crate) timers: bool,
     pub(crate) outbox: bool,
     pub(crate) task_queues: bool,
+    pub(crate) reading: bool,
 }
 
 /// Due timers, operations and expiries, which have to be proposed.
@@ -197,13 +205,9 @@ impl Leader {
                 version,
                 dialect,
             } => {
-                // Only an instance without a history has no dialect. A child continues the work of a running instance.
-                let is_first = dialect.is_none()
-                    && tables.instance(&key)?.is_some_and(|it| it.parent.is_none());
-                let class = Class::new(name, version, dialect).first(is_first);
-                let class = self
-                    .dispatcher
-                    .prioritize(tables, &Item::Turn(key.clone()), class)?;
+                let class =
+                    self.dispatcher
+                        .class_of_turn(tables, &key, (name, version), dialect)?;
                 self.dispatcher.offer_turn(key, class);
             }
             Effect::ActivityReady {
@@ -212,26 +216,18 @@ impl Leader {
                 name,
                 version,
             } => {
-                let class = self.activity_class(tables, (&key, seq), name, version)?;
+                let class =
+                    self.dispatcher
+                        .class_of_activity(tables, (&key, seq), (name, version))?;
                 self.dispatcher.offer_activity(key, seq, class);
             }
-            Effect::TimerArmed {
-                key,
-                execution,
-                seq,
-                fire_at,
-            } => {
-                let timer = DueTimer {
-                    key,
-                    execution,
-                    seq,
-                };
-                self.arm_timer(tables, timer, fire_at, notifications)?;
-            }
-            Effect::StartArmed { key, at } => self.arm(at, Alarm::Start(key), notifications),
-            Effect::TerminationArmed { key, at } => {
-                self.arm(at, Alarm::Terminate(key), notifications)
-            }
+            // A checkpoint reports the expiry once the entity is empty, and it need not be punctual.
+            Effect::ExpiryArmed { .. } if self.indexed.is_some() => {}
+            Effect::TimerArmed { .. }
+            | Effect::StartArmed { .. }
+            | Effect::TerminationArmed { .. }
+            | Effect::OperationArmed { .. }
+            | Effect::ExpiryArmed { .. } => self.run_alarm(tables, effect, notifications)?,
             Effect::TurnVoided { key } => {
                 self.dispatcher.void_turn(&key);
                 self.signs.follow(&key, tables.instance(&key)?);
@@ -246,14 +242,6 @@ impl Leader {
                 self.dispatcher.operations_failed(&key, &failures);
             }
             Effect::BatchReady { key } => self.dispatcher.offer_batch(key),
-            Effect::OperationArmed { key, seq, due } => {
-                self.arm(
-                    due,
-                    Alarm::Release(DueOperation { key, seq }),
-                    notifications,
-                );
-            }
-            Effect::ExpiryArmed { key, at } => self.arm(at, Alarm::Expire(key), notifications),
             Effect::ActivitiesVoided { key } => self.dispatcher.void_activities(&key),
             Effect::StatusChanged { key } => {
                 self.drop_stale_alarms(tables, &key)?;
@@ -276,6 +264,47 @@ impl Leader {
         Ok(())
     }
 
+    /// Arms the alarm of an effect. Ignores other effects.
+    fn run_alarm(
+        &mut self,
+        tables: &mut dyn Tables,
+        effect: Effect,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        let (at, alarm) = match effect {
+            Effect::TimerArmed {
+                key,
+                execution,
+                seq,
+                fire_at,
+            } => {
+                let timer = DueTimer {
+                    key,
+                    execution,
+                    seq,
+                };
+                return self.arm_timer(tables, timer, fire_at, notifications);
+            }
+            Effect::StartArmed { key, at } => (at, Alarm::Start(key)),
+            Effect::TerminationArmed { key, at } => (at, Alarm::Terminate(key)),
+            Effect::OperationArmed { key, seq, due } => {
+                (due, Alarm::Release(DueOperation { key, seq }))
+            }
+            Effect::ExpiryArmed { key, at } => (at, Alarm::Expire(key)),
+            _ => return Ok(()),
+        };
+        self.arm(at, alarm, notifications);
+        Ok(())
+    }
+
+    /// Returns the time as it was last set.
+    fn now(&self) -> Now {
+        Now {
+            at: self.dispatcher.now,
+            ahead: self.ahead,
+        }
+    }
+
     /// Arms an alarm for a point in real time.
     fn arm(&mut self, at: Timestamp, alarm: Alarm, notifications: &mut Notifications) {
         notifications.timers |= self.timers.arm(By::RealTime, at, alarm);
@@ -283,7 +312,8 @@ impl Leader {
 
     /// Arms an alarm again that was due and has failed.
     pub(crate) fn arm_again(&mut self, alarm: Alarm, notifications: &mut Notifications) {
-        self.arm(AT_ONCE, alarm, notifications);
+        self.timers.arm_again(alarm);
+        notifications.timers = true;
     }
 
     /// Arms a durable timer by the time that its instance uses.
@@ -294,19 +324,10 @@ impl Leader {
         fire_at: Timestamp,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        let now = Now {
-            at: self.dispatcher.now,
-            ahead: self.ahead,
-        };
-        let last = match self.ahead.is_zero() {
-            true => None,
-            false => tables
-                .instance(&timer.key)?
-                .and_then(|it| it.turn_started_at),
-        };
-        let (by, due) = match now.of_instance(last) == now.at {
-            true => (By::PartitionTime, fire_at),
-            false => (By::RealTime, fire_at + self.ahead),
+        let (by, due) = if alarms::uses_partition_time(tables, &timer.key, self.now())? {
+            (By::PartitionTime, fire_at)
+        } else {
+            (By::RealTime, fire_at + self.ahead)
         };
         notifications.timers |= self.timers.arm(by, fire_at, Alarm::Fire(timer, due));
         Ok(())
@@ -322,6 +343,13 @@ impl Leader {
     ) -> Result<(), TableFault> {
         self.dispatcher.time_is(now.at);
         let before = std::mem::replace(&mut self.ahead, now.ahead);
+        if now.ahead > before + SET_BACK_MIN || (before <= SET_BACK_MIN && now.ahead > SET_BACK_MIN)
+        {
+            self.indexed
+                .iter_mut()
+                .for_each(|it| it.alarms.note_set_back());
+            notifications.timers = true;
+        }
         if now.ahead > before + SET_BACK_MIN {
             for (fire_at, alarm) in self.timers.take_by_partition_time() {
                 match alarm {
@@ -386,28 +414,32 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<Due, TableFault> {
         self.time_is(tables, now, notifications)?;
-        let (mut due, budget) = (Due::default(), ReadBudget::begin(tables));
-        for _ in 0..limit {
-            if budget.is_spent(tables) {
-                break;
-            }
-            let Some(alarm) = self.timers.take_next_due(now) else {
-                break;
-            };
-            load_record(tables, alarm.key())?;
-            match alarm {
-                Alarm::Fire(timer, at) => due.timers.push((timer, at)),
-                Alarm::Release(operation) => due.operations.push(operation),
-                Alarm::Expire(key) => due.expired.push(key),
-                Alarm::Terminate(key)
-                    if tables.instance(&key)?.is_none_or(|it| !it.is_terminating()) => {}
-                Alarm::Terminate(key) if level.has(Feature::TerminationWithoutWorker) => {
-                    due.terminating.push(key)
+        let (mut due, mut left) = (Due::default(), limit);
+        if self.is_reading_unwritten() {
+            return Ok(due);
+        }
+        for by in By::ALL {
+            let (mut reads_left, budget) = (limit, ReadBudget::begin(tables));
+            while left > 0
+                && let Some(alarm) =
+                    self.take_next_due(tables, (by, now), (&mut reads_left, budget), notifications)?
+            {
+                left -= 1;
+                load_record(tables, alarm.key())?;
+                match alarm {
+                    Alarm::Fire(timer, at) => due.timers.push((timer, at)),
+                    Alarm::Release(operation) => due.operations.push(operation),
+                    Alarm::Expire(key) => due.expired.push(key),
+                    Alarm::Terminate(key)
+                        if tables.instance(&key)?.is_none_or(|it| !it.is_terminating()) => {}
+                    Alarm::Terminate(key) if level.has(Feature::TerminationWithoutWorker) => {
+                        due.terminating.push(key)
+                    }
+                    alarm @ Alarm::Terminate(_) => {
+                        self.arm(now.real() + UPGRADE_POLL, alarm, notifications)
+                    }
+                    Alarm::Start(key) => self.reconsider(tables, &key, now, notifications)?,
                 }
-                alarm @ Alarm::Terminate(_) => {
-                    self.arm(now.real() + UPGRADE_POLL, alarm, notifications)
-                }
-                Alarm::Start(key) => self.reconsider(tables, &key, now, notifications)?,
             }
         }
         while let Some(offer) = self.timers.take_delayed() {
@@ -436,20 +468,6 @@ impl Leader {
             notifications.timers |= self.timers.delay(delay, offer);
         }
         notifications.work.extend(self.dispatcher.take_woken());
-    }
-
-    /// Returns the class of an instance's activity. It is first work if the instance has had exactly one turn.
-    fn activity_class(
-        &mut self,
-        tables: &mut dyn Tables,
-        (key, seq): (&InstanceKey, u64),
-        name: Arc<str>,
-        version: Option<Arc<str>>,
-    ) -> Result<Class, TableFault> {
-        let is_first = tables.instance(key)?.is_some_and(|it| it.turns == 1);
-        let class = Class::new(name, version, None).first(is_first);
-        self.dispatcher
-            .prioritize(tables, &Item::Activity(key.clone(), seq), class)
     }
 }
 

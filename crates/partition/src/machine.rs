@@ -72,7 +72,7 @@ impl PartitionMachine {
             if core.tables.is_checkpointing() {
                 return Ok(());
             }
-            Frozen::of(&mut core)
+            Frozen::of(&self.shared, &mut core)
         };
         frozen.write(&self.shared).map_err(MachineFault::new)
     }
@@ -191,7 +191,7 @@ impl Machine for PartitionMachine {
             tables.set_applied(storage_position(position));
             *bytes_since_durable += bytes;
             *bytes_since_written += bytes;
-            self.unwritten = *bytes_since_written + tables.changed_bytes();
+            self.unwritten = core.unwritten_bytes();
         }
         if self.shared.config.checkpoint_interval.is_zero() {
             self.write_through(position)?;
@@ -250,7 +250,7 @@ impl Machine for PartitionMachine {
                     "a checkpoint was requested while another one is being written",
                 ));
             }
-            Frozen::of(&mut core)
+            Frozen::of(&shared, &mut core)
         };
         Ok(Box::new(move || {
             frozen.write_durably(&shared).map_err(MachineFault::new)

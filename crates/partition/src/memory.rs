@@ -3,7 +3,7 @@
 //! | budget | counts | refuses when it is full |
 //! |---|---|---|
 //! | commands | each command from its arrival until its log entry has an outcome, also if its caller has gone | starts, events, signals |
-//! | waiting | the work items and timers of the partitions that the node leads | calls that create an instance or entity |
+//! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity |
 //!
 //! Everything else is counted but never refused, so that a full node can drain.
 
@@ -79,6 +79,10 @@ impl Budget {
     #[must_use]
     pub fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_half_full(&self) -> bool {
+        self.used() >= self.bytes_max / 2
     }
 
     pub(crate) fn free(&self) -> usize {

@@ -23,6 +23,7 @@ use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
 use crate::errors::{ProposeError, ReadError};
+use crate::leader::Leader;
 use crate::leases::{ActivityLease, TurnLease};
 use crate::waiters::WaitFor;
 
@@ -559,6 +560,13 @@ impl Partition {
             .store(unwritten_bytes_max, Ordering::Relaxed);
     }
 
+    /// Sets the replica's part of [`crate::Memory::waiting`], in bytes. Until then, it is that of one among all partitions.
+    pub fn limit_waiting_work(&self, bytes_max: usize) {
+        self.shared
+            .waiting_bytes_max
+            .store(bytes_max, Ordering::Relaxed);
+    }
+
     /// Returns a digest of the applied state, to compare processes and replicas. Reads all rows, under the lock.
     ///
     /// # Errors
@@ -580,7 +588,7 @@ impl Partition {
             resident_bytes: stats.resident_bytes as u64,
             queued: leader.map_or(0, |it| it.dispatcher.queued() as u64),
             parked: leader.map_or([0; 3], |it| it.dispatcher.parked()),
-            timers: leader.map_or(0, |it| it.timers.len() as u64),
+            timers: leader.map_or(0, Leader::timer_count),
             waiters: leader.map_or(0, |it| it.waiters.len() as u64),
             outboxes: leader.map_or(0, |it| {
                 let only_delivered = it

@@ -373,12 +373,15 @@ impl Directory {
         leadership: watch::Receiver<Leadership>,
     ) -> Arc<Shared> {
         let ReplicaSetup {
-            tables,
+            mut tables,
             log,
             store,
             outbox_transport,
         } = replica;
         let setup = &self.setup;
+        tables.limit_index_upkeep(setup.config.index_slice_rows);
+        let waiting_bytes_max =
+            self.memory.waiting.bytes_max() / tables.partition().map.all().count();
         let kept_bytes = setup.config.durable_checkpoint_bytes;
         let stored = tables.partition().clock;
         setup.clock.recall(stored);
@@ -409,6 +412,8 @@ impl Directory {
             }),
             queue: Queue::new(setup.config.queue_bytes_max, &self.memory.commands),
             waiting_memory: self.memory.waiting.clone(),
+            waiting_bytes_max: waiting_bytes_max.into(),
+            reading_wanted: Notify::new(),
             worker_streams: self.worker_streams.downgrade(),
             ready: ReadyCounts::default(),
             reminder: Reminder::default(),

@@ -21,7 +21,7 @@ pub(crate) async fn freeze(shared: &Shared) -> Frozen {
         {
             let mut core = shared.core.lock();
             if !core.tables.is_checkpointing() {
-                return Frozen::of(&mut core);
+                return Frozen::of(shared, &mut core);
             }
         }
         written.await;

@@ -13,20 +13,19 @@ pub(crate) mod limiters;
 mod session;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use longhaul_dispatch::{Orphans, QueueFigures, TenantFigures};
 use longhaul_limiter::{Account, Answer, HubQueues, QueueName, Report, SessionId, Tenant};
 use longhaul_types::{HashRange, HubId, InstanceId};
+pub use longhaul_waiting::Definitions;
 use tokio::sync::watch;
 
 pub use self::limiters::LimiterFigures;
 use crate::errors::ReadError;
 use crate::partition::Partition;
-
-/// The task queues of the hubs that have ever had any, or a pause.
-pub type Definitions = BTreeMap<HubId, Arc<HubQueues>>;
 
 /// Calls the limiter of a task hub. A call returns `None` if it has failed.
 pub trait LimiterTransport: Send + Sync + 'static {
@@ -41,6 +40,8 @@ pub trait LimiterTransport: Send + Sync + 'static {
 #[derive(Clone, Default)]
 pub struct TaskQueues {
     definitions: watch::Sender<Arc<Definitions>>,
+    /// Whether they have been set.
+    are_known: Arc<AtomicBool>,
     transport: Arc<OnceLock<Arc<dyn LimiterTransport>>>,
     /// The accounts that have to be searched for a deadlock.
     searches: watch::Sender<BTreeSet<(HubId, Account)>>,
@@ -76,6 +77,12 @@ impl TaskQueues {
                 .then(|| *known = Arc::new(definitions))
                 .is_some()
         });
+        self.are_known.store(true, Ordering::Release);
+    }
+
+    /// Returns the definitions of all hubs; `None` before the first [`TaskQueues::define`].
+    pub(crate) fn known(&self) -> Option<Arc<Definitions>> {
+        self.are_known.load(Ordering::Acquire).then(|| self.all())
     }
 
     /// Sets the way to the limiters. Only the first call has an effect. Until then, limited work waits.
@@ -150,19 +157,29 @@ impl Partition {
         Some(figures)
     }
 
-    /// Returns the numbers of a task queue's tenants, or of one of them.
+    /// Returns the numbers of a task queue's tenants, or of one of them. With many thousands of tenants, it leaves out the smallest.
     ///
     /// # Errors
-    /// [`ReadError::NotLeader`].
-    pub fn tenants(
+    /// [`ReadError`].
+    pub async fn tenants(
         &self,
         hub: HubId,
         queue: &str,
         only: Option<&str>,
     ) -> Result<BTreeMap<Tenant, TenantFigures>, ReadError> {
-        let figures = self
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.tenant_figures(hub, queue, only)));
-        figures.ok_or_else(|| self.not_leading())
+        let figures = self.shared.with_leader(|leader, _, _| {
+            let dispatcher = &leader.dispatcher;
+            Ok((
+                dispatcher.tenant_figures(hub, queue, only),
+                dispatcher.unread_tenants(hub, queue),
+            ))
+        });
+        let (mut figures, unread) = figures.ok_or_else(|| self.not_leading())?;
+        let (Some(unread), only) = (unread, only.map(Tenant::from)) else {
+            return Ok(figures);
+        };
+        let count = move || unread.add_to(&mut figures, only.as_ref()).map(|()| figures);
+        let counted = self.shared.config.search_thread.run(count).await;
+        Ok(counted.map_err(|_| ReadError::Unavailable("the partition has stopped"))??)
     }
 }

@@ -2,26 +2,31 @@
 //! clocks are set.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::time::Duration;
 
 use longhaul_dispatch::Offer;
 use longhaul_engine::command::{DueOperation, DueTimer};
 use longhaul_engine::{InstanceKey, Now};
 use longhaul_types::{HubId, InstanceId, Timestamp};
+use longhaul_waiting::{Alarm as Row, AlarmKind};
 use tokio::time::Instant;
 
 /// Estimated size of an alarm with its ids, in bytes.
 const ALARM_BYTES: usize = 450;
 
-/// Alarms by time. Those with equal times keep their order.
+/// An alarm by its instance or entity, its kind, its number and its time.
+type ByKey = (InstanceKey, AlarmKind, u64, Timestamp);
+
+/// The alarms in memory, in the order of their rows in the index of waiting work.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     /// Alarms by the partition's time.
-    due: BTreeMap<(Timestamp, u64), Alarm>,
+    due: BTreeMap<Row, Alarm>,
     /// Alarms by the real time.
-    planned: BTreeMap<(Timestamp, u64), Alarm>,
-    /// Where each alarm is, by its instance or entity, its kind and its number.
-    by_key: BTreeMap<(InstanceKey, Kind, u64), (By, Timestamp)>,
+    planned: BTreeMap<Row, Alarm>,
+    /// Where each alarm is.
+    by_key: BTreeMap<ByKey, By>,
     /// Delayed work items by the time at which they are offered again.
     delayed: BTreeMap<(Instant, u64), Offer>,
     last: u64,
@@ -41,31 +46,23 @@ pub(crate) enum Alarm {
     Terminate(InstanceKey),
 }
 
-/// The variants of [`Alarm`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    Fire,
-    Start,
-    Release,
-    Expire,
-    Terminate,
-}
-
-impl Kind {
-    const FIRST: Self = Self::Fire;
-}
-
 impl Alarm {
-    /// Returns its key in [`Timers::by_key`].
-    fn index_key(&self, number: u64) -> (InstanceKey, Kind, u64) {
-        let kind = match self {
-            Self::Fire(..) => Kind::Fire,
-            Self::Start(_) => Kind::Start,
-            Self::Release(_) => Kind::Release,
-            Self::Expire(_) => Kind::Expire,
-            Self::Terminate(_) => Kind::Terminate,
+    /// Returns its name in the index if it is due at this time.
+    fn row(&self, at: Timestamp) -> Row {
+        let (kind, number) = match self {
+            Self::Fire(timer, _) => (AlarmKind::Fire, timer.seq),
+            Self::Start(_) => (AlarmKind::Start, 0),
+            Self::Release(operation) => (AlarmKind::Release, operation.seq),
+            Self::Expire(_) => (AlarmKind::Expire, 0),
+            Self::Terminate(_) => (AlarmKind::Terminate, 0),
         };
-        (self.key().clone(), kind, number)
+        let key = self.key().clone();
+        Row {
+            at,
+            key,
+            kind,
+            number,
+        }
     }
 
     /// Returns its instance or entity.
@@ -89,70 +86,116 @@ pub(crate) enum By {
     RealTime,
 }
 
+impl By {
+    pub(crate) const ALL: [Self; 2] = [Self::PartitionTime, Self::RealTime];
+}
+
+fn by_key(row: &Row) -> ByKey {
+    (row.key.clone(), row.kind, row.number, row.at)
+}
+
+/// Returns a bound before the alarms of one kind of an instance or entity.
+fn first_of(key: &InstanceKey, kind: AlarmKind) -> ByKey {
+    (key.clone(), kind, 0, Timestamp::MIN)
+}
+
 impl Timers {
-    /// Arms an alarm. Returns whether it is the first of those that go by the same time.
+    /// Arms an alarm, in place of an equal one. Returns whether it is the first of those that go by the same time.
     pub(crate) fn arm(&mut self, by: By, at: Timestamp, alarm: Alarm) -> bool {
-        self.last += 1;
-        let key = (at, self.last);
-        self.by_key.insert(alarm.index_key(self.last), (by, at));
+        let row = alarm.row(at);
+        if let Some(other) = self.by_key.insert(by_key(&row), by).filter(|it| *it != by) {
+            self.alarms(other).remove(&row);
+        }
         let alarms = self.alarms(by);
-        alarms.insert(key, alarm);
-        alarms.keys().next() == Some(&key)
+        let is_first = alarms.keys().next().is_none_or(|first| row <= *first);
+        alarms.insert(row, alarm);
+        is_first
     }
 
-    fn alarms(&mut self, by: By) -> &mut BTreeMap<(Timestamp, u64), Alarm> {
+    /// Arms an alarm again that was due and has failed. Such alarms keep their order, and get times before 1970 for that.
+    pub(crate) fn arm_again(&mut self, alarm: Alarm) {
+        self.last += 1;
+        let at = Timestamp::from_nanos(i128::from(i64::MIN) + i128::from(self.last));
+        self.arm(By::RealTime, at, alarm);
+    }
+
+    fn alarms(&mut self, by: By) -> &mut BTreeMap<Row, Alarm> {
         match by {
             By::PartitionTime => &mut self.due,
             By::RealTime => &mut self.planned,
         }
     }
 
-    fn remove(&mut self, by: By, (at, number): (Timestamp, u64)) -> Option<Alarm> {
-        let alarm = self.alarms(by).remove(&(at, number))?;
-        self.by_key.remove(&alarm.index_key(number));
-        Some(alarm)
+    /// Returns by which time an alarm is armed, if it is.
+    pub(crate) fn armed_by(&self, row: &Row) -> Option<By> {
+        self.by_key.get(&by_key(row)).copied()
+    }
+
+    pub(crate) fn remove(&mut self, row: &Row) -> Option<Alarm> {
+        let by = self.by_key.remove(&by_key(row))?;
+        self.alarms(by).remove(row)
+    }
+
+    /// Returns the alarms of an instance or entity, from a kind on.
+    fn of(&self, key: &InstanceKey, from: AlarmKind) -> impl Iterator<Item = &ByKey> {
+        let alarms = self.by_key.range(first_of(key, from)..).map(|(it, _)| it);
+        alarms.take_while(move |(of, ..)| of == key)
     }
 
     /// Returns whether an instance or entity has alarms.
     pub(crate) fn has_alarms(&self, key: &InstanceKey) -> bool {
-        let next = self.by_key.range((key.clone(), Kind::FIRST, 0)..).next();
-        next.is_some_and(|((of, ..), _)| of == key)
+        self.of(key, AlarmKind::ALL[0]).next().is_some()
+    }
+
+    /// Returns whether it has an alarm of a kind.
+    pub(crate) fn has(&self, key: &InstanceKey, kind: AlarmKind) -> bool {
+        self.of(key, kind)
+            .next()
+            .is_some_and(|(_, it, ..)| *it == kind)
     }
 
     /// Counts the alarms of a task hub, up to `max`.
     pub(crate) fn count_of_hub(&self, hub: HubId, max: usize) -> usize {
         let first = InstanceKey::new(hub, InstanceId::trusted(""));
-        let alarms = self.by_key.range((first, Kind::FIRST, 0)..);
+        let alarms = self.by_key.range(first_of(&first, AlarmKind::ALL[0])..);
         alarms
             .take(max)
             .filter(|((of, ..), _)| of.hub == hub)
             .count()
     }
 
-    /// Drops stale alarms of an instance or entity. Of each kind, it looks at them in the order in which they were armed, and stops
-    /// at the first that is not stale. So the turns of an instance with many timers cost no more than others.
+    /// Drops stale alarms of an instance or entity. Of its timers and operations, it looks at the oldest, and stops at the first that
+    /// is not stale. So the turns of an instance with many timers cost no more than others.
     pub(crate) fn drop_stale(
         &mut self,
         key: &InstanceKey,
         is_stale: impl Fn(Timestamp, &Alarm) -> bool,
     ) {
-        let mut from = (key.clone(), Kind::FIRST, 0);
-        while let Some((&(ref of, kind, number), &(by, at))) = self.by_key.range(&from..).next()
+        let mut from = Included(first_of(key, AlarmKind::ALL[0]));
+        while let Some((&(ref of, kind, number, at), &by)) =
+            self.by_key.range((from.as_ref(), Unbounded)).next()
             && of == key
         {
-            if is_stale(at, &self.alarms(by)[&(at, number)]) {
-                self.remove(by, (at, number));
+            let row = Row {
+                at,
+                key: key.clone(),
+                kind,
+                number,
+            };
+            if is_stale(at, &self.alarms(by)[&row]) {
+                self.remove(&row);
             } else {
-                (from.1, from.2) = (kind, u64::MAX);
+                let last = if number == 0 { 0 } else { u64::MAX };
+                from = Excluded((row.key, kind, last, at));
             }
         }
     }
 
     /// Takes all alarms that go by the partition's time.
     pub(crate) fn take_by_partition_time(&mut self) -> Vec<(Timestamp, Alarm)> {
-        self.by_key.retain(|_, (by, _)| *by != By::PartitionTime);
+        self.by_key.retain(|_, by| *by != By::PartitionTime);
         let due = std::mem::take(&mut self.due).into_iter();
-        due.map(|((at, _), alarm)| (at, alarm)).collect()
+        due.map(|(row, alarm)| (row.at, alarm)).collect()
     }
 
     /// Delays a work item. Returns whether it is the first of them to be offered again.
@@ -165,21 +208,12 @@ impl Timers {
 
     /// Returns the time until the next alarm or the end of the next delay; `None` if there is neither.
     pub(crate) fn idle(&self, now: Now) -> Option<Duration> {
-        let due = self.due.keys().next().map(|(at, _)| at.since(now.at));
+        let due = self.due.keys().next().map(|it| it.at.since(now.at));
         let planned = self.planned.keys().next();
-        let planned = planned.map(|(at, _)| at.since(now.real()));
+        let planned = planned.map(|it| it.at.since(now.real()));
         let delayed = self.delayed.keys().next();
         let delayed = delayed.map(|(until, _)| until.saturating_duration_since(Instant::now()));
         due.into_iter().chain(planned).chain(delayed).min()
-    }
-
-    /// Returns when the next scheduled operation of an entity is due.
-    pub(crate) fn next_operation(&self, key: &InstanceKey) -> Option<Timestamp> {
-        let [first, last] = [0, u64::MAX].map(|number| (key.clone(), Kind::Release, number));
-        self.by_key
-            .range(first..=last)
-            .map(|(_, (_, at))| *at)
-            .min()
     }
 
     /// Returns the estimated size of the alarms in bytes. The dispatcher counts the delayed items.
@@ -197,19 +231,30 @@ impl Timers {
         (first.key().0 <= Instant::now()).then(|| first.remove())
     }
 
-    /// Takes the next alarm that is due at `now`.
-    pub(crate) fn take_next_due(&mut self, now: Now) -> Option<Alarm> {
-        let by_time = [(By::PartitionTime, now.at), (By::RealTime, now.real())];
-        by_time.into_iter().find_map(|(by, now)| {
-            let first = *self.alarms(by).keys().next().filter(|(at, _)| *at <= now)?;
-            self.remove(by, first)
-        })
+    /// Returns the next alarm that is due by a time.
+    pub(crate) fn next_due(&self, by: By, now: Now) -> Option<&Row> {
+        let (alarms, now) = match by {
+            By::PartitionTime => (&self.due, now.at),
+            By::RealTime => (&self.planned, now.real()),
+        };
+        alarms.keys().next().filter(|it| it.at <= now)
+    }
+
+    /// Takes that alarm.
+    pub(crate) fn take_next_due(&mut self, by: By, now: Now) -> Option<Alarm> {
+        let next = self.next_due(by, now)?.clone();
+        self.remove(&next)
     }
 
     /// Takes up to `limit` alarms that are due at `now`.
     #[cfg(test)]
     pub(crate) fn take_due(&mut self, now: Now, limit: usize) -> Vec<Alarm> {
-        Vec::from_iter(std::iter::from_fn(|| self.take_next_due(now)).take(limit))
+        let next = || {
+            By::ALL
+                .into_iter()
+                .find_map(|by| self.take_next_due(by, now))
+        };
+        Vec::from_iter(std::iter::from_fn(next).take(limit))
     }
 }
 

@@ -11,18 +11,20 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use longhaul_engine::TableFault;
 use longhaul_types::{HashRange, PartitionId, PartitionMap};
+use longhaul_waiting::ClassId;
 use parking_lot::Mutex;
 
 use crate::fault::fault;
 use crate::keys::{self, Kind};
-use crate::records::{self, InstanceCounts, PartitionRow};
+use crate::records::{self, IndexRow, InstanceCounts, PartitionRow};
 use crate::rows::{Halves, Operation, RowBatch, Rows, Store};
+use crate::waiting;
 
 /// Bytes that one step copies.
 const STEP_BYTES: usize = 4 << 20;
@@ -91,6 +93,9 @@ struct Half {
     rows: Arc<dyn Rows>,
     batch: RowBatch,
     counts: InstanceCounts,
+    /// Numbers of its rows in the index of waiting work.
+    classes: BTreeMap<ClassId, u64>,
+    alarms: u64,
 }
 
 impl Division {
@@ -109,6 +114,8 @@ impl Division {
             rows,
             batch: RowBatch::default(),
             counts: InstanceCounts::default(),
+            classes: BTreeMap::new(),
+            alarms: 0,
         };
         Ok(Self {
             whole,
@@ -162,6 +169,7 @@ impl Division {
             self.step()?;
         }
         self.copy_changes()?;
+        self.divide_classes()?;
         for (half, row) in self.halves.iter_mut().zip(rows) {
             let row = PartitionRow {
                 instance_counts: Some(half.counts.clone()),
@@ -174,6 +182,32 @@ impl Division {
         self.flush()?;
         self.storage.install(with_child)?;
         Ok(Arc::clone(&self.halves[0].rows))
+    }
+
+    /// Gives the halves the state and the classes of the index of waiting work, with their own counts.
+    fn divide_classes(&mut self) -> Result<(), TableFault> {
+        let view = self.whole.rows.view()?;
+        let Some(state) = waiting::read_state(view.get(keys::waiting::STATE)?)? else {
+            return Ok(());
+        };
+        let classes = waiting::classes(&*view, ClassId::FIRST, usize::MAX)?;
+        for half in &mut self.halves {
+            let state = IndexRow {
+                alarms: half.alarms,
+                ..state.clone()
+            };
+            half.batch.put_with(keys::waiting::STATE, |out| {
+                records::put_index_row(&state, out)
+            });
+            for (class, _) in &classes {
+                if let Some(rows) = half.classes.get(&class.id()).filter(|it| **it > 0) {
+                    let key = keys::waiting::class(Kind::Class, class.id());
+                    half.batch
+                        .put_with(&key, |out| records::put_class(class, *rows, out));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Copies rows that the halves do not have, up to [`STEP_BYTES`]. Returns the key of the first one that is left.
@@ -207,8 +241,10 @@ impl Division {
         for key in keys {
             let (value, halves) = (self.whole.rows.get(&key)?, self.halves_of(&key)?);
             for half in &mut self.halves[halves] {
-                if Kind::of(&key) == Some(Kind::Created)
-                    && half.rows.get(&key)?.is_some() != value.is_some()
+                if matches!(
+                    Kind::of(&key),
+                    Some(Kind::Created | Kind::Waiting | Kind::Alarm)
+                ) && half.rows.get(&key)?.is_some() != value.is_some()
                 {
                     half.count(&key, value.is_some())?;
                 }
@@ -230,7 +266,8 @@ impl Division {
             match keys::owner(key)
                 .map_err(|corrupt| fault("row of a partition that is split", corrupt))?
             {
-                None if key == keys::PARTITION => 0..0,
+                // These have counts, and are written at the end.
+                None if matches!(Kind::of(key), Some(Kind::Partition | Kind::Class)) => 0..0,
                 // Both deliver the messages in the outbox.
                 None => 0..2,
                 // The rows about blobs are looked for in all partitions, and stay with the parent.
@@ -273,16 +310,28 @@ impl Drop for Division {
 }
 
 impl Half {
-    /// Counts an instance whose entry in the index by creation is added or removed. Ignores other rows.
+    /// Counts a row that is added or removed: an entry in the index by creation, or in that of waiting work. Ignores other rows.
     fn count(&mut self, key: &[u8], is_added: bool) -> Result<(), TableFault> {
-        if Kind::of(key) == Some(Kind::Created) {
-            let entry = keys::index::decode(Kind::Created, key)
-                .map_err(|corrupt| fault("index entry", corrupt))?;
-            match is_added {
-                true => self.counts.add(entry.hub, entry.status, 1),
-                false => self.counts.remove(entry.hub, entry.status),
+        let malformed = |corrupt| fault("index entry", corrupt);
+        let count = match Kind::of(key) {
+            Some(Kind::Created) => {
+                let entry = keys::index::decode(Kind::Created, key).map_err(malformed)?;
+                if is_added {
+                    self.counts.add(entry.hub, entry.status, 1);
+                } else {
+                    self.counts.remove(entry.hub, entry.status);
+                }
+                return Ok(());
             }
-        }
+            Some(Kind::Waiting) => {
+                let (class, _) =
+                    keys::waiting::decode_class(Kind::Waiting, key).map_err(malformed)?;
+                self.classes.entry(class).or_default()
+            }
+            Some(Kind::Alarm) => &mut self.alarms,
+            _ => return Ok(()),
+        };
+        *count = count.saturating_add_signed(if is_added { 1 } else { -1 });
         Ok(())
     }
 }

@@ -12,12 +12,14 @@
 //! | [`Kind::History`] | `h` | I, execution id, number u32 | `HistoryRun`: consecutive history events | once; removed with its execution |
 //! | [`Kind::Instance`] | `i` | I | `Instance` | replaced when it changed; removed by a purge |
 //! | [`Kind::Active`] | `l` | I | empty | while the instance or entity is active, so that a new leader reads only active ones |
+//! | [`Kind::Class`] | `n` | – or a class | `WaitingIndex` or `WaitingClass` | with the rows of the [index of waiting work](waiting) |
 //! | [`Kind::Outbox`] | `o` | target u16, number u64 | `Message` | once; removed when acknowledged |
 //! | [`Kind::List`] | `q` | I, list u8, number u64 | `ListRow`: an entry of a long list | once; removed with the entry |
+//! | [`Kind::Waiting`] | `r` | class, group, since, id, number u64 | empty | with its record or list row |
 //! | [`Kind::Created`] | `s` | hub, status, created, id | empty | with its instance |
+//! | [`Kind::Alarm`] | `t` | kind u8, time, I, number u64 | empty | with its record or list row |
 //!
-//! The byte of a kind is never reused. Two bytes are reserved: `b` for payloads that are stored separately, and `t` for
-//! timers in the far future.
+//! The byte of a kind is never reused. `b` is reserved for payloads that are stored separately.
 
 pub mod history;
 pub mod index;
@@ -25,6 +27,9 @@ pub mod instance;
 pub mod list;
 pub mod outbox;
 pub mod text;
+pub mod waiting;
+
+use std::ops::Range;
 
 use longhaul_engine::InstanceKey;
 
@@ -46,27 +51,45 @@ pub enum Kind {
     Instance = b'i',
     /// Marks an active instance or entity, which is one that the leader has work for.
     Active = b'l',
+    /// The state of the index of waiting work, or one of its classes.
+    Class = b'n',
     /// A message to another partition.
     Outbox = b'o',
     /// An entry of a list that is too long for its record.
     List = b'q',
+    /// A row of a class: a work item that is ready, or an instance that is open or marked.
+    Waiting = b'r',
     /// An entry of the index of instances by status and creation time.
     Created = b's',
+    /// An alarm.
+    Alarm = b't',
 }
 
 impl Kind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 12] = [
         Self::Partition,
         Self::Entity,
         Self::Finished,
         Self::History,
         Self::Instance,
         Self::Active,
+        Self::Class,
         Self::Outbox,
         Self::List,
+        Self::Waiting,
         Self::Created,
+        Self::Alarm,
     ];
+
+    /// The kinds of the index of waiting work.
+    pub const OF_WAITING_WORK: [Self; 3] = [Self::Class, Self::Waiting, Self::Alarm];
+
+    /// Returns the range of all keys of this kind.
+    #[must_use]
+    pub fn range(self) -> Range<Vec<u8>> {
+        vec![self as u8]..vec![self as u8 + 1]
+    }
 
     /// Returns the prefix of all keys of this kind.
     #[must_use]
@@ -85,15 +108,20 @@ impl Kind {
 /// The key of the partition's own row.
 pub const PARTITION: &[u8] = &[Kind::Partition as u8];
 
-/// Returns the instance or entity to which a row belongs; `None` for the rows of the partition itself and of its outbox. The
-/// rows about a task hub's blobs have an owner with an empty id.
+/// Returns the instance or entity to which a row belongs; `None` for the rows of the partition itself, of its outbox and of
+/// classes. The rows about a task hub's blobs have an owner with an empty id.
 ///
 /// # Errors
 /// [`Corrupt`] if the key is malformed.
 pub fn owner(key: &[u8]) -> Result<Option<InstanceKey>, Corrupt> {
     Ok(Some(
         match Kind::of(key).ok_or(Corrupt::MalformedKey("row"))? {
-            Kind::Partition | Kind::Outbox => return Ok(None),
+            Kind::Partition | Kind::Outbox | Kind::Class => return Ok(None),
+            Kind::Waiting => {
+                let (class, position) = waiting::decode_row(key)?;
+                position.item(class.hub).0
+            }
+            Kind::Alarm => waiting::decode_alarm(key)?.key,
             kind @ (Kind::Instance | Kind::Entity | Kind::Active) => instance::decode(kind, key)?,
             kind @ (Kind::Created | Kind::Finished) => {
                 let entry = index::decode(kind, key)?;

@@ -26,6 +26,7 @@ pub mod tables;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod transfer;
+mod waiting;
 
 pub use config::Config;
 pub use division::{Division, Whole};
@@ -33,5 +34,6 @@ pub use fault::is_full;
 pub use mem::MemStore;
 pub use rocks::RocksStore;
 pub use rows::{Rows, RowsView, Store};
-pub use tables::{PartitionTables, QuerySnapshot, Reading, Running};
+pub use tables::{PartitionTables, QuerySnapshot, Reading, Running, Unindexed};
 pub use transfer::{Arrived, Incoming, Outgoing};
+pub use waiting::SLICE_ROWS as INDEX_SLICE_ROWS;

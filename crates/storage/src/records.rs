@@ -34,6 +34,7 @@ pub(crate) mod strategies;
 mod tests;
 mod turn;
 mod values;
+mod waiting;
 
 pub use blobs::{tombstone, tombstone_to_wire};
 pub use command::{command_from_wire, command_to_wire, decode_batch, encode_batch};
@@ -49,3 +50,4 @@ pub use partition::{
     PartitionRow, Position, decode_partition_row, map as map_from_wire, map_to_wire,
     put_partition_row,
 };
+pub use waiting::{IndexRow, decode_class, decode_index_row, put_class, put_index_row};

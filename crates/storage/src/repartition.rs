@@ -1,7 +1,8 @@
 //! Divides the rows of a stopped cluster among another number of partitions.
 //!
 //! First the messages that are on their way are delivered, in the old partitions, so that they keep their order. After that no
-//! row refers to a partition, and each goes to the new partition of its instance. Ids of recent requests are dropped.
+//! row refers to a partition, and each goes to the new partition of its instance. Ids of recent requests are dropped, and so is the
+//! index of waiting work, which the new partitions build again.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -15,7 +16,7 @@ use longhaul_engine::{Command, Reply, apply, blobs, outbox};
 use longhaul_types::{PartitionCount, PartitionId, PartitionMap};
 
 use crate::fault::fault;
-use crate::keys;
+use crate::keys::{self, Kind};
 use crate::records::{self, Corrupt, PartitionRow};
 use crate::rows::{RowBatch, Rows, Store};
 use crate::tables::PartitionTables;
@@ -169,7 +170,8 @@ impl Writer {
         key: &[u8],
         value: &[u8],
     ) -> Result<Option<usize>, Corrupt> {
-        let Some(owner) = keys::owner(key)? else {
+        let is_rebuilt = Kind::of(key).is_some_and(|it| Kind::OF_WAITING_WORK.contains(&it));
+        let Some(owner) = keys::owner(key)?.filter(|_| !is_rebuilt) else {
             return Ok(None);
         };
         // The rows about blobs belong to no instance, and are looked for in all partitions.

@@ -29,6 +29,7 @@ mod record;
 mod running;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
 use std::sync::Arc;
 
@@ -43,18 +44,21 @@ use longhaul_types::{ExecutionId, PartitionId};
 pub use query_snapshot::QuerySnapshot;
 pub use reading::Reading;
 pub use running::Running;
+pub use waiting::Unindexed;
 
 use crate::division::{ChangeLog, Whole};
 use crate::fault::fault;
 use crate::keys;
 use crate::records::{self, InstanceCounts, PartitionRow, Position};
 use crate::rows::Rows;
+use crate::waiting::{Indexer, SLICE_ROWS};
 use cache::{Place, Residents};
 use counters::Counters;
 use history_segments::Runs;
+pub(crate) use lists::ListChange;
 use lists::Lists;
 use outbox::Outbox;
-use record::Record;
+pub(crate) use record::Record;
 
 /// The tables of one partition.
 pub struct PartitionTables {
@@ -67,6 +71,9 @@ pub struct PartitionTables {
     runs: Runs,
     lists: Lists,
     outbox: Outbox,
+    indexer: Indexer,
+    /// See [`PartitionTables::limit_index_upkeep`].
+    index_slice: usize,
     /// See [`PartitionTables::removed_bytes`].
     removed_bytes: u64,
     /// The bytes of records that were read from rows. Lists and histories count their own.
@@ -147,6 +154,8 @@ impl PartitionTables {
             removed_bytes: 0,
             read_bytes: 0,
             outbox: Outbox::open(&*rows, &row.state)?,
+            indexer: Indexer::open(&*rows)?,
+            index_slice: SLICE_ROWS,
             rows,
             changes: ChangeLog::default(),
             row,
@@ -164,7 +173,9 @@ impl PartitionTables {
     /// As [`PartitionTables::open`].
     pub fn reopen(&self, rows: Arc<dyn Rows>) -> Result<Self, TableFault> {
         let new = PartitionState::new(self.row.state.id, self.row.state.map.clone());
-        Self::open(rows, new, self.residents.bytes_max())
+        let mut tables = Self::open(rows, new, self.residents.bytes_max())?;
+        tables.index_slice = self.index_slice;
+        Ok(tables)
     }
 
     /// Changes the `resident_bytes_max` of [`PartitionTables::open`].

@@ -139,6 +139,8 @@ features! {
          `backup renew` is refused.";
     UnsharedBlobs: 7, Catalog, "record that no instance shares a blob any more",
         "With a continuous backup, upgraded nodes do not tell workers to delete [blobs](backups.md#what-the-bucket-holds).";
+    WaitingIndex: 7, Catalog, "keep waiting work on disk",
+        "Leaders keep all [waiting work](sizing.md#waiting-work) in memory, and refuse new instances once it has used up `memory.waiting`.";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.

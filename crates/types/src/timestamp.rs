@@ -18,6 +18,18 @@ pub struct Timestamp {
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 impl Timestamp {
+    /// A bound for comparisons that is before every time.
+    pub const MIN: Self = Self {
+        seconds: i64::MIN,
+        nanos: 0,
+    };
+
+    /// A bound for comparisons that is after every time.
+    pub const MAX: Self = Self {
+        seconds: i64::MAX,
+        nanos: 0,
+    };
+
     /// 1970-01-01T00:00:00Z.
     pub const EPOCH: Self = Self {
         seconds: 0,

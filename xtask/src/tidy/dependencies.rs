@@ -145,6 +145,12 @@ const PARTITION: &[Rule] = &[
         OUTSIDE_WORLD,
     ),
     rule(
+        "longhaul-waiting",
+        "the index of timers and ready work, and which of it a leader keeps in memory; pure",
+        &["longhaul-limiter", "longhaul-types", "longhaul-engine"],
+        OUTSIDE_WORLD,
+    ),
+    rule(
         "librocksdb-sys",
         "compiles RocksDB, in `crates/rocksdb`",
         &[],
@@ -153,7 +159,13 @@ const PARTITION: &[Rule] = &[
     rule(
         "longhaul-storage",
         "records, keys and checkpoints, over RocksDB or memory",
-        &["longhaul-types", "longhaul-engine", "longhaul-proto"],
+        &[
+            "longhaul-limiter",
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-waiting",
+            "longhaul-proto",
+        ],
         &["tokio", "tonic", "openraft", "axum"],
     ),
     rule(
@@ -176,7 +188,12 @@ const PARTITION: &[Rule] = &[
     rule(
         "longhaul-dispatch",
         "which worker gets which work item: queues, leases, worker streams, and claims between nodes",
-        &["longhaul-limiter", "longhaul-types", "longhaul-engine"],
+        &[
+            "longhaul-limiter",
+            "longhaul-types",
+            "longhaul-engine",
+            "longhaul-waiting",
+        ],
         &[
             "tonic",
             "prost",
@@ -195,6 +212,7 @@ const PARTITION: &[Rule] = &[
             "longhaul-limiter",
             "longhaul-types",
             "longhaul-engine",
+            "longhaul-waiting",
             "longhaul-storage",
             "longhaul-replication",
         ],

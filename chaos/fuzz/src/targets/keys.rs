@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use longhaul_storage::keys::history::RunKey;
 use longhaul_storage::keys::index::Entry;
-use longhaul_storage::keys::{Kind, end_of, index, instance, list, outbox};
+use longhaul_storage::keys::{Kind, end_of, index, instance, list, outbox, waiting};
 
 use crate::input::Input;
 
@@ -48,7 +48,19 @@ pub(crate) fn run(input: &[u8]) {
             |it: &Entry| index::encode(kind, it.hub, it.status, it.at.into(), &it.id),
             |it| (it.hub, it.status as u8, it.at, it.id.clone()),
         ),
-        Kind::Partition => {}
+        Kind::Waiting => both(
+            [one, two],
+            |key| waiting::decode_row(key).ok(),
+            |(class, position)| waiting::row(*class, position),
+            |it| it.clone(),
+        ),
+        Kind::Alarm => both(
+            [one, two],
+            |key| waiting::decode_alarm(key).ok(),
+            waiting::alarm,
+            |it| (it.kind, it.clone()),
+        ),
+        Kind::Partition | Kind::Class => {}
     }
 }
 

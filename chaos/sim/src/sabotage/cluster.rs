@@ -212,7 +212,7 @@ impl StagedRows for Staged {
         let lost = match (self.world.sabotage(), Kind::of(key)) {
             (_, Some(Kind::Partition)) => false,
             (Sabotage::HalfSnapshot, _) => self.taken.is_multiple_of(2),
-            (Sabotage::SnapshotWithoutTimers, Some(Kind::Active)) => true,
+            (Sabotage::SnapshotWithoutTimers, Some(Kind::Active | Kind::Alarm)) => true,
             _ => false,
         };
         match lost {

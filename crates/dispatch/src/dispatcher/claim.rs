@@ -43,7 +43,7 @@ pub struct Served {
     pub(crate) waited: Duration,
     /// For how long the last item of a backlog had waited; zero if there was none.
     pub(crate) backlog_waited: Duration,
-    /// Whether it has ended because it has spent its [`ReadBudget`].
+    /// Whether it has ended because it has spent its [`ReadBudget`], or emptied a window that has to be filled first.
     pub(crate) has_spent_budget: bool,
     /// Number of the items that are long activities of shared [fan-outs](crate::fan_out).
     pub(crate) of_fan_outs: u32,
@@ -208,7 +208,8 @@ impl Dispatcher {
         let fan_out_max = fan_out.map(|it| it.of(ready));
         let budget = ReadBudget::begin(tables);
         while left > 0 && fan_out_max != Some(served.of_fan_outs) && !stream.is_stalled() {
-            if budget.is_spent(tables) {
+            // Otherwise, work of a later priority would overtake the rows that are not read yet.
+            if budget.is_spent(tables) || (left < limit && self.vacate()) {
                 (served.has_spent_budget, served.left_to_others) = (true, true);
                 return Ok(served);
             }

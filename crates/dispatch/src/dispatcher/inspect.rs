@@ -144,6 +144,16 @@ impl Dispatcher {
                 row.oldest = row.oldest.take().into_iter().chain(first).min();
             }
         }
+        for unread in self.unread_work() {
+            let Some(row) = rows.of(unread.hub(), unread.kind, &unread.class()) else {
+                continue;
+            };
+            let (is_paused, items) = (self.task_queues.is_paused(unread.hub()), unread.items);
+            match unread.queue.map(|it| it.name.clone()).zip(unread.need) {
+                None if !is_paused => row.queued += items,
+                by => row.held.push(HeldWork { by, items }),
+            }
+        }
         for lease in self.leases.values().filter(|lease| self.is_active(lease)) {
             let item = &lease.item;
             if let Some(row) = rows.of(item.key().hub, item.kind(), &lease.class) {
@@ -194,6 +204,12 @@ impl Dispatcher {
                 .map(|(_, items)| items as u64)
                 .sum::<u64>();
         }
+        let unread = self
+            .unread_work()
+            .filter(|it| it.hub() == hub && it.need.is_none());
+        for unread in unread.filter(|_| !self.task_queues.is_paused(hub)) {
+            load.pending[unread.kind as usize] += unread.items;
+        }
         let leases = self.leases.values();
         for lease in leases.filter(|it| it.item.key().hub == hub && it.stream.is_some()) {
             load.active[lease.item.kind() as usize] += 1;
@@ -239,6 +255,9 @@ impl Dispatcher {
             if queue.len() > 0 {
                 stats.hubs.entry(*hub).or_default().queued += queue.len() as u64;
             }
+        }
+        for unread in self.unread_work().filter(|it| it.need.is_none()) {
+            stats.hubs.entry(unread.hub()).or_default().queued += unread.items;
         }
         for delay in self.delays.values().filter(|delay| delay.parked) {
             stats.hubs.entry(delay.hub).or_default().parked += 1;

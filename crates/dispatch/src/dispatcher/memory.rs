@@ -22,7 +22,10 @@ const LEASED_BYTES: usize = 500;
 const PLACE_BYTES: usize = 250;
 
 impl Dispatcher {
-    /// Returns the number of a task hub's items that wait for a worker or a permit.
+    /// Estimated size of the largest kind of item in a window, in bytes: the only activity of an instance, at a gate.
+    pub const WINDOW_ITEM_BYTES: usize = 2_200;
+
+    /// Returns the number of a task hub's items that wait in memory for a worker or a permit.
     pub fn queued_in(&self, hub: HubId) -> usize {
         let queues = WorkKind::ALL
             .into_iter()
@@ -46,5 +49,6 @@ impl Dispatcher {
             + self.delays.len() * DELAYED_BYTES
             + self.leases.len() * LEASED_BYTES
             + self.task_queues.place_count() * PLACE_BYTES
+            + self.windows.memory_bytes()
     }
 }

@@ -167,6 +167,9 @@ impl Dispatcher {
                 }
             }
         };
+        if lost.is_none() && deliveries_max.is_none() && self.set_aside_if_too_many(&item) {
+            return None;
+        }
         let by = match reason {
             RedeliveryReason::Abandoned { by } => by,
             RedeliveryReason::Lost => None,
@@ -219,6 +222,7 @@ impl Dispatcher {
         let ticket = self.next_number();
         self.tracker
             .put(&item, ItemState::Delayed { ticket, lost }, self.now);
+        self.tracker.keep(&item);
         self.task_queues.note_item(&item);
         if let Some(stream) = by {
             self.offer_to_others(&item, class.clone().also_refused_by(stream), ticket, delay);

@@ -10,7 +10,7 @@ use longhaul_engine::{InstanceKey, Now};
 use longhaul_limiter::Account;
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
-use super::Dispatcher;
+use super::{Dispatcher, UnreadSource};
 use crate::Patience;
 use crate::fair_queue::Rank;
 use crate::lease::Body;
@@ -20,25 +20,27 @@ use crate::{Class, WorkKind};
 /// that of queued items.
 #[derive(Debug)]
 pub struct StuckWork {
-    now: Now,
+    pub(super) now: Now,
     waiting: Duration,
     hanging: BTreeMap<InstanceKey, Flag>,
     /// Classes in the ordinary queues that no worker accepts.
     queued: Vec<Unaccepted>,
     /// The same at the gates of task queues.
     gated: Vec<Unaccepted>,
+    /// The same on disk.
+    pub(super) unread: Vec<UnreadSource>,
     /// The accounts whose places never become free.
     deadlocked: Vec<(HubId, Account)>,
 }
 
 /// A class that no worker accepts.
-#[derive(Debug)]
-struct Unaccepted {
-    hub: HubId,
-    kind: WorkKind,
-    class: Class,
+#[derive(Clone, Debug)]
+pub(super) struct Unaccepted {
+    pub(super) hub: HubId,
+    pub(super) kind: WorkKind,
+    pub(super) class: Class,
     /// When its last worker has left.
-    since: Timestamp,
+    pub(super) since: Timestamp,
 }
 
 /// Instances that may need attention because of their work items, and how far they have been listed.
@@ -87,11 +89,16 @@ impl StuckWork {
     }
 
     /// Returns whether a wait that has begun at this time of the partition is long.
-    fn is_long(&self, since: Timestamp) -> bool {
+    pub(super) fn is_long(&self, since: Timestamp) -> bool {
         self.now.at.since(since) >= self.waiting
     }
 
-    fn flag(&self, reason: Reason, since: Timestamp, name: &std::sync::Arc<str>) -> Flag {
+    pub(super) fn flag(
+        &self,
+        reason: Reason,
+        since: Timestamp,
+        name: &std::sync::Arc<str>,
+    ) -> Flag {
         Flag {
             reason,
             since: since - self.now.ahead,
@@ -114,6 +121,7 @@ impl Dispatcher {
             hanging: BTreeMap::new(),
             queued: Vec::new(),
             gated: Vec::new(),
+            unread: Vec::new(),
             deadlocked: self.deadlocked_accounts(),
         };
         let long = self.leases.values().filter(|lease| {
@@ -155,6 +163,7 @@ impl Dispatcher {
             let classes = lanes.map(|lane| (hub, lane.key.class.0, lane.key.class.1.clone()));
             stuck.gated.extend(classes.filter_map(unaccepted));
         }
+        stuck.unread = self.unread_sources(unaccepted);
         stuck
     }
 

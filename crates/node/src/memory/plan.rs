@@ -61,6 +61,8 @@ pub(crate) struct ReplicaShare {
     pub(crate) instances: usize,
     /// Changes that are not written yet.
     pub(crate) unwritten: u64,
+    /// Work items and timers, if it leads.
+    pub(crate) waiting: usize,
 }
 
 impl Plan {
@@ -71,6 +73,7 @@ impl Plan {
             instances: usize::try_from(self.instances).unwrap_or(usize::MAX) / replicas,
             unwritten: (self.limit / UNWRITTEN_PART / replicas as u64)
                 .clamp(UNWRITTEN_MIN, UNWRITTEN_MAX),
+            waiting: usize::try_from(self.waiting).unwrap_or(usize::MAX) / replicas,
         }
     }
 

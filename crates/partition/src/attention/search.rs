@@ -74,7 +74,8 @@ impl Partition {
                     snapshot.search(&search, direction, from.as_ref(), length)
                 })
                 .await?;
-            let selected = self.with_survey(wanted, |leader, survey| {
+            let keys = Vec::from_iter(walked.found.iter().map(|it| it.key.clone()));
+            let selected = self.with_survey(wanted, &keys, |leader, survey| {
                 let is_selected = |view: &mut InstanceView| survey.selects(leader, view);
                 Vec::from_iter(walked.found.extract_if(.., is_selected))
             })?;
@@ -83,7 +84,7 @@ impl Partition {
                 page.reached = walked.reached;
                 return Ok(());
             }
-            while self.with_survey(wanted, |_, _| ())?.is_none() {
+            while self.with_survey(wanted, &[], |_, _| ())?.is_none() {
                 self.shared.survey_wanted.notify_one();
                 tokio::time::sleep(UNKNOWN_FLAGS_POLL).await;
             }
@@ -95,15 +96,18 @@ impl Partition {
         &self,
         wanted: &InstanceSearch,
     ) -> Result<Option<Vec<InstanceKey>>, ReadError> {
-        let survey = self.with_survey(wanted, |_, survey| survey)?;
+        let survey = self.with_survey(wanted, &[], |_, survey| survey)?;
         let Some(mut survey) = survey.filter(Survey::selects_only_flagged) else {
             return Ok(None);
         };
         let mut keys = Vec::new();
         while keys.len() <= LISTED_MAX {
             let read = self.shared.with_leader(|leader, _, _| {
-                let has_more = survey.read_page(leader, |key, _| keys.push(key));
-                Ok((has_more, survey.is_complete(leader)))
+                let has_more = survey.read_page(leader, |key, _| keys.push(key))?;
+                Ok((
+                    has_more,
+                    survey.is_complete(leader) && survey.selects_only_flagged(),
+                ))
             });
             let (has_more, is_complete) = read.ok_or_else(|| self.not_leading())?;
             if !has_more {
@@ -114,20 +118,23 @@ impl Partition {
         Ok(None)
     }
 
-    /// Calls `read` with a new survey, under the partition's lock. Returns `None` while the leader does not know all flags.
+    /// Calls `read` with a new survey that knows the flags of `keys`, under the partition's lock. Returns `None` while the leader does
+    /// not know all flags.
     fn with_survey<R>(
         &self,
         wanted: &InstanceSearch,
+        keys: &[InstanceKey],
         read: impl FnOnce(&Leader, Survey) -> R,
     ) -> Result<Option<R>, ReadError> {
         let read = self.shared.with_leader(|leader, tables, _| {
-            let survey =
-                self.shared
-                    .begin_survey(leader, tables, Some(wanted.hub), &wanted.attention)?;
-            Ok(match survey.is_outdated(leader) {
-                true => Err(ReadError::Outdated),
-                false => Ok(survey.is_complete(leader).then(|| read(leader, survey))),
-            })
+            let selected = (Some(wanted.hub), &wanted.attention);
+            self.shared
+                .survey_of((leader, tables), selected, keys, |leader, survey| {
+                    if survey.is_outdated(leader) {
+                        return Err(ReadError::Outdated);
+                    }
+                    Ok(survey.is_complete(leader).then(|| read(leader, survey)))
+                })
         });
         read.ok_or_else(|| self.not_leading())?
     }

@@ -2,6 +2,7 @@
 //! a wait for an entity.
 //!
 //! A commit only glances at the last turns. If they show a setback, it marks the instance, and its history is examined later.
+//! Instances for which there is no room are skipped. Their signs are read when they are asked for, or when there is room again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -10,12 +11,10 @@ use bytes::Bytes;
 use longhaul_dispatch::Patience;
 use longhaul_engine::attention::{Flag, Reason};
 use longhaul_engine::history::progress::{Progress, shows_setback};
-use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, Status, TableFault, Tables};
+use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, TableFault, Tables};
+use longhaul_waiting::{is_suspended, shows_signs};
 
 use super::entity_waits::EntityWaits;
-
-/// Number of turns at which a commit glances. A retry takes two.
-const RECENT_TURNS: usize = 4;
 
 /// Number of sealed runs at the end of a history that are examined. Each has 32 KiB or more.
 const RUNS_MAX: u32 = 16;
@@ -37,6 +36,9 @@ pub(crate) struct Signs {
     marked: BTreeSet<InstanceKey>,
     /// The last one that was examined in this round. Instances that are marked again wait for the next round.
     examined: Option<InstanceKey>,
+    /// `None` for no limit.
+    bytes_max: Option<usize>,
+    has_skipped: bool,
 }
 
 impl Signs {
@@ -50,6 +52,57 @@ impl Signs {
             + self.entity_waits.len() * ENTITY_WAIT_BYTES
     }
 
+    /// Skips further instances above this size. The index of waiting work must have their marks.
+    pub(crate) fn limit(&mut self, bytes_max: usize) {
+        self.bytes_max = Some(bytes_max);
+    }
+
+    /// Returns whether instances may be read from the index. That leaves room for those that commits mark meanwhile.
+    pub(crate) fn has_spare_room(&self) -> bool {
+        self.bytes_max
+            .is_none_or(|max| self.memory_bytes() <= max - max / 4)
+    }
+
+    pub(crate) fn has_skipped(&self) -> bool {
+        self.has_skipped
+    }
+
+    /// Returns whether instances were skipped for which there is room now. The caller has to follow all marked instances again.
+    pub(crate) fn take_skipped(&mut self) -> bool {
+        self.has_spare_room() && std::mem::take(&mut self.has_skipped)
+    }
+
+    fn knows(&self, key: &InstanceKey) -> bool {
+        self.flags.contains_key(key) || self.entity_waits.contains(key) || self.marked.contains(key)
+    }
+
+    /// Examines those of some instances that may have been skipped, regardless of the limit. Returns them for [`Signs::forget`].
+    pub(super) fn add_skipped(
+        &mut self,
+        tables: &mut dyn Tables,
+        keys: &[InstanceKey],
+        patience: Patience,
+    ) -> Result<Vec<InstanceKey>, TableFault> {
+        let added = Vec::from_iter(keys.iter().filter(|it| !self.knows(it)).cloned());
+        let bytes_max = self.bytes_max.take();
+        for key in &added {
+            self.follow(key, tables.instance(key)?);
+        }
+        self.bytes_max = bytes_max;
+        for key in keys {
+            if self.marked.remove(key) {
+                self.examine(tables, key, patience)?;
+            }
+        }
+        Ok(added)
+    }
+
+    pub(super) fn forget(&mut self, key: &InstanceKey) {
+        self.flags.remove(key);
+        self.entity_waits.set(key, BTreeMap::new());
+        self.marked.remove(key);
+    }
+
     /// Returns the instances with a flag after a key, in order.
     pub(super) fn after(&self, key: Option<&InstanceKey>) -> impl Iterator<Item = &InstanceKey> {
         self.flags
@@ -60,11 +113,12 @@ impl Signs {
     /// Follows a committed turn or a change of status, or reads an instance for a new leader. Reads no history from storage.
     pub(crate) fn follow(&mut self, key: &InstanceKey, instance: Option<&Instance>) {
         let Some(instance) = instance.filter(|it| !it.status.is_terminal()) else {
-            self.flags.remove(key);
-            self.entity_waits.set(key, BTreeMap::new());
-            self.marked.remove(key);
-            return;
+            return self.forget(key);
         };
+        if self.bytes_max.is_some_and(|max| self.memory_bytes() >= max) && !self.knows(key) {
+            self.has_skipped |= shows_signs(instance);
+            return;
+        }
         if is_suspended(instance) {
             let flag = Flag {
                 reason: Reason::Suspended,
@@ -78,11 +132,8 @@ impl Signs {
         if known.is_some_and(|it| it != Reason::Retrying) {
             self.flags.remove(key);
         }
-        let tail = &instance.history.tail;
-        let recent = &tail[tail.len().saturating_sub(RECENT_TURNS)..];
-        let is_just_sealed = instance.history.sealed > 0 && recent.len() < RECENT_TURNS;
         let is_known = known.is_some() || self.entity_waits.contains(key);
-        if is_known || is_just_sealed || shows_setback(recent) {
+        if is_known || shows_signs(instance) {
             self.marked.insert(key.clone());
         }
     }
@@ -185,11 +236,4 @@ impl Signs {
             self.flags.insert(key.clone(), flag);
         }
     }
-}
-
-/// Returns whether an instance is suspended. A pending one keeps its status until its first turn.
-fn is_suspended(instance: &Instance) -> bool {
-    instance
-        .queued_suspension()
-        .unwrap_or(instance.status == Status::Suspended)
 }

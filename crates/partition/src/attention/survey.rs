@@ -1,10 +1,10 @@
 //! Visits the instances that need attention, a page at a time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_dispatch::{Patience, Source, StuckWork};
-use longhaul_engine::attention::{Flag, Reason, Selector};
-use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_dispatch::{Patience, Source, StuckWork, UnreadSource};
+use longhaul_engine::attention::{Flag, Reason, Selector, Summary};
+use longhaul_engine::{InstanceKey, InstanceView, TableFault, Tables};
 use longhaul_types::{HubId, Timestamp};
 
 use super::entity_waits::{EntityName, UnacceptedEntities};
@@ -12,6 +12,12 @@ use crate::leader::Leader;
 
 /// Number of instances in a page.
 const PAGE: usize = 512;
+
+/// Number of the instances with unread items after which a survey lists only the first ones of each further class.
+const UNREAD_MAX: usize = 4_096;
+
+/// Number of unread rows in one read. Most of them are passed over if they belong to a fan-out.
+const UNREAD_PAGE: usize = 64;
 
 /// A visit of the instances that a selector selects, each once.
 #[derive(Debug)]
@@ -30,6 +36,13 @@ pub(super) struct Survey {
     /// The names of entities whose waiting instances are left, each with the last of those that was listed.
     entities: Vec<(EntityName, Option<InstanceKey>)>,
     sources: Vec<Source>,
+    unread: Vec<UnreadSource>,
+    /// The flags that unread items give the instances which are being looked at.
+    unread_flags: BTreeMap<InstanceKey, Flag>,
+    unread_listed: usize,
+    /// For each class that was not listed to its end: the last instance, and the number of further ones if that is known.
+    unlisted: Vec<(InstanceKey, Flag, Option<u64>)>,
+    lacks_signs: bool,
     /// An instance can be in several sources.
     visited: BTreeSet<InstanceKey>,
 }
@@ -55,6 +68,11 @@ impl Survey {
             generation: leader.generation_of_flags(hub),
             elected_at: leader.surveys.elected_at(now),
             sources: stuck.sources(hub, selector),
+            unread: stuck.unread_sources(hub, selector),
+            unread_flags: BTreeMap::new(),
+            unread_listed: 0,
+            unlisted: Vec::new(),
+            lacks_signs: leader.lacks_signs(),
             signs: has_signs.then_some(None),
             stuck,
             unaccepted,
@@ -82,7 +100,34 @@ impl Survey {
 
     /// Returns whether the pages have all instances that it [selects](Self::selects).
     pub(super) fn selects_only_flagged(&self) -> bool {
-        self.selector.needs_flag() && self.selector.unknown_since(self.elected_at).is_none()
+        self.selector.needs_flag()
+            && self.selector.unknown_since(self.elected_at).is_none()
+            && !self.lacks_signs
+            && self.unlisted.is_empty()
+    }
+
+    /// Adds the instances to a summary that the pages have left out, or marks it as partial.
+    pub(super) fn count_unlisted(self, summary: &mut Summary) {
+        summary.is_partial |= self.lacks_signs;
+        for (key, flag, count) in self.unlisted {
+            summary.is_partial |= count.is_none();
+            summary.count_like(&key, flag, count.unwrap_or(0));
+        }
+    }
+
+    /// Reads the records of instances that may have unread items, so that their flags are known.
+    pub(super) fn read_records(
+        &mut self,
+        leader: &Leader,
+        tables: &mut dyn Tables,
+        keys: &[InstanceKey],
+    ) -> Result<(), TableFault> {
+        for key in keys {
+            let flag = leader.dispatcher.flag_of_unread(&self.stuck, tables, key)?;
+            self.unread_flags
+                .extend(flag.map(|flag| (key.clone(), flag)));
+        }
+        Ok(())
     }
 
     /// Returns whether the selector selects an instance.
@@ -117,6 +162,10 @@ impl Survey {
     /// answered already if the instance's turn is stuck.
     fn flag_of_work(&self, leader: &Leader, key: &InstanceKey) -> Option<Flag> {
         let own = leader.dispatcher.flag_of(&self.stuck, key);
+        let own = own
+            .into_iter()
+            .chain(self.unread_flags.get(key).cloned())
+            .min();
         own.or_else(|| leader.signs.entity_waits.flag_of(&self.unaccepted, key))
     }
 
@@ -125,13 +174,15 @@ impl Survey {
         &mut self,
         leader: &Leader,
         mut visit: impl FnMut(InstanceKey, Flag),
-    ) -> bool {
+    ) -> Result<bool, TableFault> {
         let mut room = PAGE;
         while room > 0 {
-            let Some(keys) = self.next_keys(leader, room) else {
-                return false;
+            let (keys, cost) = match self.next_keys(leader, room) {
+                Some(keys) => (keys, 0),
+                None if self.unread.is_empty() => return Ok(false),
+                None => (self.next_unread(leader)?, UNREAD_PAGE),
             };
-            room -= keys.len();
+            room = room.saturating_sub(keys.len().max(cost));
             for key in keys {
                 if self.hub.is_none_or(|hub| hub == key.hub)
                     && let Some(flag) = self.flag_of(leader, &key)
@@ -142,7 +193,29 @@ impl Survey {
                 }
             }
         }
-        true
+        Ok(true)
+    }
+
+    /// Returns the next instances with unread items, and notes their flags.
+    fn next_unread(&mut self, leader: &Leader) -> Result<Vec<InstanceKey>, TableFault> {
+        let Some(mut source) = self.unread.pop() else {
+            return Ok(Vec::new());
+        };
+        let found = leader
+            .dispatcher
+            .list_unread(&self.stuck, &mut source, UNREAD_PAGE)?;
+        self.unread_listed += found.len();
+        match found.last().cloned() {
+            _ if source.is_done() => {}
+            Some((key, flag)) if self.unread_listed >= UNREAD_MAX => {
+                self.unlisted.push((key, flag, source.instances_left()));
+            }
+            Some(_) | None => self.unread.push(source),
+        }
+        let keys = found.iter().map(|(key, _)| key.clone()).collect();
+        // Of several rows of an instance, the first one stays.
+        self.unread_flags = found.into_iter().rev().collect();
+        Ok(keys)
     }
 
     /// Returns up to `limit` instances of the current source, and moves to the next one if there are none. Returns `None` after

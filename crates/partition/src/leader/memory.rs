@@ -3,18 +3,29 @@
 use longhaul_engine::{Entity, Instance, InstanceKey, TableFault, Tables};
 use longhaul_types::Timestamp;
 
-use super::{AT_ONCE, Leader};
+use super::Leader;
 use crate::timers::Alarm;
 
 /// Estimated size of an activity in the list of those that are withheld, in bytes.
 const WITHHELD_BYTES: usize = 140;
 
 impl Leader {
-    /// Updates this leader's share of the node's memory for waiting work.
-    pub(crate) fn count_memory(&mut self) {
+    /// Returns the estimated size of its waiting work in bytes.
+    pub(crate) fn memory_bytes(&self) -> usize {
         let work = self.dispatcher.memory_bytes() + self.withheld.len() * WITHHELD_BYTES;
-        self.memory
-            .set(work + self.timers.memory_bytes() + self.signs.memory_bytes());
+        work + self.timers.memory_bytes() + self.signs.memory_bytes()
+    }
+
+    /// Updates this leader's share of the node's memory for waiting work. Work that the next checkpoint can evict counts as
+    /// [unwritten](Leader::unwritten_bytes) instead.
+    pub(crate) fn count_memory(&mut self) {
+        let bytes = self.memory_bytes();
+        let written = self
+            .indexed
+            .as_ref()
+            .map_or(bytes, |it| it.written_bytes.min(bytes));
+        self.unwritten_bytes = (bytes - written) as u64;
+        self.memory.set(written);
     }
 
     /// Drops the alarms of an instance or entity that its record no longer needs.
@@ -52,8 +63,8 @@ fn instance_needs(instance: &Instance, at: Timestamp, alarm: &Alarm) -> bool {
 fn entity_needs(entity: &Entity, at: Timestamp, alarm: &Alarm) -> bool {
     match alarm {
         Alarm::Release(_) => !entity.scheduled.is_empty(),
-        // An expiry that moves is armed again.
-        Alarm::Expire(_) => at == AT_ONCE || entity.expires_at().is_some_and(|it| it <= at),
+        // An expiry that moves is armed again. One before 1970 has failed, and is being repeated.
+        Alarm::Expire(_) => at < Timestamp::EPOCH || entity.expires_at().is_some_and(|it| it <= at),
         Alarm::Fire(..) | Alarm::Start(_) | Alarm::Terminate(_) => true,
     }
 }

@@ -1,20 +1,20 @@
 //! Derives the work of a new leader from the replicated state, a page at a time, while it already accepts commands.
 //!
-//! A command may change an instance before its page is read. Its work is then offered twice, and its timers are armed twice.
-//! The dispatcher ignores the second offer, and the engine the second firing.
+//! With an index of waiting work, the leader reads only the records with unwritten changes. Without one, it walks all active records.
+//! A command may change an instance before its page is read. Its work is then offered twice, and its timers are armed twice. Neither
+//! has an effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use longhaul_dispatch::{Dispatcher, Item};
-use longhaul_engine::history::read::time_of;
-use longhaul_engine::instance::Activity;
-use longhaul_engine::lists::map;
+use longhaul_dispatch::{Activities, Dispatcher, Item, WorkKind};
 use longhaul_engine::{
-    Effect, InstanceKey, Now, TableFault, Tables, outstanding, outstanding_messages, outstanding_of,
+    Effect, InstanceKey, Now, ReadBudget, TableFault, Tables, outstanding, outstanding_messages,
+    outstanding_of,
 };
-use longhaul_types::Timestamp;
+use longhaul_storage::{PartitionTables, Unindexed};
 
+use super::alarms::stored_alarm;
 use super::{EarlierLeases, Leader, Notifications};
 use crate::attention::{Signs, Surveys};
 use crate::memory::Budget;
@@ -23,16 +23,16 @@ use crate::timers::Timers;
 use crate::waiters::Waiters;
 
 /// The instances and entities that a leader has not read yet.
-#[derive(Debug, Default)]
-pub(super) struct Unread {
-    /// Their keys come after this one.
-    after: Option<InstanceKey>,
-    /// Those among them that were read out of turn.
-    read_early: BTreeSet<InstanceKey>,
+#[derive(Debug)]
+pub(super) enum Unread {
+    /// All active ones after this key.
+    Active(Option<InstanceKey>),
+    /// These, whose last changes the index lacks.
+    Unwritten(BTreeSet<InstanceKey>),
 }
 
 impl Leader {
-    /// Creates a leader that knows its outbox, but no instance: see [`Leader::read_page`].
+    /// Creates a leader that knows its outbox, but no instance: see [`Leader::read_next_page`].
     pub(crate) fn new(
         term: u64,
         dispatcher: Dispatcher,
@@ -52,7 +52,10 @@ impl Leader {
             surveys: Surveys::default(),
             outbox: BTreeMap::new(),
             delivered: BTreeMap::new(),
-            unread: Some(Unread::default()),
+            unwritten_bytes: 0,
+            unread: Some(Unread::Active(None)),
+            read_early: Some(BTreeSet::new()),
+            indexed: None,
             earlier,
             withheld: Vec::new(),
             ahead: now.ahead,
@@ -61,51 +64,154 @@ impl Leader {
             last_session: 0,
             next_tending: None,
         };
-        leader.dispatcher.time_is(now.at);
+        leader.dispatcher.begin_at(now.at);
         for effect in outstanding_messages(tables)? {
             leader.run(tables, effect, notifications)?;
         }
         Ok(leader)
     }
 
-    /// Offers the work and arms the timers of the next active instances and entities: at most `limit`, and fewer if they are
-    /// large. Returns their keys.
-    pub(crate) fn read_page(
+    /// Reads the next page of the work from before this leadership: at most `limit` records, and fewer if they are large.
+    pub(crate) fn read_next_page(
+        &mut self,
+        tables: &mut PartitionTables,
+        limit: usize,
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        match &self.unread {
+            Some(Unread::Active(after)) => {
+                let after = after.clone();
+                let keys = self.read_page(tables, limit, now, notifications)?;
+                // While their records are in memory.
+                tables.count_running(after.as_ref(), &keys, self.unread.is_none())
+            }
+            Some(Unread::Unwritten(_)) => self.read_unwritten(tables, limit, now, notifications),
+            None => self.read_marks(tables, limit),
+        }
+    }
+
+    /// Offers the work and arms the timers of the next active instances and entities. Returns their keys.
+    pub(super) fn read_page(
         &mut self,
         tables: &mut dyn Tables,
         limit: usize,
         now: Now,
         notifications: &mut Notifications,
     ) -> Result<Vec<InstanceKey>, TableFault> {
-        let Some(unread) = self.unread.take() else {
+        let Some(Unread::Active(after)) = &self.unread else {
             return Ok(Vec::new());
         };
         self.dispatcher.time_is(now.at);
-        let page = outstanding(tables, unread.after.as_ref(), limit, now)?;
-        self.unread = page.next.map(|next| Unread {
-            after: Some(next),
-            ..unread
-        });
-        self.run_outstanding(tables, page.effects, now, notifications)?;
-        for key in page.keys.iter().filter(|key| !key.id.is_entity()) {
-            self.follow_instance(tables, key)?;
+        let page = outstanding(tables, after.as_ref(), limit, now)?;
+        self.unread = page.next.map(|next| Unread::Active(Some(next)));
+        self.read_early.take_if(|_| self.unread.is_none());
+        for effect in page.effects {
+            match effect {
+                Effect::TurnReady { key, .. } => self.offer_stored(tables, Item::Turn(key), now)?,
+                Effect::BatchReady { key } => self.offer_stored(tables, Item::Batch(key), now)?,
+                Effect::ActivityReady { key, seq, .. } => {
+                    self.offer_stored(tables, Item::Activity(key, seq), now)?
+                }
+                other => self.run(tables, other, notifications)?,
+            }
         }
-        self.count_memory();
+        self.end_page(tables, &page.keys, now, notifications)?;
         Ok(page.keys)
     }
 
-    /// Returns the key after which the next page begins; `None` before the first page and after the last one.
-    pub(crate) fn last_read(&self) -> Option<&InstanceKey> {
-        self.unread.as_ref()?.after.as_ref()
+    /// Ends the walk over all active records, because the partition has an index now.
+    pub(super) fn stop_walking(&mut self, tables: &mut PartitionTables) {
+        if self.unread.is_some() {
+            self.unread = Some(Unread::Unwritten(tables.unwritten_keys()));
+        }
     }
 
-    /// Returns whether some work from before this leadership is not known yet.
+    /// Offers the work and arms the timers that unwritten changes have given the next instances and entities.
+    fn read_unwritten(
+        &mut self,
+        tables: &mut PartitionTables,
+        limit: usize,
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        let Some(Unread::Unwritten(mut unread)) = self.unread.take() else {
+            return Ok(());
+        };
+        self.dispatcher.time_is(now.at);
+        let (mut keys, budget) = (Vec::new(), ReadBudget::begin(tables));
+        while keys.len() < limit
+            && !budget.is_spent(tables)
+            && let Some(key) = unread.pop_first()
+        {
+            for work in tables.unindexed(&key)? {
+                match work {
+                    Unindexed::Item(number) => {
+                        self.offer_stored(tables, (key.clone(), number).into(), now)?
+                    }
+                    Unindexed::Alarm(kind, number) => {
+                        if let Some(effect) = stored_alarm(tables, &key, (kind, number), now)?
+                            && !self.read_early(tables, &effect, now, notifications)?
+                        {
+                            self.run(tables, effect, notifications)?;
+                        }
+                    }
+                }
+            }
+            keys.push(key);
+        }
+        notifications.timers |= unread.is_empty();
+        self.unread = (!unread.is_empty()).then_some(Unread::Unwritten(unread));
+        self.end_page(tables, &keys, now, notifications)
+    }
+
+    fn end_page(
+        &mut self,
+        tables: &mut dyn Tables,
+        keys: &[InstanceKey],
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        for key in keys.iter().filter(|key| !key.id.is_entity()) {
+            self.follow_instance(tables, key)?;
+        }
+        self.reconsider_released(tables, now, notifications)?;
+        notifications.work.extend(self.dispatcher.take_woken());
+        self.count_memory();
+        Ok(())
+    }
+
+    /// Offers an item if its record has it.
+    pub(crate) fn offer_stored(
+        &mut self,
+        tables: &mut dyn Tables,
+        item: Item,
+        now: Now,
+    ) -> Result<(), TableFault> {
+        let withheld = self
+            .dispatcher
+            .offer_stored(tables, item, now, self.activities())?;
+        self.withheld.extend(withheld);
+        Ok(())
+    }
+
+    /// Returns whether [`Leader::read_next_page`] has something to read.
+    pub(crate) fn has_next_page(&self) -> bool {
+        self.unread.is_some() || self.has_marks_to_read()
+    }
+
+    /// Returns whether some work from before this leadership is neither in memory nor in the index yet, or some signs are being read.
     pub(crate) fn is_reading(&self) -> bool {
-        self.unread.is_some()
+        self.has_next_page() || self.read_early.is_some()
     }
 
-    /// Reads an instance or entity out of turn if a command arms one of its timers, which could otherwise fire before an earlier
-    /// one. Returns whether the effect was carried out with that.
+    /// Returns whether unwritten alarms are not read yet. No alarm is due meanwhile, because one of these may be earlier.
+    pub(super) fn is_reading_unwritten(&self) -> bool {
+        matches!(self.unread, Some(Unread::Unwritten(_)))
+    }
+
+    /// Reads an instance or entity out of turn if one of its timers is armed, which could otherwise fire before an earlier one. Returns
+    /// whether the effect was carried out with that.
     pub(super) fn read_early(
         &mut self,
         tables: &mut dyn Tables,
@@ -113,64 +219,43 @@ impl Leader {
         now: Now,
         notifications: &mut Notifications,
     ) -> Result<bool, TableFault> {
-        let (Some(unread), Effect::TimerArmed { key, .. } | Effect::OperationArmed { key, .. }) =
-            (&mut self.unread, effect)
+        let (Some(read_early), Effect::TimerArmed { key, .. } | Effect::OperationArmed { key, .. }) =
+            (&mut self.read_early, effect)
         else {
             return Ok(false);
         };
-        if Some(key) <= unread.after.as_ref() || !unread.read_early.insert(key.clone()) {
+        let is_walked = matches!(&self.unread, Some(Unread::Active(Some(after))) if key <= after);
+        if is_walked || !read_early.insert(key.clone()) {
             return Ok(false);
         }
         let mut effects = Vec::new();
         outstanding_of(tables, key, now, &mut effects)?;
-        effects.retain(|it| {
-            matches!(
-                it,
-                Effect::TimerArmed { .. } | Effect::OperationArmed { .. }
-            )
-        });
-        self.run_outstanding(tables, effects, now, notifications)?;
-        Ok(true)
-    }
-
-    fn run_outstanding(
-        &mut self,
-        tables: &mut dyn Tables,
-        effects: Vec<Effect>,
-        now: Now,
-        notifications: &mut Notifications,
-    ) -> Result<(), TableFault> {
         for effect in effects {
-            let since = ready_since(tables, &effect)?;
-            self.dispatcher
-                .ready_since(since.map(|since| since + now.ahead));
-            match effect {
-                Effect::ActivityReady {
-                    key,
-                    seq,
-                    name,
-                    version,
-                } if self.awaits_leases() => {
-                    let class = self.activity_class(tables, (&key, seq), name, version)?;
-                    let item = Item::Activity(key, seq);
-                    self.withheld.extend(self.dispatcher.withhold(item, class));
-                }
-                // An earlier leader may have lost this batch.
-                Effect::BatchReady { key } => {
-                    self.dispatcher.batch_limits.shrink(&key);
-                    self.dispatcher.offer_batch(key);
-                }
-                other => self.run(tables, other, notifications)?,
+            if matches!(
+                effect,
+                Effect::TimerArmed { .. } | Effect::OperationArmed { .. }
+            ) {
+                self.run_alarm(tables, effect, notifications)?;
             }
         }
-        self.dispatcher.ready_since(None);
-        notifications.work.extend(self.dispatcher.take_woken());
-        Ok(())
+        Ok(true)
     }
 
     /// Returns whether it is still unknown which activities from before this leadership are leased.
     pub(crate) fn is_withholding(&self) -> bool {
-        self.awaits_leases() && (self.unread.is_some() || !self.withheld.is_empty())
+        self.awaits_leases()
+            && (self.unread.is_some()
+                || self.read_early.is_some()
+                || !self.withheld.is_empty()
+                || self.dispatcher.has_unread(Some(WorkKind::Activity)))
+    }
+
+    pub(super) fn activities(&self) -> Activities {
+        if self.awaits_leases() {
+            Activities::Withheld
+        } else {
+            Activities::Offered
+        }
     }
 
     /// Returns whether the leases of earlier leaders are still missing.
@@ -192,27 +277,7 @@ impl Leader {
         for offer in std::mem::take(&mut self.withheld) {
             self.dispatcher.offer_withheld(offer);
         }
+        self.dispatcher.wake_windows();
         notifications.work.extend(self.dispatcher.take_woken());
     }
-}
-
-/// Returns since when the work of an effect has been ready, in real time; `None` if it is not known.
-fn ready_since(tables: &mut dyn Tables, effect: &Effect) -> Result<Option<Timestamp>, TableFault> {
-    Ok(match effect {
-        Effect::ActivityReady { key, seq, .. } => {
-            let activity = map::get::<Activity>(tables, key, *seq)?;
-            activity.map(|activity| activity.scheduled_at)
-        }
-        Effect::TurnReady { key, .. } => {
-            let instance = tables.instance(key)?;
-            instance.map(|instance| {
-                let message = instance.inbox.front();
-                let arrived = message.and_then(|message| time_of(&message.event));
-                // A rewound instance has work without a message.
-                let arrived = arrived.unwrap_or(instance.updated_at);
-                arrived.max(instance.scheduled_start.unwrap_or(arrived))
-            })
-        }
-        _ => None,
-    })
 }

@@ -25,12 +25,14 @@ impl Leader {
         }
     }
 
-    /// Selects the task queues of everything that has changed. Must be called before the partition's lock is released.
+    /// Fills the windows, and selects the task queues of everything that has changed. Must be called before the partition's lock is
+    /// released.
     pub(crate) fn sort(
         &mut self,
         tables: &mut dyn Tables,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
+        self.fill_windows(tables, notifications)?;
         if self.dispatcher.has_unsorted() {
             if let Some(due) = self.dispatcher.sort(tables)? {
                 self.tend_by(due, notifications);

@@ -8,6 +8,7 @@ mod large_records;
 mod memory;
 mod remote_streams;
 mod shares;
+mod waiting_work;
 
 use futures::{FutureExt, StreamExt};
 use longhaul_dispatch::{Claimed, WorkerStream};

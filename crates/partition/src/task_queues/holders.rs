@@ -2,8 +2,8 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
-use longhaul_dispatch::Holders;
 use longhaul_dispatch::deadlocks::{Finding, Scope};
+use longhaul_dispatch::{Holders, Item};
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::{Account, Need};
 use longhaul_types::HubId;
@@ -68,8 +68,11 @@ impl Partition {
     /// [`ReadError::NotLeader`].
     pub fn lend_place(&self, key: &InstanceKey) -> Result<(), ReadError> {
         let now = self.shared.now();
-        let lent = self.shared.with_leader(|leader, _, _| {
+        let lent = self.shared.with_leader(|leader, tables, notifications| {
             leader.dispatcher.time_is(now.at);
+            // It may wait only on disk.
+            leader.offer_stored(tables, Item::Turn(key.clone()), now)?;
+            leader.sort(tables, notifications)?;
             leader.dispatcher.lend_place(key);
             Ok(())
         });

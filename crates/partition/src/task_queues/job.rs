@@ -33,6 +33,7 @@ pub(crate) async fn run(partition: Partition) {
         };
         let tended = shared.with_leader(|leader, tables, notifications| {
             leader.define(shared.task_queues.all(), notifications);
+            leader.find_holders(tables)?;
             leader
                 .dispatcher
                 .tend_task_queues(tables, shared.config.rebuild_page, has_workers)?;

@@ -191,11 +191,12 @@ impl Call for ListTenants {
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
         let wire::ListTenants { hub, queue, only } = self.0;
-        let mut tenants = Vec::from_iter(leader.partition.tenants(
-            HubId(hub),
-            &queue,
-            only.as_deref(),
-        )?);
+        let mut tenants = Vec::from_iter(
+            leader
+                .partition
+                .tenants(HubId(hub), &queue, only.as_deref())
+                .await?,
+        );
         tenants.sort_by_key(|(_, it)| Reverse((it.waiting, it.running, it.instances)));
         tenants.truncate(TENANTS_MAX);
         Ok(tenants)

@@ -25,7 +25,7 @@ pub const TIME_LEN: usize = 8 + 4;
 
 /// A point in time, encoded so that the bytes sort by time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SortableTime([u8; TIME_LEN]);
+pub struct SortableTime(pub(super) [u8; TIME_LEN]);
 
 /// The decoded key of an index entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,6 +8,10 @@ use std::fmt::Debug;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use longhaul_engine::Dialect;
+use longhaul_limiter::{Priority, TenantKey};
+use longhaul_types::{HubId, WorkKind};
+use longhaul_waiting::{ClassKind, RowClass, Stage};
 
 use super::*;
 
@@ -107,6 +111,37 @@ fn records_keep_their_bytes() {
         &encode_incarnation(5),
         decode_incarnation,
     );
+}
+
+#[test]
+fn the_index_of_waiting_work_keeps_its_bytes() {
+    let state = IndexRow {
+        version: 1,
+        unbuilt_from: Some(b"l\0\0\0\x01order".to_vec()),
+        alarms: 7,
+    };
+    let record = encoded(|out| put_index_row(&state, out));
+    check("waiting-index", &state, &record, decode_index_row);
+    let class = RowClass {
+        version: Some("2".into()),
+        dialect: Some(Dialect::Framework),
+        stage: Stage::Ended,
+        is_first: true,
+        caller: Some("Order".into()),
+        own_queue: Some("own".into()),
+        instance_queue: Some("inherited".into()),
+        priority: Priority::new(2),
+        tenant_key: Some(TenantKey::Tag("customer".into())),
+        ..RowClass::new(
+            HubId(1),
+            ClassKind::Work(WorkKind::Activity),
+            "Charge".into(),
+        )
+    };
+    let record = encoded(|out| put_class(&class, 300, out));
+    check("waiting-class", &(class, 300), &record, |it| {
+        decode_class(HubId(1), it)
+    });
 }
 
 #[test]

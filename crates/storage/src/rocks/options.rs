@@ -1,6 +1,9 @@
 //! Options of RocksDB, chosen for little memory, few threads, and no background work while idle.
 
-use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, LogLevel, Options, WriteBufferManager};
+use rocksdb::{
+    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, LogLevel, Options,
+    WriteBufferManager,
+};
 
 use crate::config::Config;
 
@@ -75,6 +78,11 @@ impl Tuning {
         // Counts index and filter blocks towards the cache's limit, so that memory is limited for any number of rows.
         table.set_cache_index_and_filter_blocks(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+        // A lookup reads a small part of a file's filter and index. Those of millions of rows do not fit into a small cache, and
+        // each lookup would read megabytes of them again.
+        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+        table.set_partition_filters(true);
+        table.set_pin_top_level_index_and_filter(true);
 
         let mut options = Options::default();
         options.set_block_based_table_factory(&table);

@@ -4,18 +4,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
+use longhaul_types::Feature;
+use longhaul_waiting::Report;
 
-use super::PartitionTables;
 use super::cache::{FrozenRecord, WrittenRecord};
 use super::history_segments::{self, RunChanges};
 use super::lists::{self, ListChanges};
 use super::outbox::{self, LaneChanges};
 use super::query_snapshot::Version;
 use super::record::{Derived, Record};
+use super::{PartitionTables, waiting};
 use crate::division::ChangeLog;
 use crate::keys;
 use crate::records::{self, PartitionRow, Position};
 use crate::rows::{RowBatch, Rows};
+use crate::waiting::Indexer;
 
 /// All changes of one generation, as of one log entry. Must be written, unless the replica stops.
 #[must_use = "nothing is written until `write` is called"]
@@ -30,6 +33,8 @@ pub struct Checkpoint {
     runs: Arc<RunChanges>,
     lists: Arc<ListChanges>,
     lanes: Vec<LaneChanges>,
+    indexer: Indexer,
+    index_slice: usize,
 }
 
 /// A checkpoint that was written. Must be passed to [`PartitionTables::complete`].
@@ -38,6 +43,8 @@ pub struct Written {
     generation: u64,
     applied: Option<Position>,
     records: Vec<WrittenRecord>,
+    indexer: Indexer,
+    report: Option<Report>,
 }
 
 /// Memory that is no longer needed after a checkpoint.
@@ -51,15 +58,15 @@ pub struct Replaced {
 const RECORD_BYTES_GUESS: usize = 1024;
 
 impl PartitionTables {
-    /// Freezes all changes since the last checkpoint, so that they can be written. Returns `None` if there are none, or
-    /// if the last checkpoint is not completed yet.
+    /// Freezes all changes since the last checkpoint, so that they can be written. Returns `None` if there are none and
+    /// the index of waiting work needs no upkeep, or if the last checkpoint is not completed yet.
     ///
     /// Must be called between two log entries, after [`PartitionTables::set_applied`]. Before the checkpoint is
     /// written, the caller must make sure that the log holds the applied entry durably, because the rows must never be
     /// ahead of the log.
     #[must_use = "nothing is written until the checkpoint is"]
     pub fn freeze(&mut self) -> Option<Checkpoint> {
-        if self.checkpointing || !self.changed {
+        if self.checkpointing || !(self.changed || self.indexer.has_upkeep(self.row.state.level)) {
             return None;
         }
         self.checkpointing = true;
@@ -79,6 +86,8 @@ impl PartitionTables {
             runs: self.runs.freeze(),
             lists: self.lists.freeze(),
             lanes: self.outbox.freeze(),
+            indexer: self.indexer.clone(),
+            index_slice: self.index_slice,
         })
     }
 
@@ -94,8 +103,10 @@ impl PartitionTables {
         let Written {
             generation,
             records,
+            indexer,
             ..
         } = written;
+        self.indexer = indexer;
         Replaced {
             _runs: self.runs.complete(),
             _lists: self.lists.complete(),
@@ -154,16 +165,30 @@ impl Checkpoint {
             outbox::put_changes(lane, &mut batch);
         }
         lists::put_changes(&self.lists, &mut batch);
+        let has_index = self.row.state.level.has(Feature::WaitingIndex);
+        let report = has_index.then(|| {
+            let changes = waiting::changes(&self.records, &self.lists);
+            self.indexer
+                .update(&*self.rows, (changes, self.index_slice), &mut batch)
+        });
+        let report = report.transpose()?;
         self.changes.write(&*self.rows, batch)?;
         Ok(Written {
             generation: self.generation,
             applied: self.row.applied,
             records: written,
+            indexer: self.indexer,
+            report,
         })
     }
 }
 
 impl Written {
+    /// Takes the changes of the index of waiting work; `None` if the partition has no index yet.
+    pub fn take_report(&mut self) -> Option<Report> {
+        self.report.take()
+    }
+
     /// Returns the log entry whose state the rows have.
     #[must_use]
     pub fn applied(&self) -> Option<Position> {

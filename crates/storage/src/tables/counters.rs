@@ -12,9 +12,9 @@ use longhaul_engine::key::InstanceKey;
 use longhaul_engine::tables::TableFault;
 use longhaul_types::HubId;
 
+use super::PartitionTables;
 use super::cache::{Place, Residents};
 use super::running::RunningNames;
-use super::{PartitionTables, indexes};
 use crate::fault::fault;
 use crate::keys::{self, Kind};
 use crate::records::InstanceCounts;
@@ -128,7 +128,7 @@ fn count_indexed(
 ) -> Result<InstanceCounts, TableFault> {
     let mut counts = InstanceCounts::default();
     let view = rows.view()?;
-    let mut entries = view.walk(indexes::range(Kind::Created))?;
+    let mut entries = view.walk(Kind::Created.range())?;
     while let Some((entry, _)) = entries.row() {
         let entry = keys::index::decode(Kind::Created, entry)
             .map_err(|corrupt| fault("index entry", corrupt))?;

@@ -1,7 +1,5 @@
 //! Rebuilds the index entries of rows whose indexes have another version, or that have none.
 
-use std::ops::Range;
-
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 
@@ -26,13 +24,13 @@ pub(super) fn rebuild(
     let mut batch = RowBatch::default();
     for kind in [Kind::Finished, Kind::Created] {
         if !rows.scan(&kind.prefix(), None, 1)?.is_empty() {
-            let entries = range(kind);
+            let entries = kind.range();
             batch.delete_range(&entries.start, &entries.end);
         }
     }
     let mut counts = InstanceCounts::default();
     let view = rows.view()?;
-    let mut instances = view.walk(range(Kind::Instance))?;
+    let mut instances = view.walk(Kind::Instance.range())?;
     while let Some((key, record)) = instances.row() {
         let key = keys::instance::decode(Kind::Instance, key)
             .map_err(|corrupt| fault("instance", corrupt))?;
@@ -55,10 +53,4 @@ pub(super) fn rebuild(
     batch.put_with(keys::PARTITION, |out| records::put_partition_row(&row, out));
     rows.write(batch)?;
     Ok(counts)
-}
-
-/// Returns the range of all keys of a kind.
-pub(super) fn range(kind: Kind) -> Range<Vec<u8>> {
-    let prefix = kind.prefix();
-    prefix.to_vec()..keys::end_of(&prefix).expect("kinds are below 255")
 }

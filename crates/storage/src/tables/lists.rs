@@ -15,11 +15,11 @@ use crate::rows::{RowBatch, Rows};
 use crate::{keys, records};
 
 /// The changes of one generation.
-pub(super) type ListChanges = BTreeMap<(InstanceKey, List), Changes>;
+pub(super) type ListChanges = BTreeMap<(InstanceKey, List), ListChange>;
 
 /// The changes of one list.
 #[derive(Default)]
-pub(super) struct Changes {
+pub(crate) struct ListChange {
     /// Whether all earlier rows were removed.
     is_cleared: bool,
     rows: BTreeMap<u64, Change>,
@@ -49,9 +49,25 @@ impl Change {
     }
 }
 
-impl Changes {
+impl ListChange {
+    pub(crate) fn is_cleared(&self) -> bool {
+        self.is_cleared
+    }
+
+    /// Returns the numbers of the earlier rows that were replaced or removed singly.
+    pub(crate) fn replaced(&self) -> impl Iterator<Item = u64> {
+        let rows = self.rows.iter();
+        rows.filter_map(|(number, it)| (!matches!(it, Change::Added(_))).then_some(*number))
+    }
+
+    /// Returns the new rows with their numbers.
+    pub(crate) fn added(&self) -> impl Iterator<Item = (u64, &ListRow)> {
+        let rows = self.rows.iter();
+        rows.filter_map(|(number, change)| Some((*number, change.row()?)))
+    }
+
     /// Returns whether an earlier row with this number no longer counts.
-    fn hides(&self, number: u64) -> bool {
+    pub(crate) fn hides(&self, number: u64) -> bool {
         self.is_cleared || self.rows.contains_key(&number)
     }
 }
@@ -72,13 +88,13 @@ impl Lists {
     }
 
     pub(super) fn clear(&mut self, key: &InstanceKey, list: List) {
-        *self.changes(key, list) = Changes {
+        *self.changes(key, list) = ListChange {
             is_cleared: true,
             rows: BTreeMap::new(),
         };
     }
 
-    fn changes(&mut self, key: &InstanceKey, list: List) -> &mut Changes {
+    fn changes(&mut self, key: &InstanceKey, list: List) -> &mut ListChange {
         self.current.entry((key.clone(), list)).or_default()
     }
 
@@ -87,7 +103,7 @@ impl Lists {
         &self,
         key: &InstanceKey,
         list: List,
-    ) -> impl Iterator<Item = &Changes> + Clone + use<'_> {
+    ) -> impl Iterator<Item = &ListChange> + Clone + use<'_> {
         let name = (key.clone(), list);
         [self.current.get(&name), self.frozen.get(&name)]
             .into_iter()
@@ -162,6 +178,16 @@ impl Lists {
         found.sort_unstable_by_key(|(number, _)| *number);
         found.truncate(limit);
         Ok(found)
+    }
+
+    /// Returns the numbers of the rows that were added to a list and are not written. Some may have been removed again.
+    pub(super) fn added(
+        &self,
+        key: &InstanceKey,
+        list: List,
+    ) -> impl Iterator<Item = u64> + use<'_> {
+        let rows = self.layers(key, list).flat_map(ListChange::added);
+        rows.map(|(number, _)| number)
     }
 
     /// Returns the lists that have unwritten changes.

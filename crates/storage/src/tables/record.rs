@@ -15,6 +15,7 @@ use bytes::Bytes;
 use longhaul_engine::key::InstanceKey;
 use longhaul_engine::tables::TableFault;
 use longhaul_engine::{Entity, Instance, Status};
+use longhaul_waiting::Owner;
 
 use crate::fault::fault;
 use crate::keys::index::SortableTime;
@@ -23,7 +24,7 @@ use crate::records;
 
 /// An instance or an entity; cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Record {
+pub(crate) enum Record {
     Instance(Arc<Instance>),
     Entity(Arc<Entity>),
 }
@@ -45,7 +46,7 @@ struct Indexed {
 
 impl Record {
     /// Decodes the record in the row of `key`.
-    pub(super) fn decode(key: &InstanceKey, record: Bytes) -> Result<Self, TableFault> {
+    pub(crate) fn decode(key: &InstanceKey, record: Bytes) -> Result<Self, TableFault> {
         let (what, decoded) = match keys::instance::kind(key) {
             Kind::Entity => (
                 "entity",
@@ -78,6 +79,13 @@ impl Record {
     /// Returns the status that clients see; `None` for an entity.
     pub(super) fn status(&self) -> Option<Status> {
         self.as_instance().map(Instance::effective_status)
+    }
+
+    pub(crate) fn as_owner(&self) -> Owner<'_> {
+        match self {
+            Self::Instance(instance) => Owner::Instance(instance),
+            Self::Entity(entity) => Owner::Entity(entity),
+        }
     }
 
     pub(super) fn as_instance(&self) -> Option<&Instance> {

@@ -1,7 +1,8 @@
 //! Counts the instances that have not ended by task hub and name, in memory only.
 //!
-//! A new leader reads all active instances in the order of their keys. Each instance is counted when this walk passes it, and
-//! changes are followed for the keys that it has passed. So the counts need no walk of their own, and no place in the rows.
+//! The counts begin with those in the index of waiting work, and follow all changes from then on. Without an index, a new leader reads
+//! all active instances in the order of their keys. Each instance is then counted when this walk passes it, and changes are followed
+//! for the keys that it has passed.
 
 use std::sync::Arc;
 
@@ -9,9 +10,11 @@ use foldhash::HashMap;
 use longhaul_engine::key::InstanceKey;
 use longhaul_engine::tables::TableFault;
 use longhaul_types::HubId;
+use longhaul_waiting::{ClassId, ClassKind};
 
 use super::PartitionTables;
 use super::record::Record;
+use crate::waiting::{classes, read_record};
 
 /// Maximum number of names that are counted in a task hub, because clients choose the names.
 const NAMES_MAX: usize = 1_000;
@@ -82,19 +85,19 @@ impl RunningNames {
             names.remove(&name);
         }
         if let Some(name) = after {
-            names.add(name);
+            names.add(name, 1);
         }
     }
 }
 
 impl Names {
-    fn add(&mut self, name: Arc<str>) {
+    fn add(&mut self, name: Arc<str>, instances: u64) {
         if let Some(count) = self.counts.get_mut(&name) {
-            *count += 1;
+            *count += instances;
         } else if self.others == 0 && self.counts.len() < NAMES_MAX {
-            self.counts.insert(name, 1);
+            self.counts.insert(name, instances);
         } else {
-            self.others += 1;
+            self.others += instances;
         }
     }
 
@@ -137,6 +140,39 @@ impl PartitionTables {
         }
         running.retain(|it| it.count > 0);
         running
+    }
+
+    /// Takes the counts from the index of waiting work, if that is complete and they are not. Reads the old rows of changed records.
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken.
+    pub fn count_running_by_index(&mut self) -> Result<(), TableFault> {
+        let is_complete = self.indexer.state().is_some_and(|it| it.is_complete);
+        if !is_complete || matches!(self.counters.names.walked, Walked::All) {
+            return Ok(());
+        }
+        self.counters.end_change(&self.residents);
+        let view = self.rows.view()?;
+        let mut names = RunningNames {
+            walked: Walked::All,
+            hubs: HashMap::default(),
+        };
+        for (class, rows) in classes(&*view, ClassId::FIRST, usize::MAX)? {
+            if class.kind == ClassKind::Open {
+                names
+                    .hubs
+                    .entry(class.hub)
+                    .or_default()
+                    .add(class.name, rows);
+            }
+        }
+        for place in self.residents.unwritten().to_vec() {
+            let (key, record) = self.residents.change(place);
+            let before = names.name_of(key, read_record(&*view, key)?.as_ref());
+            names.replace(key.hub, before, names.name_of(key, record));
+        }
+        self.counters.names = names;
+        Ok(())
     }
 
     /// Counts the instances of a page of active keys that follows `after`, if the page continues the walk. Its caller has just
@@ -182,18 +218,18 @@ mod tests {
     #[test]
     fn names_beyond_the_limit_are_subtracted_where_they_were_added() {
         let mut names = Names::default();
-        (0..NAMES_MAX).for_each(|number| names.add(number.to_string().into()));
-        names.add("late".into());
+        (0..NAMES_MAX).for_each(|number| names.add(number.to_string().into(), 1));
+        names.add("late".into(), 1);
         names.remove("0");
-        names.add("late".into());
+        names.add("late".into(), 1);
         assert_eq!((names.others, names.counts.get("late")), (2, None));
-        names.add("0".into());
+        names.add("0".into(), 1);
         assert_eq!(names.counts["0"], 1, "it has kept its place");
         for name in ["0", "late", "late"] {
             names.remove(name);
         }
         assert_eq!((names.others, names.counts.len()), (0, NAMES_MAX - 1));
-        names.add("late".into());
+        names.add("late".into(), 1);
         assert_eq!(names.counts["late"], 1);
     }
 }

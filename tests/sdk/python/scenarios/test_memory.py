@@ -5,6 +5,7 @@ from pathlib import Path
 import grpc
 import pytest
 from durabletask.internal import orchestrator_service_pb2 as pb
+from support import raw
 from support.hub import Hub
 from support.server import Node, Server, binary
 from support.waiting import eventually
@@ -17,8 +18,9 @@ def order(_context, _input):
 
 
 def start_many(hub: Hub, count: int = 200) -> dict[str, grpc.RpcError | None]:
-    """Starts instances at once, and returns the error of each."""
-    requests = [pb.CreateInstanceRequest(instanceId=hub.unique("order"), name="order") for _ in range(count)]
+    """Starts instances at once, and returns the error of each. Each has its own version, because versions stay in memory."""
+    requests = [pb.CreateInstanceRequest(instanceId=hub.unique("order"), name="order", version=raw.text(hub.unique("v")))
+                for _ in range(count)]
     calls = {it.instanceId: hub.stub.StartInstance.future(it, metadata=hub.metadata) for it in requests}
     return {instance_id: call.exception() for instance_id, call in calls.items()}
 

@@ -41,6 +41,33 @@ fn a_store_that_loses_rows() {
     );
 }
 
+/// Promises of which one is broken when the index of waiting work differs from the records.
+const WRONG_INDEX: [&str; 3] = [
+    "ready work is handed out at once",
+    "a node recovers from every honest crash",
+    "everything comes to rest",
+];
+
+#[test]
+fn an_index_that_lacks_alarms() {
+    check(Sabotage::LostAlarms, &WRONG_INDEX);
+}
+
+#[test]
+fn an_index_that_lacks_ready_work() {
+    check(Sabotage::LostReadyRows, &WRONG_INDEX);
+}
+
+#[test]
+fn an_index_that_keeps_ended_work() {
+    check(Sabotage::KeptReadyRows, &WRONG_INDEX);
+}
+
+#[test]
+fn an_index_with_stale_counts() {
+    check(Sabotage::StaleClassCounts, &WRONG_INDEX);
+}
+
 #[test]
 fn a_store_that_is_durable_in_word_only() {
     check(Sabotage::LazyStore, &LOSS);

@@ -152,6 +152,11 @@ impl Dispatcher {
                     .for_each(|queue| add_waiting(*hub, queue, items, Some(first.since)));
             }
         }
+        for unread in self.unread_work().filter(|it| is_wanted(&it.hub())) {
+            if let Some(queue) = &unread.queue {
+                add_waiting(unread.hub(), &queue.name, unread.items as usize, None);
+            }
+        }
         for (hub, limited) in self
             .task_queues
             .hubs
@@ -177,7 +182,7 @@ impl Dispatcher {
         all
     }
 
-    /// Returns the numbers of a task queue's tenants, or of one of them. Looks at all its items and instances.
+    /// Returns the numbers of a task queue's tenants, or of one of them. Looks at all its items and instances that are in memory.
     pub fn tenant_figures(
         &self,
         hub: HubId,

@@ -16,9 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_engine::history::read::parent_name;
 use longhaul_engine::outstanding::read_active;
-use longhaul_engine::{Instance, InstanceKey, Status, TableFault, Tables};
-use longhaul_limiter::{Account, HubQueues, Queue, Usage, Work};
+use longhaul_engine::{Instance, InstanceKey, ReadBudget, Status, TableFault, Tables};
+use longhaul_limiter::{Account, HubQueues, Need, Queue, Usage, Work};
 use longhaul_types::{HubId, InstanceId};
+use longhaul_waiting::{ClassKind, Position, Stage};
 
 use super::super::{Dispatcher, End};
 use super::sorting::work;
@@ -49,9 +50,17 @@ pub(super) struct Places {
     by_account: BTreeSet<(Account, InstanceId)>,
     /// The holders that are still pending.
     starting: BTreeMap<InstanceId, Holding>,
-    /// The instances after this key are not counted yet.
-    uncounted_after: Option<InstanceKey>,
+    uncounted: Option<Uncounted>,
     pub(super) waiting: WaitingChildren,
+}
+
+/// The instances that may hold a place and are not counted yet.
+#[derive(Debug)]
+enum Uncounted {
+    /// All active ones after this key.
+    After(InstanceKey),
+    /// These.
+    Among(Vec<InstanceKey>),
 }
 
 impl Places {
@@ -65,7 +74,7 @@ impl Places {
     }
 
     pub(super) fn are_counted(&self) -> bool {
-        self.uncounted_after.is_none()
+        self.uncounted.is_none()
     }
 
     /// Returns the holders in a task queue or one of its tenants.
@@ -148,6 +157,20 @@ impl TaskQueues {
             limited.places.starting.remove(&key.id);
         }
         self.note_instance(key);
+    }
+
+    /// Returns whether a pending instance holds a place.
+    pub(in super::super) fn is_starting(&self, key: &InstanceKey) -> bool {
+        self.hubs
+            .get(&key.hub)
+            .is_some_and(|it| it.places.is_starting(&key.id))
+    }
+
+    /// Notes that the turn of an instance waits only on disk from now on.
+    pub(in super::super) fn note_evicted(&mut self, key: &InstanceKey) {
+        if let Some(limited) = self.hubs.get_mut(&key.hub) {
+            limited.places.waiting.remove(&key.id);
+        }
     }
 
     /// Keeps the place of a first turn that waits for a worker again, because its answer may still be committed.
@@ -247,7 +270,7 @@ impl Dispatcher {
             limited.places = Places {
                 are_limited: true,
                 starting: before.starting,
-                uncounted_after: Some(key(&InstanceId::trusted(""))),
+                uncounted: Some(Uncounted::After(key(&InstanceId::trusted("")))),
                 ..Places::default()
             };
             self.task_queues.uncounted_instances.extend(starting);
@@ -262,17 +285,58 @@ impl Dispatcher {
         limit: usize,
     ) -> Result<(), TableFault> {
         let limited = self.task_queues.hub_mut(hub).expect("it has definitions");
-        let Some(after) = limited.places.uncounted_after.take() else {
-            return Ok(());
-        };
-        let (_, next) = read_active(tables, Some(&after), limit, |tables, key| {
-            if key.hub == hub && !key.id.is_entity() {
-                self.count_instance(tables, key)?;
+        let rest = match limited.places.uncounted.take() {
+            None => return Ok(()),
+            Some(Uncounted::After(after)) => {
+                let (_, next) = read_active(tables, Some(&after), limit, |tables, key| {
+                    if key.hub == hub && !key.id.is_entity() {
+                        self.count_instance(tables, key)?;
+                    }
+                    Ok(())
+                })?;
+                next.filter(|it| it.hub == hub).map(Uncounted::After)
             }
-            Ok(())
-        })?;
+            Some(Uncounted::Among(mut keys)) => {
+                let mut page = keys.split_off(keys.len().saturating_sub(limit));
+                let count = ReadBudget::read_some(tables, &page, |tables, key| {
+                    self.count_instance(tables, key)
+                })?;
+                keys.extend(page.drain(count..));
+                (!keys.is_empty()).then_some(Uncounted::Among(keys))
+            }
+        };
         let limited = self.task_queues.hub_mut(hub).expect("just seen");
-        limited.places.uncounted_after = next.filter(|it| it.hub == hub);
+        limited.places.uncounted = rest;
+        Ok(())
+    }
+
+    /// Finds the holders of places in the index of waiting work, for the hubs that would otherwise read all their active instances.
+    /// The index must be complete. `unwritten` returns the instances whose last changes it may lack.
+    pub fn find_holders_in_index(
+        &mut self,
+        mut unwritten: impl FnMut() -> BTreeSet<InstanceKey>,
+    ) -> Result<(), TableFault> {
+        for (hub, limited) in &mut self.task_queues.hubs {
+            let (Some(index), Some(Uncounted::After(_))) = (&self.index, &limited.places.uncounted)
+            else {
+                continue;
+            };
+            let mut keys = unwritten();
+            keys.retain(|it| it.hub == *hub && !it.id.is_entity());
+            for (class, _) in index.classes()? {
+                let has_begun =
+                    (class.hub, class.kind, class.stage) == (*hub, ClassKind::Open, Stage::Begun);
+                if has_begun
+                    && class
+                        .select(limited.gate.queues())
+                        .is_some_and(|(_, need)| need == Need::Start)
+                {
+                    let rows = index.rows(class.id(), &Position::first(), None, usize::MAX)?;
+                    keys.extend(rows.into_iter().map(|it| InstanceKey::new(*hub, it.id)));
+                }
+            }
+            limited.places.uncounted = Some(Uncounted::Among(Vec::from_iter(keys)));
+        }
         Ok(())
     }
 }

@@ -7,20 +7,18 @@ use longhaul_engine::history::read::activity_tags;
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
 use longhaul_engine::{Instance, ReadBudget, Status, TableFault, Tables};
-use longhaul_limiter::{LaneKey, Need, Place, Priority, QUEUE_TAG, Selection, Tags, Work};
+use longhaul_limiter::{Hold, LaneKey, Need, Place, Priority, QUEUE_TAG, Selection, Tags, Work};
 use longhaul_types::{HubId, Timestamp};
 
 use super::super::{Dispatcher, End, Entry, Queued};
-use super::LimitedHub;
 use super::places::counts;
+use super::{LimitedHub, TaskQueues};
+use crate::redelivery_policy::SETBACKS_FOR_LEFTOVERS;
 use crate::tracker::ItemState;
 use crate::{Class, Item, WorkKind};
 
 /// Pause between two slices of the work after a change of the definitions, in which commands get the partition's lock.
 pub(super) const SLICE_PAUSE: Duration = Duration::from_millis(1);
-
-/// Setbacks in a row from which a first turn gets only the permits that no other work wants.
-const SETBACKS_FOR_LEFTOVERS: u32 = 2;
 
 /// Maximum length of a tag's value in a message, in characters.
 const SHOWN_CHARS_MAX: usize = 64;
@@ -57,19 +55,7 @@ pub(super) fn work<'a>(
     instance: Option<&'a Instance>,
     own_tags: Option<&'a Tags>,
 ) -> Work<'a> {
-    Work {
-        kind: item.kind(),
-        name,
-        id: item.key().id.as_str(),
-        parent: instance
-            .and_then(|it| it.parent.as_deref())
-            .map(|it| (it.instance.as_str(), it.execution.as_str())),
-        orchestration: instance
-            .filter(|_| item.kind() == WorkKind::Activity)
-            .map(|it| &*it.name),
-        own_tags,
-        instance_tags: instance.and_then(|it| it.tags.as_deref()),
-    }
+    longhaul_waiting::work((item.kind(), item.key()), name, instance, own_tags)
 }
 
 /// Calls `decide` with these properties, and with the item's instance unless that is an entity.
@@ -130,6 +116,25 @@ impl LimitedHub {
         };
         let waits = selection.queue.definition.holds(need);
         Some((selection, waits.then_some(need)))
+    }
+}
+
+impl TaskQueues {
+    /// Returns where an item would wait at the gate.
+    pub(in super::super) fn hold_of(
+        &self,
+        item: &Item,
+        work: &Work<'_>,
+        instance: Option<&Instance>,
+    ) -> Option<Hold> {
+        let (selection, need) = self
+            .hubs
+            .get(&item.key().hub)?
+            .select(item, work, instance)?;
+        Some(Hold {
+            account: selection.account(),
+            need: need?,
+        })
     }
 }
 
@@ -233,7 +238,9 @@ impl Dispatcher {
             (Need::Start, _) if is_given_back => Place::Since(micros(entry.since)),
             (Need::Start, _) => Place::Since(micros(created_at.unwrap_or(entry.since))),
             (_, End::Front) => Place::First,
-            (_, End::Back) => Place::InTurn,
+            // Turns from disk go before newer ones.
+            (Need::Turn, End::Back) => Place::Since(micros(entry.since)),
+            (Need::Run, End::Back) => Place::InTurn,
         };
         let (class, mut queued) = entry.into_queued();
         if let Item::Batch(key) = &queued.item {

@@ -1,9 +1,9 @@
 //! The partitions of a node share their memory for commands and waiting work, and a full node can drain.
 
-use longhaul_engine::Status;
 use longhaul_engine::batch::{BatchAnswer, OperationResult};
 use longhaul_engine::command::ReusePolicy;
 use longhaul_engine::history::entity_event::{self, OperationText};
+use longhaul_engine::{FeatureLevel, Status};
 
 use super::*;
 use crate::FullBudget;
@@ -274,8 +274,12 @@ async fn a_start_that_is_postponed_again_and_again_has_one_alarm() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_entity_has_an_alarm_for_its_expiry_only_without_a_state() {
-    let node = small_node(1).await;
+async fn without_an_index_an_entity_has_an_alarm_for_its_expiry_only_without_a_state() {
+    let node = Node::start(Config {
+        level: FeatureLevel::V0_3,
+        ..Config::default()
+    })
+    .await;
     let (partition, mut stream) = (node.partition(), node.stream(1));
     let later = signal("@a@b", "later", Some(node.clock.now() + MONTH));
     partition.propose(later).await.expect("committed");

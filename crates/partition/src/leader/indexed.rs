@@ -1,0 +1,218 @@
+//! Follows the [index of waiting work](longhaul_waiting), so that the leader's memory does not depend on how much waits.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use longhaul_dispatch::Dispatcher;
+use longhaul_engine::{InstanceKey, Now, ReadBudget, TableFault, Tables};
+use longhaul_storage::PartitionTables;
+use longhaul_waiting::{ClassId, ClassKind, Index, IndexState, Position, Report};
+use tokio::time::Instant;
+
+use super::alarms::AlarmCursors;
+use super::{Leader, Notifications};
+
+/// Maximum number of rows that the windows read while the partition is locked once.
+const PAGE_ROWS: usize = 256;
+
+/// See [`Dispatcher::tick_windows`].
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How much of its waiting work a leader keeps in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WaitingLimits {
+    /// Number of ready items.
+    pub(crate) items: usize,
+    /// Bytes for the signs that instances need attention, and as many for timers that cannot wait on disk.
+    pub(crate) spare_bytes: usize,
+}
+
+impl WaitingLimits {
+    /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with setbacks at most as much. The
+    /// rest is for that which cannot leave memory: classes, leases and places.
+    pub(crate) fn new(bytes: usize, items_max: usize) -> Self {
+        Self {
+            items: (bytes / 4 / Dispatcher::WINDOW_ITEM_BYTES)
+                .min(items_max)
+                .max(1),
+            spare_bytes: bytes / 8,
+        }
+    }
+}
+
+/// The state of a leader whose partition has an index.
+#[derive(Debug)]
+pub(super) struct Indexed {
+    pub(super) index: Arc<dyn Index>,
+    pub(super) state: IndexState,
+    pub(super) limits: WaitingLimits,
+    pub(super) alarms: AlarmCursors,
+    /// The classes of marked instances that are left to read, the last one first, and where that continues.
+    marks: Vec<(ClassId, Position)>,
+    /// The leader's memory after the last checkpoint.
+    pub(super) written_bytes: usize,
+    next_tick: Instant,
+}
+
+impl Leader {
+    /// Begins to use the partition's index, if it has one and this leader does not use it yet.
+    pub(crate) fn open_index(
+        &mut self,
+        tables: &mut PartitionTables,
+        limits: WaitingLimits,
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        let Some((index, state)) = tables.index().filter(|_| self.indexed.is_none()) else {
+            return Ok(());
+        };
+        self.dispatcher.open_windows(index.clone(), limits.items)?;
+        self.signs.limit(limits.spare_bytes);
+        self.indexed = Some(Indexed {
+            index,
+            state,
+            limits,
+            alarms: AlarmCursors::new(now.ahead),
+            marks: Vec::new(),
+            written_bytes: usize::MAX,
+            next_tick: Instant::now() + TICK_INTERVAL,
+        });
+        self.stop_walking(tables);
+        (notifications.timers, notifications.reading) = (true, true);
+        self.follow_state()
+    }
+
+    /// Follows a completed checkpoint.
+    pub(crate) fn follow_checkpoint(
+        &mut self,
+        tables: &mut PartitionTables,
+        (report, limits): (&Report, WaitingLimits),
+        now: Now,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        self.open_index(tables, limits, now, notifications)?;
+        self.time_is(tables, now, notifications)?;
+        self.dispatcher
+            .follow_checkpoint(tables, report, limits.items, now);
+        self.follow_written_alarms(tables, &report.alarms, now, notifications)?;
+        self.signs.limit(limits.spare_bytes);
+        let written_bytes = self.memory_bytes();
+        if let Some(indexed) = &mut self.indexed {
+            (indexed.state, indexed.limits, indexed.written_bytes) =
+                (report.state, limits, written_bytes);
+        }
+        self.follow_state()?;
+        self.sort(tables, notifications)?;
+        self.count_memory();
+        notifications.work.extend(self.dispatcher.take_woken());
+        notifications.reading |= self.has_marks_to_read() || self.dispatcher.has_unread(None);
+        Ok(())
+    }
+
+    /// Begins to read the marked instances once the index has all of them, and again if signs have had no room.
+    fn follow_state(&mut self) -> Result<(), TableFault> {
+        let Some(indexed) = self.indexed.as_mut().filter(|it| it.state.is_complete) else {
+            return Ok(());
+        };
+        let has_lacked_work = self.read_early.take().is_some();
+        if has_lacked_work || (indexed.marks.is_empty() && self.signs.take_skipped()) {
+            let classes = indexed.index.classes()?.into_iter();
+            let marked = classes.filter(|(it, _)| it.kind == ClassKind::Marked);
+            indexed.marks = marked.map(|(it, _)| (it.id(), Position::first())).collect();
+        }
+        Ok(())
+    }
+
+    /// Returns the number of alarms, in memory or on disk, and of delayed items.
+    pub(crate) fn timer_count(&self) -> u64 {
+        self.timers.len() as u64 + self.indexed.as_ref().map_or(0, |it| it.state.alarms)
+    }
+
+    /// Returns whether some instances may lack their signs for attention.
+    pub(crate) fn lacks_signs(&self) -> bool {
+        self.signs.has_skipped() || self.indexed.as_ref().is_some_and(|it| !it.marks.is_empty())
+    }
+
+    pub(super) fn has_marks_to_read(&self) -> bool {
+        self.signs.has_spare_room() && self.indexed.as_ref().is_some_and(|it| !it.marks.is_empty())
+    }
+
+    /// Reads up to `limit` marked instances, if their signs have room.
+    pub(super) fn read_marks(
+        &mut self,
+        tables: &mut dyn Tables,
+        limit: usize,
+    ) -> Result<(), TableFault> {
+        let indexed = self
+            .indexed
+            .as_mut()
+            .filter(|_| self.signs.has_spare_room());
+        let Some((indexed, (class, from))) =
+            indexed.and_then(|it| it.marks.pop().map(|next| (it, next)))
+        else {
+            return Ok(());
+        };
+        let rows = indexed.index.rows(class, &from, None, limit + 1)?;
+        let keys = rows.iter().take(limit);
+        let keys = Vec::from_iter(keys.map(|it| InstanceKey::new(class.hub, it.id.clone())));
+        let read = ReadBudget::read_some(tables, &keys, |tables, key| {
+            self.signs.follow(key, tables.instance(key)?);
+            Ok(())
+        })?;
+        indexed
+            .marks
+            .extend(rows.into_iter().nth(read).map(|next| (class, next)));
+        Ok(())
+    }
+
+    /// Reads a page of the rows for which the windows have room.
+    pub(super) fn fill_windows(
+        &mut self,
+        tables: &mut dyn Tables,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        if self.dispatcher.wants_rows() {
+            let (now, activities) = (self.now(), self.activities());
+            self.dispatcher
+                .read_windows(tables, PAGE_ROWS, now, activities)?;
+            self.reconsider_released(tables, now, notifications)?;
+            notifications.work.extend(self.dispatcher.take_woken());
+            notifications.reading |= self.dispatcher.wants_rows();
+        }
+        Ok(())
+    }
+
+    /// Does the next step of reading that no command and no claim causes. Returns after which time the next one is due.
+    pub(crate) fn read_on(
+        &mut self,
+        tables: &mut PartitionTables,
+        (page, now): (usize, Now),
+        notifications: &mut Notifications,
+    ) -> Result<Option<Duration>, TableFault> {
+        self.time_is(tables, now, notifications)?;
+        let mut until_tick = None;
+        if let Some(indexed) = &mut self.indexed {
+            if indexed.next_tick <= Instant::now() {
+                indexed.next_tick = Instant::now() + TICK_INTERVAL;
+                self.dispatcher.tick_windows(tables, now);
+            }
+            until_tick = Some(indexed.next_tick.saturating_duration_since(Instant::now()));
+        }
+        self.follow_state()?;
+        self.read_next_page(tables, page, now, notifications)?;
+        Ok(if self.dispatcher.wants_rows() || self.has_next_page() {
+            Some(Duration::ZERO)
+        } else {
+            until_tick.filter(|_| self.dispatcher.has_unread(None) || self.lacks_signs())
+        })
+    }
+
+    /// Lets task queues find the holders of their places without reading all active instances.
+    pub(crate) fn find_holders(&mut self, tables: &mut PartitionTables) -> Result<(), TableFault> {
+        if self.indexed.as_ref().is_some_and(|it| it.state.is_complete) {
+            self.dispatcher
+                .find_holders_in_index(|| tables.unwritten_keys())?;
+        }
+        Ok(())
+    }
+}

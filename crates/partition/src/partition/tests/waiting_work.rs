@@ -1,0 +1,414 @@
+//! Timers and ready work leave memory once they are written, and nothing else changes.
+
+use std::collections::BTreeMap;
+
+use longhaul_dispatch::{ItemLocation, Patience};
+use longhaul_engine::attention::{Reason, Selector, Term};
+use longhaul_engine::search::{Direction, InstanceSearch};
+use longhaul_engine::{FeatureLevel, Status};
+use longhaul_limiter::{Change, Definition, Limits, Need, PRIORITY_TAG, Pause};
+use tokio::time::Instant;
+
+use super::*;
+use crate::testing::creation;
+
+const WINDOW: usize = 4;
+const SECOND: Duration = Duration::from_secs(1);
+
+fn config() -> Config {
+    Config {
+        window_items_max: WINDOW,
+        index_slice_rows: 8,
+        ..Config::default()
+    }
+}
+
+async fn pass(time: Duration) {
+    // tidy: the clock is paused
+    tokio::time::sleep(time).await;
+}
+
+/// Waits until all changes are written.
+async fn checkpoint() {
+    pass(3 * SECOND).await;
+}
+
+fn id(number: usize) -> String {
+    // The keys sort unlike the numbers.
+    format!("{}:{number}", ["b", "a"][number % 2])
+}
+
+async fn create_many(node: &Node, count: usize) {
+    for number in 0..count {
+        node.create(&id(number)).await;
+    }
+    checkpoint().await;
+}
+
+/// Returns the numbers of the work items and of the alarms in memory.
+fn in_memory(node: &Node) -> (usize, usize) {
+    let counts = node.partition().shared.with_leader(|leader, _, _| {
+        let delayed = leader
+            .dispatcher
+            .backlog(None)
+            .into_iter()
+            .map(|it| it.delayed as usize);
+        let alarms = leader.timers.len() - delayed.sum::<usize>();
+        Ok((leader.dispatcher.queued_in(HUB), alarms))
+    });
+    counts.expect("it leads")
+}
+
+fn elect_again(node: &Node) {
+    let (shared, mut notifications) = (node.partition().shared, Default::default());
+    let restarted = shared.restart_leadership(
+        &mut shared.core.lock(),
+        Shared::earlier_leases,
+        &mut notifications,
+    );
+    restarted.expect("readable");
+    shared.wake(notifications);
+}
+
+/// Answers the next turn, and returns its instance and the number of its new events.
+async fn answer(node: &Node, stream: &mut WorkerStream, actions: Vec<Action>) -> (String, u32) {
+    let lease = node
+        .partition()
+        .turn_lease(claim(node, stream).await)
+        .expect("leased");
+    let turn = (lease.context.key.id.to_string(), lease.context.dispatched);
+    let ids = lease.context.turn as i32 * 1_000..;
+    let answer = Answer {
+        actions: ids
+            .zip(actions)
+            .map(|(id, action)| Decided { id, action })
+            .collect(),
+        ..Answer::default()
+    };
+    node.partition()
+        .complete_turn(lease, answer)
+        .await
+        .expect("committed");
+    turn
+}
+
+async fn complete_next(node: &Node, stream: &mut WorkerStream) -> String {
+    let complete = Action::Complete {
+        status: Status::Completed,
+        result: None,
+        failure: None,
+    };
+    answer(node, stream, vec![complete]).await.0
+}
+
+async fn define(node: &Node, definition: Definition) {
+    let (task_queues, queues) = (
+        node.partitions.task_queues(),
+        [("default".into(), Some(definition))],
+    );
+    let change = Change {
+        queues: queues.into(),
+        pause: None,
+    };
+    let new = Arc::new(task_queues.of(HUB).changed(change));
+    task_queues.define([(HUB, new.clone())].into());
+    node.partition()
+        .confirm_queues(HUB, new.revision())
+        .await
+        .expect("it leads");
+}
+
+async fn attention(node: &Node, reason: Reason) -> (u64, bool, usize) {
+    let wanted = InstanceSearch {
+        attention: Selector {
+            terms: vec![Term {
+                any_of: vec![(reason, None)],
+                is_negated: false,
+            }],
+            ..Selector::default()
+        },
+        ..InstanceSearch::all_of(HUB)
+    };
+    let partition = node.partition();
+    let page = partition
+        .search(wanted, Direction::Backwards, None, 5_000)
+        .await;
+    let summary = partition.attention(None).await.expect("it leads");
+    let total = summary.reasons.get(&(HUB, reason)).map_or(0, |it| it.total);
+    (total, summary.is_partial, page.expect("listed").found.len())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_leaves_memory_and_is_served_oldest_first_by_each_leader() {
+    let node = Node::start(config()).await;
+    create_many(&node, 60).await;
+    let mut stream = node.stream(1);
+    for number in 0..60 {
+        if number % 20 == 0 {
+            checkpoint().await;
+            elect_again(&node);
+            let backlog = node.partition().backlog(None).expect("it leads");
+            assert_eq!(
+                (in_memory(&node).0, backlog[0].queued),
+                (WINDOW, 60 - number as u64)
+            );
+        }
+        assert_eq!(complete_next(&node, &mut stream).await, id(number));
+    }
+    checkpoint().await;
+    assert_eq!(node.partitions.memory().waiting.used(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_instance_on_disk_is_counted_and_explained_like_one_in_memory() {
+    let node = Node::start(config()).await;
+    create_many(&node, 200).await;
+    let (partition, last) = (node.partition(), key(&id(199)));
+    let inspection = partition
+        .inspect(&last)
+        .await
+        .expect("it leads")
+        .expect("it exists");
+    let work = inspection.work.expect("it has a turn");
+    assert_eq!(
+        (work.place, work.since),
+        (ItemLocation::Queued, inspection.record.changed_at)
+    );
+    let load = partition
+        .shared
+        .with_leader(|it, _, _| Ok(it.dispatcher.load(HUB, inspection.at)));
+    assert_eq!(load.expect("it leads").pending, [200, 0, 0]);
+
+    pass(Patience::default().waiting).await;
+    assert_eq!(attention(&node, Reason::NoWorker).await, (200, false, 200));
+    let flags = partition.flags(&[last]).expect("it leads");
+    assert_eq!(
+        flags[0].as_ref().map(|it| it.reason),
+        Some(Reason::NoWorker)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn urgent_work_on_disk_goes_before_other_work_in_memory() {
+    let node = Node::start(config()).await;
+    create_many(&node, 10).await;
+    for number in 10..40 {
+        let mut command = creation(&id(number));
+        if let Command::CreateInstance(create) = &mut command {
+            create.creation.tags = Some(Arc::new([(PRIORITY_TAG.into(), "1".into())].into()));
+        }
+        node.partition().propose(command).await.expect("committed");
+    }
+    checkpoint().await;
+    let mut stream = node.stream(100);
+    for number in (10..40).chain(0..10) {
+        assert_eq!(complete_next(&node, &mut stream).await, id(number));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn written_timers_leave_memory_and_fire_in_time_under_the_next_leader() {
+    let node = Node::start(config()).await;
+    let (mut stream, began, first) = (
+        node.stream(1),
+        Instant::now(),
+        node.clock.now() + 60 * SECOND,
+    );
+    node.create("a").await;
+    let timers = (0..300).rev().map(|nth| Action::CreateTimer {
+        fire_at: first + nth * SECOND,
+    });
+    answer(&node, &mut stream, timers.collect()).await;
+    checkpoint().await;
+    assert_eq!(
+        (in_memory(&node).1, node.partition().figures().timers),
+        (0, 300)
+    );
+    for nth in 0..300 {
+        if nth % 100 == 50 {
+            elect_again(&node);
+        }
+        assert_eq!(answer(&node, &mut stream, Vec::new()).await.1, 1);
+        let late = began.elapsed() - (60 + nth) * SECOND;
+        assert!(
+            late < SECOND / 10 && in_memory(&node).1 == 0,
+            "{nth}: {late:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn scheduled_starts_that_no_worker_takes_do_not_stay_in_memory() {
+    let node = Node::start(config()).await;
+    let start = node.clock.now() + 60 * SECOND;
+    for number in 0..50 {
+        let command = creation_for(
+            &id(number),
+            Some(start + Duration::from_millis(number as u64)),
+        );
+        node.partition().propose(command).await.expect("committed");
+    }
+    checkpoint().await;
+    assert_eq!(
+        (in_memory(&node), node.partition().figures().queued),
+        ((0, 0), 0)
+    );
+    pass(start.since(node.clock.now()) + SECOND / 10).await;
+    assert_eq!(node.partition().figures().queued, 50);
+    checkpoint().await;
+    assert_eq!(
+        (in_memory(&node), node.partition().figures().queued),
+        ((WINDOW, 0), 50)
+    );
+    let mut stream = node.stream(1);
+    for number in 0..50 {
+        assert_eq!(complete_next(&node, &mut stream).await, id(number));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_from_before_the_upgrade_leaves_memory_and_ends_once() {
+    let node = Node::start(Config {
+        level: FeatureLevel::V0_3,
+        ..config()
+    })
+    .await;
+    create_many(&node, 100).await;
+    assert_eq!(in_memory(&node).0, 100);
+    node.partitions.allow_level(FeatureLevel::V0_4);
+    node.create(&id(100)).await;
+    until(|| node.partition().shared.core.lock().tables.index().is_some()).await;
+    elect_again(&node);
+    assert!(in_memory(&node).0 < 50, "the index is being built");
+    checkpoint().await;
+    assert_eq!(
+        (in_memory(&node).0, node.partition().figures().queued),
+        (WINDOW, 101)
+    );
+    let mut stream = node.stream(1);
+    let mut ended = Vec::new();
+    for _ in 0..=100 {
+        ended.push(complete_next(&node, &mut stream).await);
+    }
+    // The first window was filled in the order in which the build found its items.
+    let (first, later) = ended.split_at(4 * WINDOW);
+    assert_eq!(later, Vec::from_iter((4 * WINDOW..=100).map(id)));
+    assert!(
+        (0..4 * WINDOW).all(|it| first.contains(&id(it))),
+        "{first:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_without_commands_gets_its_index_after_the_upgrade() {
+    let node = Node::start(Config {
+        level: FeatureLevel::V0_3,
+        ..config()
+    })
+    .await;
+    create_many(&node, 100).await;
+    node.partitions.allow_level(FeatureLevel::V0_4);
+    pass(30 * SECOND).await;
+    assert_eq!(in_memory(&node).0, WINDOW);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_gets_the_tenants_and_the_places_of_a_new_task_queue() {
+    let node = Node::start(Config {
+        window_items_max: 16,
+        ..config()
+    })
+    .await;
+    create_many(&node, 100).await;
+    let mut stream = node.stream(1);
+    for _ in 0..3 {
+        answer(&node, &mut stream, Vec::new()).await;
+    }
+    let definition = Definition {
+        tenant: "id-prefix::".parse().ok(),
+        limits: Limits {
+            instances: Some(3),
+            ..Limits::default()
+        },
+        pause: Some(Pause::default()),
+        ..Definition::default()
+    };
+    define(&node, definition).await;
+    node.create("c:0").await;
+    for _ in 0..2 {
+        checkpoint().await;
+        let tenants = node
+            .partition()
+            .tenants(HUB, "default", None)
+            .await
+            .expect("it leads");
+        let tenants = tenants
+            .iter()
+            .map(|(name, it)| (&**name, (it.waiting, it.instances)));
+        assert_eq!(
+            BTreeMap::from_iter(tenants),
+            [("a", (49, 1)), ("b", (48, 2)), ("c", (1, 0))].into()
+        );
+        let figures = node.partition().task_queue_figures(None).expect("it leads");
+        assert_eq!(figures.queues[&(HUB, "default".into())].waiting, 98);
+        let inspection = node
+            .partition()
+            .inspect(&key(&id(99)))
+            .await
+            .expect("it leads");
+        let hold = inspection
+            .and_then(|it| it.work?.hold)
+            .expect("it waits at the gate");
+        assert_eq!((&*hold.account.tenant, hold.need), ("a", Need::Start));
+        assert!(in_memory(&node).0 <= 16);
+        elect_again(&node);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn suspended_instances_without_room_in_memory_are_listed_and_their_count_says_that_it_is_partial()
+ {
+    let node = Node::start(Config {
+        node_waiting_bytes_max: 40_000,
+        ..config()
+    })
+    .await;
+    for number in 0..100 {
+        node.create(&id(number)).await;
+        let suspend = Command::Suspend {
+            key: key(&id(number)),
+            reason: None,
+        };
+        node.partition().propose(suspend).await.expect("committed");
+        checkpoint().await;
+    }
+    for _ in 0..2 {
+        let (counted, is_partial, listed) = attention(&node, Reason::Suspended).await;
+        assert!((1..50).contains(&counted), "{counted}");
+        assert_eq!((is_partial, listed), (true, 100));
+        elect_again(&node);
+    }
+    let keys = (0..90).map(|number| key(&id(number))).collect();
+    node.partition()
+        .propose(Command::Remove { keys })
+        .await
+        .expect("committed");
+    pass(10 * SECOND).await;
+    assert_eq!(attention(&node, Reason::Suspended).await, (10, false, 10));
+}
+
+#[tokio::test(start_paused = true)]
+async fn items_that_workers_give_back_neither_fill_the_memory_nor_hide_the_others() {
+    let node = Node::start(config()).await;
+    create_many(&node, 300).await;
+    let (partition, mut stream) = (node.partition(), node.stream(1));
+    for _ in 0..300 {
+        partition.abandon(claim(&node, &mut stream).await, AbandonDelay::Backoff);
+    }
+    let backlog = partition.backlog(None).expect("it leads");
+    assert_eq!((backlog[0].delayed, backlog[0].queued), (64, 236));
+    let mut completed = std::collections::BTreeSet::new();
+    for _ in 0..300 {
+        assert!(completed.insert(complete_next(&node, &mut stream).await));
+    }
+}

@@ -1,0 +1,440 @@
+//! Decides which ready items a leader keeps in memory, and reads the others from the index in time.
+//!
+//! ```text
+//!   class ─► open lines:  tenant a   ■ ■ ■ ■ │ □ □ □ □ …      ■ queued in memory
+//!                         tenant b   ■ ■     │                □ only a row
+//!            closed:      tenant c           │ □ □            │ the line's cursor
+//!                                  ▲ the lap opens them in the order of their keys
+//! ```
+//!
+//! A row is **known** if its item is in memory or has ended. All other rows are **unread**, so their number is exact: the rows of the
+//! class less the known ones. A class is read for as long as it has unread rows. Cursors and laps only decide in which order, and a
+//! class whose cursors have missed a row is read again within a second.
+//!
+//! While all rows fit, all are known, and nothing is evicted.
+
+mod set_aside;
+#[cfg(test)]
+mod tests;
+mod window;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use foldhash::HashMap;
+use longhaul_engine::TableFault;
+
+use self::window::Window;
+use crate::class::{ClassId, RowClass};
+use crate::index::{ClassChange, Index, Report};
+use crate::position::{Group, ItemId, Position};
+
+/// Estimated sizes of a class and of a known row here, in bytes.
+const CLASS_BYTES: usize = 800;
+const ROW_BYTES: usize = 350;
+
+/// The queues of a leader, as far as windows use them.
+pub trait Queues {
+    /// Returns the state of an item.
+    fn presence(&self, item: &ItemId) -> Presence;
+
+    /// Queues an item if its record has it and it is [absent](Presence::Absent).
+    ///
+    /// # Errors
+    /// [`TableFault`] if the record cannot be read.
+    fn load(&mut self, item: &ItemId) -> Result<(), TableFault>;
+
+    /// Does the same for an item that was [set aside](Windows::set_aside), so that it goes after other work.
+    ///
+    /// # Errors
+    /// As [`Queues::load`].
+    fn load_given_back(&mut self, item: &ItemId) -> Result<(), TableFault>;
+
+    /// Returns whether this step has read enough records.
+    fn is_budget_spent(&self) -> bool;
+
+    /// Asks for a call of [`Windows::vacate`] when a queued item changes its state or ends.
+    fn watch(&mut self, item: &ItemId);
+
+    /// Removes queued items.
+    fn evict(&mut self, items: Vec<ItemId>);
+}
+
+/// The state of an item at the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// It is not in memory.
+    Absent,
+    /// It waits, and the leader knows nothing about it that its record lacks.
+    Queued,
+    /// It has to stay in memory, for example because it is leased.
+    Pinned,
+}
+
+/// A class with items that wait only on disk.
+#[derive(Clone, Copy, Debug)]
+pub struct Unread<'a> {
+    /// Its id.
+    pub id: ClassId,
+    /// The class.
+    pub class: &'a RowClass,
+    /// Number of these items, as of the last checkpoint.
+    pub items: u64,
+}
+
+/// The windows of one leader on the classes of its ready work.
+#[derive(Debug, Default)]
+pub struct Windows {
+    /// Maximum number of queued items, in all classes together and in one.
+    size: usize,
+    class_size: usize,
+    classes: BTreeMap<ClassId, Window>,
+    /// The newest known row of each item.
+    rows: HashMap<ItemId, (ClassId, Position)>,
+    /// The classes that may have rows to read, those without a queued item first. A class may stand twice.
+    to_read: VecDeque<ClassId>,
+    /// The memory for the rows that were set aside, as of the last [`Windows::wake`].
+    set_aside_bytes: usize,
+}
+
+impl Windows {
+    /// Creates the windows of a leader that has read none of these rows. They hold about `size` items.
+    #[must_use]
+    pub fn open(classes: Vec<(RowClass, u64)>, size: usize) -> Self {
+        let of_work = classes
+            .into_iter()
+            .filter(|(it, _)| it.work_kind().is_some());
+        let classes = of_work.map(|(class, rows)| (class.id(), Window::unread(class, rows)));
+        let mut windows = Self {
+            size,
+            classes: classes.collect(),
+            ..Self::default()
+        };
+        windows.divide_size();
+        windows.wake();
+        windows
+    }
+
+    /// Returns the number of items that they hold.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Follows a checkpoint, and evicts the items beyond `size`.
+    pub fn follow(&mut self, report: &Report, size: usize, queues: &mut dyn Queues) {
+        let changes = report.classes.iter();
+        let changes = changes.filter(|it| it.class.work_kind().is_some());
+        let changes = Vec::from_iter(changes.map(|it| (it.class.id(), it)));
+        for (id, change) in &changes {
+            self.remove_rows(*id, change);
+        }
+        self.size = size;
+        self.divide_size();
+        let mut evicted = Vec::new();
+        for (id, change) in changes {
+            let mut present = Vec::from_iter(&change.present);
+            present.sort_unstable();
+            for row in present {
+                self.admit(id, row, queues, &mut evicted);
+            }
+        }
+        for (id, window) in &mut self.classes {
+            for row in window.trim(self.class_size) {
+                self.rows.remove(&row.item(id.hub));
+                evicted.push(row.item(id.hub));
+            }
+        }
+        queues.evict(evicted);
+        self.wake();
+    }
+
+    fn remove_rows(&mut self, id: ClassId, change: &ClassChange) {
+        let window = self.classes.entry(id);
+        let window = window.or_insert_with(|| Window::new(change.class.clone()));
+        window.rows = change.rows;
+        for row in &change.removed {
+            let item = row.item(id.hub);
+            if window.release(row)
+                && self
+                    .rows
+                    .get(&item)
+                    .is_some_and(|it| (it.0, &it.1) == (id, row))
+            {
+                self.rows.remove(&item);
+            }
+        }
+        if change.rows == 0 {
+            self.classes.remove(&id);
+        }
+    }
+
+    /// Lets classes with few rows keep all of them, and divides the rest of the size among the others.
+    fn divide_size(&mut self) {
+        let rows = || self.classes.values().map(|it| it.rows as usize);
+        let share = self.size / self.classes.len().max(1);
+        let of_small: usize = rows().filter(|it| *it <= share).sum();
+        let large = rows().filter(|it| *it > share).count();
+        self.class_size = match large {
+            _ if rows().sum::<usize>() <= self.size => usize::MAX,
+            large => ((self.size - of_small) / large).max(1),
+        };
+    }
+
+    /// Decides whether the item of a reported row stays in memory.
+    fn admit(
+        &mut self,
+        id: ClassId,
+        row: &Position,
+        queues: &mut dyn Queues,
+        evicted: &mut Vec<ItemId>,
+    ) {
+        let (item, class_size) = (row.item(id.hub), self.class_size);
+        let Some(window) = self.classes.get_mut(&id).filter(|it| !it.is_queued(row)) else {
+            return;
+        };
+        let presence = queues.presence(&item);
+        let stays = match presence {
+            Presence::Absent => false,
+            Presence::Queued => window.is_next(row, class_size),
+            Presence::Pinned => true,
+        };
+        if stays {
+            return self.note_known(id, row, queues);
+        }
+        window.release(row);
+        window.note_unread(row, class_size);
+        self.detach(&item);
+        evicted.extend((presence == Presence::Queued).then_some(item));
+    }
+
+    /// Records that the item of a row is in memory or has ended.
+    fn note_known(&mut self, id: ClassId, row: &Position, queues: &mut dyn Queues) {
+        let item = row.item(id.hub);
+        self.detach(&item);
+        let is_queued = queues.presence(&item) == Presence::Queued;
+        if let Some(window) = self.classes.get_mut(&id) {
+            window.note_known(row);
+            if is_queued {
+                window.note_queued(row);
+                queues.watch(&item);
+            }
+            self.rows.insert(item, (id, row.clone()));
+        }
+    }
+
+    /// Takes an item out of the line of its earlier row, which a checkpoint is about to remove.
+    fn detach(&mut self, item: &ItemId) {
+        self.vacate(item);
+        self.rows.remove(item);
+    }
+
+    /// Frees the room of a [watched](Queues::watch) item. Returns whether its class has unread rows and no queued item any more.
+    pub fn vacate(&mut self, item: &ItemId) -> bool {
+        let Some((id, row)) = self.rows.get(item) else {
+            return false;
+        };
+        let Some(window) = self.classes.get_mut(id) else {
+            return false;
+        };
+        let was_reading = window.wants_to_read(self.class_size);
+        window.vacate(row, self.class_size);
+        let is_dry = window.is_dry();
+        if is_dry {
+            self.to_read.push_front(*id);
+        } else if !was_reading && window.wants_to_read(self.class_size) {
+            self.to_read.push_back(*id);
+        }
+        is_dry
+    }
+
+    /// Makes the row of an item unread that a worker has given back, so that the leader can forget the item. It is loaded again
+    /// after a pause. Returns false if the item has no row.
+    pub fn set_aside(&mut self, item: &ItemId) -> bool {
+        let Some((id, row)) = self.rows.remove(item) else {
+            return false;
+        };
+        let Some(window) = self.classes.get_mut(&id) else {
+            return false;
+        };
+        window.release(&row);
+        window.set_aside.insert(&row);
+        true
+    }
+
+    /// Returns whether [`Windows::read`] may have something to do.
+    #[must_use]
+    pub fn wants_to_read(&self) -> bool {
+        !self.to_read.is_empty()
+    }
+
+    /// Looks at all classes again, also at those that [`Windows::read`] has passed over.
+    pub fn wake(&mut self) {
+        let reading = self
+            .classes
+            .iter()
+            .filter(|(_, it)| it.wants_to_read(self.class_size));
+        self.to_read = reading.map(|(id, _)| *id).collect();
+        self.set_aside_bytes = self
+            .classes
+            .values()
+            .map(|it| it.set_aside.memory_bytes())
+            .sum();
+    }
+
+    /// Reads up to `limit` rows of the classes that `is_wanted` accepts, and queues their items.
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken.
+    pub fn read(
+        &mut self,
+        index: &dyn Index,
+        mut limit: usize,
+        is_wanted: impl Fn(&RowClass) -> bool,
+        queues: &mut dyn Queues,
+    ) -> Result<(), TableFault> {
+        while limit > 0
+            && !queues.is_budget_spent()
+            && let Some(id) = self.to_read.pop_front()
+        {
+            let Some(window) = self.classes.get_mut(&id).filter(|it| is_wanted(&it.class)) else {
+                continue;
+            };
+            limit -= window.continue_lap(index, id, self.class_size, limit)?;
+            while limit > 0
+                && !queues.is_budget_spent()
+                && let Some(window) = self.classes.get_mut(&id)
+                && let Some((from, room)) = window.next_to_fill(self.class_size)
+            {
+                limit -= self.fill(index, (id, from), room, limit, queues)?;
+            }
+            limit -= self.sweep(index, id, limit, queues)?;
+            if self
+                .classes
+                .get(&id)
+                .is_some_and(|it| it.wants_to_read(self.class_size))
+            {
+                self.to_read.push_back(id);
+            }
+        }
+        Ok(())
+    }
+
+    /// Queues up to `room` items of a line from its cursor on. Returns how much of `limit` that has used: at least one.
+    fn fill(
+        &mut self,
+        index: &dyn Index,
+        (id, from): (ClassId, Position),
+        room: usize,
+        limit: usize,
+        queues: &mut dyn Queues,
+    ) -> Result<usize, TableFault> {
+        let count = room.min(limit);
+        // The further row tells whether the line goes on, and where.
+        let rows = index.rows(id, &from, Some(&from.group), count + 1)?;
+        let mut read = 0;
+        while read < rows.len().min(count) && (read == 0 || !queues.is_budget_spent()) {
+            let row = &rows[read];
+            if self
+                .classes
+                .get(&id)
+                .is_some_and(|it| !it.is_known(row) && !it.set_aside.contains(row))
+            {
+                queues.load(&row.item(id.hub))?;
+                self.note_known(id, row, queues);
+            }
+            read += 1;
+        }
+        if let Some(window) = self.classes.get_mut(&id) {
+            window.move_cursor(&from.group, rows.get(read).cloned(), self.class_size);
+        }
+        Ok(read.max(1))
+    }
+
+    /// Queues items that were set aside, if their pause has ended and they have room. Returns how many of `limit` rows it has read.
+    fn sweep(
+        &mut self,
+        index: &dyn Index,
+        id: ClassId,
+        limit: usize,
+        queues: &mut dyn Queues,
+    ) -> Result<usize, TableFault> {
+        let Some(window) = self.classes.get_mut(&id).filter(|_| limit > 0) else {
+            return Ok(0);
+        };
+        let Some((from, mut room)) = window.set_aside.next_to_sweep(self.class_size) else {
+            return Ok(0);
+        };
+        let rows = index.rows(id, from, None, limit + 1)?;
+        let (mut read, mut loaded) = (0, Vec::new());
+        while read < rows.len().min(limit) && room > 0 && !queues.is_budget_spent() {
+            if window.set_aside.is_due(&rows[read]) {
+                queues.load_given_back(&rows[read].item(id.hub))?;
+                loaded.push(&rows[read]);
+                room -= 1;
+            }
+            read += 1;
+        }
+        for row in &loaded {
+            self.note_known(id, row, queues);
+        }
+        let window = self.classes.get_mut(&id).expect("just seen");
+        for row in loaded {
+            if queues.presence(&row.item(id.hub)) == Presence::Pinned {
+                window.set_aside.note_queued(row);
+                queues.watch(&row.item(id.hub));
+            }
+        }
+        window.set_aside.move_cursor(rows.get(read).cloned());
+        Ok(read.max(1))
+    }
+
+    /// Must be called about once a second while there are [unread](Windows::unread) rows. Ends the pauses of rows that were set aside.
+    /// In the classes for which `is_limited` says that the limits of tenants may hold their items back, it also replaces the lines that
+    /// have not moved by closed ones, whose tenants may be within their limits.
+    pub fn tick(&mut self, is_limited: impl Fn(&RowClass) -> bool, queues: &mut dyn Queues) {
+        let mut evicted = Vec::new();
+        for (id, window) in &mut self.classes {
+            let closed = window.close_idle_lines(window.is_crowded() && is_limited(&window.class));
+            evicted.extend(closed.iter().map(|row| row.item(id.hub)));
+            window.set_aside.tick();
+            window.restart_if_passed(self.class_size);
+        }
+        for item in &evicted {
+            self.rows.remove(item);
+        }
+        queues.evict(evicted);
+        self.wake();
+    }
+
+    /// Returns the classes with items that wait only on disk.
+    pub fn unread(&self) -> impl Iterator<Item = Unread<'_>> {
+        let all = self.classes.iter().map(|(id, window)| Unread {
+            id: *id,
+            class: &window.class,
+            items: window.unread_rows(),
+        });
+        all.filter(|it| it.items > 0)
+    }
+
+    /// Returns whether the item of a row is in memory or has ended.
+    #[must_use]
+    pub fn is_known(&self, class: ClassId, row: &Position) -> bool {
+        self.classes.get(&class).is_some_and(|it| it.is_known(row))
+    }
+
+    /// Returns the numbers of the known rows of a class by group.
+    #[must_use]
+    pub fn known_by_group(&self, class: ClassId) -> BTreeMap<Group, u64> {
+        let mut counts = BTreeMap::new();
+        for row in self.classes.get(&class).into_iter().flat_map(Window::known) {
+            *counts.entry(row.group.clone()).or_default() += 1;
+        }
+        counts
+    }
+
+    /// Returns their estimated size in bytes, without the items.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.classes.len() * CLASS_BYTES + self.rows.len() * ROW_BYTES + self.set_aside_bytes
+    }
+}

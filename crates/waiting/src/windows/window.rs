@@ -1,0 +1,378 @@
+//! The window on one class: its known rows, its open lines, and the lap over its groups.
+//!
+//! A **line** is the rows of one group. Lines stay open while all groups fit. Otherwise the class is **crowded**: each line gets one
+//! fill, and closes when that is used up, so that the lap can open the next one. The exception is a **blocked** class, most of whose
+//! tenants are at their own limits. There the idle lines close, and the others compete with no closed one, so they are filled again.
+//!
+//! `class_size` is always the maximum number of the class's queued items.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use foldhash::HashSet;
+use longhaul_engine::TableFault;
+
+use super::set_aside::SetAside;
+use crate::class::{ClassId, RowClass};
+use crate::index::Index;
+use crate::position::{Group, Position};
+
+/// Maximum number of open lines in a class that does not fit, and the number of items for which each has room at least.
+const LINES_MAX: usize = 1_024;
+const LINE_SIZE_MIN: usize = 8;
+
+#[derive(Debug)]
+pub(super) struct Window {
+    pub(super) class: RowClass,
+    /// Number of its rows as of the last report.
+    pub(super) rows: u64,
+    known: HashSet<Position>,
+    lines: BTreeMap<Group, Line>,
+    /// Number of the queued items in all lines.
+    queued: usize,
+    /// The lines that have unread rows and room for them.
+    low: BTreeSet<Group>,
+    /// Where the lap continues; `None` between laps.
+    lap: Option<Position>,
+    /// Whether a group that the lap has passed may have unread rows and no open line.
+    needs_lap: bool,
+    /// Whether the lap waits for a line to close.
+    is_crowded: bool,
+    /// Whether at least half of the lines were idle at the last tick.
+    is_blocked: bool,
+    pub(super) set_aside: SetAside,
+}
+
+#[derive(Debug)]
+struct Line {
+    queued: BTreeSet<Position>,
+    /// The rows before it are known; `None` if all are.
+    cursor: Option<Position>,
+    /// Whether it has had no queued item since it was opened.
+    is_new: bool,
+    /// Whether it was opened since the last tick, and whether an item has left it since then.
+    is_young: bool,
+    has_moved: bool,
+}
+
+impl Window {
+    /// Creates the window on a class without rows.
+    pub(super) fn new(class: RowClass) -> Self {
+        Self {
+            class,
+            rows: 0,
+            known: HashSet::default(),
+            lines: BTreeMap::new(),
+            queued: 0,
+            low: BTreeSet::new(),
+            lap: None,
+            needs_lap: false,
+            is_crowded: false,
+            is_blocked: false,
+            set_aside: SetAside::default(),
+        }
+    }
+
+    /// Creates the window on a class whose rows are all unread.
+    pub(super) fn unread(class: RowClass, rows: u64) -> Self {
+        Self {
+            rows,
+            needs_lap: true,
+            ..Self::new(class)
+        }
+    }
+
+    pub(super) fn unread_rows(&self) -> u64 {
+        // Rows can be known shortly before they are reported.
+        self.rows.saturating_sub(self.known.len() as u64)
+    }
+
+    /// Returns whether lines have rows left to read.
+    fn has_rows_for_lines(&self) -> bool {
+        self.unread_rows() > self.set_aside.len() as u64
+    }
+
+    pub(super) fn known(&self) -> impl Iterator<Item = &Position> {
+        self.known.iter()
+    }
+
+    pub(super) fn is_known(&self, row: &Position) -> bool {
+        self.known.contains(row)
+    }
+
+    pub(super) fn is_queued(&self, row: &Position) -> bool {
+        let line = self.lines.get(&row.group);
+        line.is_some_and(|it| it.queued.contains(row))
+    }
+
+    pub(super) fn is_crowded(&self) -> bool {
+        self.is_crowded
+    }
+
+    pub(super) fn is_dry(&self) -> bool {
+        self.queued == 0 && self.has_lines_to_read() && self.has_rows_for_lines()
+    }
+
+    pub(super) fn wants_to_read(&self, class_size: usize) -> bool {
+        self.has_lines_to_read() || self.set_aside.next_to_sweep(class_size).is_some()
+    }
+
+    fn has_lines_to_read(&self) -> bool {
+        !self.low.is_empty() || (self.has_closed_lines() && !self.is_crowded)
+    }
+
+    /// Returns whether groups without an open line may have unread rows.
+    fn has_closed_lines(&self) -> bool {
+        self.lap.is_some() || self.needs_lap
+    }
+
+    fn fits(&self, class_size: usize) -> bool {
+        self.rows <= class_size as u64
+    }
+
+    fn lines_max(&self, class_size: usize) -> usize {
+        if self.fits(class_size) {
+            return usize::MAX;
+        }
+        (class_size / LINE_SIZE_MIN).clamp(1, LINES_MAX)
+    }
+
+    fn line_size(&self, class_size: usize) -> usize {
+        if self.fits(class_size) {
+            return usize::MAX;
+        }
+        let most = if self.is_crowded {
+            LINE_SIZE_MIN
+        } else {
+            usize::MAX
+        };
+        (class_size / self.lines.len().max(1)).clamp(1, most)
+    }
+
+    /// Opens a line unless it is open, or there is no room for it. Returns it.
+    fn open(&mut self, group: &Group, class_size: usize) -> Option<&mut Line> {
+        if !self.lines.contains_key(group) && self.lines.len() < self.lines_max(class_size) {
+            self.insert_line(group);
+        }
+        self.lines.get_mut(group)
+    }
+
+    fn insert_line(&mut self, group: &Group) {
+        let cursor = self
+            .has_closed_lines()
+            .then(|| Position::before(group.clone()));
+        self.low.extend(cursor.is_some().then(|| group.clone()));
+        let line = Line {
+            queued: BTreeSet::new(),
+            cursor,
+            is_new: true,
+            is_young: true,
+            has_moved: false,
+        };
+        self.lines.insert(group.clone(), line);
+    }
+
+    /// Closes a line. Returns the rows of its queued items, which become unread.
+    fn close(&mut self, group: &Group) -> BTreeSet<Position> {
+        let Some(line) = self.lines.remove(group) else {
+            return BTreeSet::new();
+        };
+        self.low.remove(group);
+        self.is_crowded = false;
+        self.needs_lap |= line.cursor.is_some() || !line.queued.is_empty();
+        self.queued -= line.queued.len();
+        for row in &line.queued {
+            self.known.remove(row);
+        }
+        line.queued
+    }
+
+    /// Follows a change of a line: closes it if it is used up, and otherwise decides whether to fill it.
+    fn review(&mut self, group: &Group, class_size: usize) {
+        let half = self.line_size(class_size) / 2;
+        let Some(line) = self.lines.get(group) else {
+            return;
+        };
+        let may_fill =
+            line.cursor.is_some() && (line.is_new || self.is_blocked || !self.has_closed_lines());
+        if may_fill && line.queued.len() <= half {
+            self.low.insert(group.clone());
+        } else if line.queued.is_empty() {
+            self.close(group);
+        } else {
+            self.low.remove(group);
+        }
+    }
+
+    /// Returns whether the item of a new row may stay queued, because it overtakes no unread one of its line.
+    pub(super) fn is_next(&mut self, row: &Position, class_size: usize) -> bool {
+        let fits = self.fits(class_size);
+        let line = self.open(&row.group, class_size);
+        line.is_some_and(|line| fits || line.cursor.as_ref().is_none_or(|it| row < it))
+    }
+
+    pub(super) fn note_known(&mut self, row: &Position) {
+        self.set_aside.remove(row);
+        self.known.insert(row.clone());
+    }
+
+    /// Adds the item of a known row to its line.
+    pub(super) fn note_queued(&mut self, row: &Position) {
+        if !self.lines.contains_key(&row.group) {
+            self.insert_line(&row.group);
+        }
+        let line = self.lines.get_mut(&row.group).expect("just made sure");
+        line.is_new = false;
+        self.queued += usize::from(line.queued.insert(row.clone()));
+    }
+
+    /// Makes sure that a cursor or a lap gets to a row that is not known.
+    pub(super) fn note_unread(&mut self, row: &Position, class_size: usize) {
+        match self.open(&row.group, class_size) {
+            Some(line) => line.rewind(row),
+            None => self.needs_lap = true,
+        }
+    }
+
+    /// Stops knowing a row. Returns whether it was known.
+    pub(super) fn release(&mut self, row: &Position) -> bool {
+        self.dequeue(row);
+        self.set_aside.remove(row);
+        self.known.remove(row)
+    }
+
+    fn dequeue(&mut self, row: &Position) -> bool {
+        self.set_aside.vacate(row);
+        let line = self.lines.get_mut(&row.group);
+        let was_queued = line.is_some_and(|it| it.queued.remove(row));
+        self.queued -= usize::from(was_queued);
+        was_queued
+    }
+
+    /// Frees the room of an item that is no longer queued. Its row stays known.
+    pub(super) fn vacate(&mut self, row: &Position, class_size: usize) {
+        if self.dequeue(row) {
+            self.lines.get_mut(&row.group).expect("just seen").has_moved = true;
+            self.review(&row.group, class_size);
+        }
+    }
+
+    /// Reads the class again from its beginning if the cursors have missed a row.
+    pub(super) fn restart_if_passed(&mut self, class_size: usize) {
+        if self.has_rows_for_lines()
+            && !self.has_closed_lines()
+            && self.lines.values().all(|it| it.cursor.is_none())
+        {
+            self.needs_lap = true;
+            for (group, line) in &mut self.lines {
+                line.cursor = Some(Position::before(group.clone()));
+            }
+            self.review_all(class_size);
+        }
+    }
+
+    fn review_all(&mut self, class_size: usize) {
+        for group in Vec::from_iter(self.lines.keys().cloned()) {
+            self.review(&group, class_size);
+        }
+    }
+
+    /// Ends a report: makes the newest rows unread if too many items are queued, and returns them.
+    pub(super) fn trim(&mut self, class_size: usize) -> Vec<Position> {
+        let mut evicted = Vec::new();
+        if self.queued > class_size {
+            while self.lines.len() > self.lines_max(class_size) {
+                let last = self.lines.keys().next_back().expect("there are lines");
+                evicted.extend(self.close(&last.clone()));
+            }
+            let line_size = self.line_size(class_size);
+            for line in self.lines.values_mut() {
+                while line.queued.len() > line_size
+                    && let Some(row) = line.queued.pop_last()
+                {
+                    line.rewind(&row);
+                    self.known.remove(&row);
+                    self.queued -= 1;
+                    evicted.push(row);
+                }
+            }
+        }
+        self.is_crowded &= self.lines.len() >= self.lines_max(class_size);
+        self.review_all(class_size);
+        evicted
+    }
+
+    /// Closes the lines that have not moved for a whole tick, if limits of their tenants may hold them back and other lines wait. Returns
+    /// the rows of their items, which become unread.
+    pub(super) fn close_idle_lines(&mut self, is_limited: bool) -> Vec<Position> {
+        self.is_blocked = false;
+        if !is_limited {
+            return Vec::new();
+        }
+        let (mut idle, mut moved) = (Vec::new(), 0);
+        for (group, line) in &mut self.lines {
+            moved += usize::from(line.has_moved);
+            idle.extend((!line.has_moved && !line.is_young).then(|| group.clone()));
+            (line.is_young, line.has_moved) = (false, false);
+        }
+        self.is_blocked = 2 * moved <= self.lines.len();
+        idle.iter().flat_map(|group| self.close(group)).collect()
+    }
+
+    /// Opens the next lines while there is room for them, with at most `limit` reads. Returns the number of reads.
+    pub(super) fn continue_lap(
+        &mut self,
+        index: &dyn Index,
+        id: ClassId,
+        class_size: usize,
+        limit: usize,
+    ) -> Result<usize, TableFault> {
+        let mut reads = 0;
+        while reads < limit && self.has_closed_lines() && !self.is_crowded {
+            let from = self.lap.take().unwrap_or_else(|| {
+                self.needs_lap = false;
+                Position::first()
+            });
+            reads += 1;
+            let Some(first) = index.rows(id, &from, None, 1)?.pop() else {
+                continue;
+            };
+            self.lap = Some(Position::after(first.group.clone()));
+            if self.lines.contains_key(&first.group) {
+                continue;
+            }
+            match self.open(&first.group, class_size) {
+                Some(line) => line.cursor = Some(first),
+                None => (self.lap, self.is_crowded) = (Some(Position::before(first.group)), true),
+            }
+        }
+        Ok(reads)
+    }
+
+    /// Returns the cursor of a line that has to be filled, and its room.
+    pub(super) fn next_to_fill(&mut self, class_size: usize) -> Option<(Position, usize)> {
+        let line_size = self.line_size(class_size);
+        loop {
+            let line = &self.lines[&self.low.pop_first()?];
+            let room = line_size.saturating_sub(line.queued.len());
+            if let Some(cursor) = line.cursor.as_ref().filter(|_| room > 0) {
+                return Some((cursor.clone(), room));
+            }
+        }
+    }
+
+    /// Ends the fill of a line.
+    pub(super) fn move_cursor(&mut self, group: &Group, to: Option<Position>, class_size: usize) {
+        if let Some(line) = self.lines.get_mut(group) {
+            line.cursor = to;
+        }
+        self.review(group, class_size);
+    }
+}
+
+impl Line {
+    fn rewind(&mut self, row: &Position) {
+        if self.cursor.as_ref().is_none_or(|it| row < it) {
+            self.cursor = Some(row.clone());
+        }
+    }
+}
