@@ -34,6 +34,9 @@ measure entity-signals run entity-signals --concurrency 256 "${load[@]}"
 measure entity-signals-open run entity-signals --rate 2000 --concurrency 256 "${load[@]}"
 measure entity-calls run entity-calls 5 --concurrency 256 --entities 64 "${load[@]}"
 measure restart restart --live 100000
+for kind in instances activities timers; do
+    measure "waiting-$kind" waiting "$kind"
+done
 measure sequence sequence --steps 5000 --base-steps 50 --rounds 3
 measure counts counts syncs workers backlog
 measure stored stored --instances 1000000 --live 100000 --duration "${seconds}s"

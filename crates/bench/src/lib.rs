@@ -4,6 +4,7 @@
 //! run SCENARIO   load from a native client and worker: throughput, latency, errors, server CPU per orchestration
 //! idle           an idle server: CPU, memory, time until ready
 //! restart        many waiting instances: memory per instance, time until ready after a kill
+//! waiting        many waiting items and timers: memory, time until work goes on after a kill
 //! stored         many stored instances: throughput and cost compared with an empty node, with and without queries
 //! sequence       a long orchestration: cost of an activity compared with one in a short orchestration
 //! cluster        three nodes compared with one: throughput, cost, latency while leaders move or a node is down
@@ -42,7 +43,7 @@
 //! | `orchestrations_to_empty_calls`, `actions_to_empty_calls` | rate per second, divided by the rate of empty calls |
 //!
 //! The JSON of the other benchmarks is that of [`idle::Report`], [`restart::Report`], [`stored::Report`],
-//! [`sequence::Report`], [`cluster::Report`], [`counts::Report`] and [`scale::Report`].
+//! [`sequence::Report`], [`cluster::Report`], [`counts::Report`], [`scale::Report`] and [`waiting::Report`].
 
 pub mod cluster;
 pub mod counts;
@@ -57,6 +58,7 @@ pub mod scale;
 pub mod sequence;
 mod servers;
 pub mod stored;
+pub mod waiting;
 
 use std::{future::Future, process::ExitCode};
 
@@ -79,6 +81,8 @@ enum Command {
     Idle(idle::IdleArgs),
     /// Measure the memory of many waiting instances, and how long a restart takes with them
     Restart(restart::RestartArgs),
+    /// Measure memory and the time to resume after a kill, while millions of work items or timers wait
+    Waiting(waiting::WaitingArgs),
     /// Measure whether many stored instances slow down orchestrations and queries
     Stored(stored::StoredArgs),
     /// Measure whether an activity costs more when the history is long
@@ -107,6 +111,7 @@ pub fn run(args: BenchArgs) -> anyhow::Result<ExitCode> {
             Command::Run(args) => load::run(*args).await,
             Command::Idle(args) => unless_interrupted(idle::run(args)).await,
             Command::Restart(args) => unless_interrupted(restart::run(args)).await,
+            Command::Waiting(args) => unless_interrupted(waiting::run(args)).await,
             Command::Stored(args) => unless_interrupted(stored::run(args)).await,
             Command::Sequence(args) => unless_interrupted(sequence::run(args)).await,
             Command::Cluster(args) => unless_interrupted(cluster::run(args)).await,
@@ -136,7 +141,11 @@ impl Command {
             Self::Counts(_) | Self::Scale(_) => {
                 builder.worker_threads(load::threads_default().get());
             }
-            Self::Idle(_) | Self::Restart(_) | Self::Sequence(_) | Self::EmptyServer(_) => {}
+            Self::Idle(_)
+            | Self::Restart(_)
+            | Self::Waiting(_)
+            | Self::Sequence(_)
+            | Self::EmptyServer(_) => {}
         }
         builder.enable_all().build()
     }
