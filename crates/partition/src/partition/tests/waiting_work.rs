@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::BoxFuture;
 use longhaul_dispatch::{ItemLocation, Patience};
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{FeatureLevel, Status};
-use longhaul_limiter::{Change, Definition, Limits, Need, PRIORITY_TAG, Pause};
+use longhaul_limiter::{Change, Definition, Limits, Need, PRIORITY_TAG, Pause, Report, SessionId};
 use tokio::time::Instant;
 
 use super::*;
+use crate::LimiterTransport;
 use crate::testing::creation;
 
 const WINDOW: usize = 4;
@@ -310,6 +312,50 @@ async fn a_partition_without_commands_gets_its_index_after_the_upgrade() {
     node.partitions.allow_level(FeatureLevel::V0_4);
     pass(30 * SECOND).await;
     assert_eq!(in_memory(&node).0, WINDOW);
+}
+
+/// Calls the limiter of the only partition.
+struct LocalLimiter(Partition);
+
+impl LimiterTransport for LocalLimiter {
+    fn report(
+        &self,
+        hub: HubId,
+        report: Report,
+    ) -> BoxFuture<'static, Option<longhaul_limiter::Answer>> {
+        let partition = self.0.clone();
+        Box::pin(async move { partition.report_usage(hub, report).await.ok() })
+    }
+
+    fn await_permits(&self, hub: HubId, session: SessionId) -> BoxFuture<'static, Option<()>> {
+        let partition = self.0.clone();
+        Box::pin(async move {
+            partition.await_permits(hub, session).await;
+            Some(())
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_start_goes_after_the_backlog_of_its_task_queue() {
+    let node = Node::start(Config {
+        window_items_max: 64,
+        ..config()
+    })
+    .await;
+    let limiter = Arc::new(LocalLimiter(node.partition()));
+    node.partitions.task_queues().set_transport(limiter);
+    let definition = Definition {
+        tenant: "tag:customer".parse().ok(),
+        ..Definition::default()
+    };
+    define(&node, definition).await;
+    create_many(&node, 200).await;
+    node.create(&id(200)).await;
+    let mut stream = node.stream(1);
+    for number in 0..=200 {
+        assert_eq!(complete_next(&node, &mut stream).await, id(number));
+    }
 }
 
 #[tokio::test(start_paused = true)]
