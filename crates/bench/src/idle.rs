@@ -8,7 +8,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{
-    output::{Measured, Output, Rows, mebibytes, rounded},
+    output::{Measured, Output, Rows, mebibytes, milliseconds, rounded},
     servers::{ScratchArgs, ScratchServer, Stop},
 };
 
@@ -57,7 +57,7 @@ pub(super) async fn run(args: IdleArgs) -> anyhow::Result<ExitCode> {
         .context("the server has ended")?
         .saturating_sub(before);
     let report = Report {
-        ready_ms: rounded(ready.after.as_secs_f64() * 1e3),
+        ready_ms: milliseconds(ready.after),
         duration_s: rounded(args.duration.as_secs_f64()),
         cpu_percent: rounded(100.0 * spent.as_secs_f64() / args.duration.as_secs_f64()),
         rss_bytes: process.rss_bytes(),

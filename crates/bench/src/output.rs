@@ -45,6 +45,11 @@ pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
+/// Returns a duration in milliseconds, [`rounded`].
+pub(super) fn milliseconds(duration: std::time::Duration) -> f64 {
+    rounded(duration.as_secs_f64() * 1e3)
+}
+
 /// Formats a ratio, or a dash if it could not be measured.
 pub(super) fn or_missing(ratio: Option<f64>) -> String {
     ratio.map_or_else(|| "-".to_owned(), |ratio| format!("{ratio:.3}"))

@@ -22,7 +22,7 @@ use tokio::time::sleep;
 use super::{
     load::run_prefix,
     orchestrators::{self, Plan},
-    output::{Measured, Output, Rows, mebibytes, or_dash, ratio, rounded},
+    output::{Measured, Output, Rows, mebibytes, milliseconds, or_dash, ratio},
     servers::{ScratchArgs, ScratchServer, Stop},
 };
 
@@ -128,7 +128,6 @@ pub(super) async fn run(args: RestartArgs) -> anyhow::Result<ExitCode> {
     let checked = waiting.check_many(&ready.client).await?;
     sleep(args.settle).await;
 
-    let milliseconds = |duration: Duration| rounded(duration.as_secs_f64() * 1e3);
     let grown = rss_live_bytes
         .zip(rss_empty_bytes)
         .map(|(live, empty)| live.saturating_sub(empty));

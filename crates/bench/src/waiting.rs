@@ -24,7 +24,7 @@ use serde::Serialize;
 use tokio::time::{sleep, sleep_until};
 
 use super::{
-    output::{Measured, Output, Rows, mebibytes, or_dash, ratio, rounded},
+    output::{Measured, Output, Rows, mebibytes, milliseconds, or_dash, ratio},
     servers::{ScratchArgs, ScratchServer, Stop},
 };
 
@@ -147,7 +147,6 @@ pub(super) async fn run(args: WaitingArgs) -> anyhow::Result<ExitCode> {
         server.stop(Stop::AtOnce).await?;
     }
 
-    let milliseconds = |duration: Duration| rounded(duration.as_secs_f64() * 1e3);
     let report = Report {
         kind,
         items,

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::{
     orchestrators::{counter, counter_id},
-    output::rounded,
+    output::milliseconds,
 };
 
 /// The interval between readings of the entities at the end, and thus the precision of `behind_ms`.
@@ -109,7 +109,7 @@ impl Counters {
             acknowledged,
             applied: seen.applied,
             queued: seen.queued,
-            behind_ms: rounded(behind.as_secs_f64() * 1e3),
+            behind_ms: milliseconds(behind),
             right: (acknowledged..=asked).contains(&seen.applied) && seen.queued == 0,
         }
     }
