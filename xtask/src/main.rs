@@ -142,7 +142,7 @@ impl<'a> Task<'a> {
             Self::Image(options) => image::run(root, options)?,
             Self::Release(task) => task.run(&Runner::new(root))?,
             Self::ReleasedBuilds => released_builds::run(root)?,
-            Self::ListPhases => test_run::list(root),
+            Self::ListPhases => test_run::list(root)?,
             Self::Test(selection) => return test_run::run(root, selection),
             Self::Check(steps) => Runner::new(root).run(steps)?,
             Self::Generate => generate::run(root)?,

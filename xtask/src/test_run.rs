@@ -137,13 +137,11 @@ fn record_complete_run(
 }
 
 /// Prints the table of phases, and marks those that `--rest` would leave out.
-pub(crate) fn list(root: &Path) {
-    let changes = Changes::of(root);
+pub(crate) fn list(root: &Path) -> Result<()> {
+    let rest = Selection::Rest.plan(PHASES, &Changes::of(root))?;
     let rows = PHASES.iter().map(|phase| {
         let (name, tier) = (phase.name, phase.tier.name());
-        let is_left_out = phase.tier == Tier::Optional
-            && changes.reason_to_leave_out(&phase.all_inputs()).is_some();
-        let mark = if is_left_out {
+        let mark = if rest.left_out.iter().any(|(it, _)| *it == name) {
             " (inputs unchanged)"
         } else {
             ""
@@ -151,6 +149,7 @@ pub(crate) fn list(root: &Path) {
         format!("{name:<18} {tier:<9} {}{mark}\n", phase.about)
     });
     print!("{}", String::from_iter(rows));
+    Ok(())
 }
 
 impl Run {

@@ -171,19 +171,10 @@ impl Shared {
             self.now(),
             notifications,
         )?;
-        self.read_page(leader, &mut core.tables, notifications)?;
+        let page = self.config.rebuild_page;
+        leader.read_next_page(&mut core.tables, page, self.now(), notifications)?;
         notifications.reading = true;
         leader.sort(&mut core.tables, notifications)
-    }
-
-    /// Lets a new leader read the next page of its work.
-    pub(crate) fn read_page(
-        &self,
-        leader: &mut Leader,
-        tables: &mut PartitionTables,
-        notifications: &mut Notifications,
-    ) -> Result<(), TableFault> {
-        leader.read_next_page(tables, self.config.rebuild_page, self.now(), notifications)
     }
 
     pub(crate) fn waiting_limits(&self) -> WaitingLimits {

@@ -142,3 +142,18 @@ fn read<T>(
     }
     Ok(found)
 }
+
+/// Calls `visit` for all rows whose keys begin with a prefix. Returns their number.
+pub(super) fn visit_all(
+    view: &dyn RowsView,
+    prefix: &[u8],
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), TableFault>,
+) -> Result<u64, TableFault> {
+    let (mut cursor, mut count) = (view.walk(prefix.to_vec()..end_of(prefix))?, 0);
+    while let Some((key, value)) = cursor.row() {
+        visit(key, value)?;
+        count += 1;
+        cursor.advance()?;
+    }
+    Ok(count)
+}

@@ -314,14 +314,10 @@ pub(super) fn visit_list(
     list: List,
     visit: &mut dyn FnMut(u64, ListRow) -> Result<(), TableFault>,
 ) -> Result<(), TableFault> {
-    let prefix = keys::list::prefix(key, list);
-    let end = keys::end_of(&prefix).expect("the prefix begins with a letter");
-    let mut cursor = view.walk(prefix..end)?;
-    while let Some((key, value)) = cursor.row() {
+    reader::visit_all(view, &keys::list::prefix(key, list), |key, value| {
         let (.., number) = keys::list::decode(key).map_err(damaged)?;
         let row = records::decode_list_row(Bytes::copy_from_slice(value));
-        visit(number, row.map_err(damaged)?)?;
-        cursor.advance()?;
-    }
-    Ok(())
+        visit(number, row.map_err(damaged)?)
+    })
+    .map(drop)
 }

@@ -31,7 +31,7 @@ pub(crate) fn verify(view: &dyn RowsView) -> Result<(), TableFault> {
         Ok(())
     };
     for kind in [Kind::Entity, Kind::Instance] {
-        visit(view, kind, |key, value| {
+        reader::visit_all(view, &kind.prefix(), |key, value| {
             let key = keys::instance::decode(kind, key).map_err(damaged)?;
             let record = Record::decode(&key, Bytes::copy_from_slice(value))?;
             let owner = record.as_owner();
@@ -49,12 +49,12 @@ pub(crate) fn verify(view: &dyn RowsView) -> Result<(), TableFault> {
         })?;
     }
     let mut rows: BTreeMap<ClassId, u64> = BTreeMap::new();
-    let all = visit(view, Kind::Waiting, |key, _| {
+    let all = reader::visit_all(view, &Kind::Waiting.prefix(), |key, _| {
         let (class, _) = keys::waiting::decode_row(key).map_err(damaged)?;
         *rows.entry(class).or_default() += 1;
         Ok(())
     })?;
-    let alarms = visit(view, Kind::Alarm, |_, _| Ok(()))?;
+    let alarms = reader::visit_all(view, &Kind::Alarm.prefix(), |_, _| Ok(()))?;
     let counted = reader::classes(view, ClassId::FIRST, usize::MAX)?.into_iter();
     let counted = BTreeMap::from_iter(counted.map(|(class, rows)| (class.id(), rows)));
     if (&counted, state.alarms) != (&rows, alarms) {
@@ -70,19 +70,4 @@ pub(crate) fn verify(view: &dyn RowsView) -> Result<(), TableFault> {
         ));
     }
     Ok(())
-}
-
-/// Calls `visit` for all rows of a kind. Returns their number.
-fn visit(
-    view: &dyn RowsView,
-    kind: Kind,
-    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), TableFault>,
-) -> Result<u64, TableFault> {
-    let (mut cursor, mut count) = (view.walk(kind.range())?, 0);
-    while let Some((key, value)) = cursor.row() {
-        visit(key, value)?;
-        count += 1;
-        cursor.advance()?;
-    }
-    Ok(count)
 }

@@ -90,7 +90,12 @@ async fn a_new_leader_reads_them_in_small_pages_and_each_once() {
         begun.expect("readable");
     });
     while leader_step(&partition, |leader, tables, notifications| {
-        shared.read_page(leader, tables, notifications)?;
+        leader.read_next_page(
+            tables,
+            shared.config.rebuild_page,
+            shared.now(),
+            notifications,
+        )?;
         Ok(leader.is_reading())
     }) {}
     assert_eq!(queued(&partition), INSTANCES);
