@@ -64,7 +64,7 @@ fn recent(partitions: &Partitions, hub: HubId) -> Vec<wire::RecentWork> {
 pub(super) fn together(
     nodes: impl IntoIterator<Item = (NodeId, Option<wire::Work>)>,
 ) -> wire::Work {
-    let mut all = wire::Work::default();
+    let (mut all, mut rows) = (wire::Work::default(), BTreeMap::new());
     for (node, work) in nodes {
         let Some(work) = work else {
             all.silent_nodes.push(node.0);
@@ -78,8 +78,9 @@ pub(super) fn together(
         all.recent.extend(work.recent);
         task_queues::merge(&mut all, work.queues, work.limiters, work.unknown_queues);
         for row in work.waiting {
-            let known = all.waiting.iter_mut().find(|known| is_alike(known, &row));
-            match known {
+            let class = (row.hub_id, row.kind, row.name.clone(), row.version.clone());
+            let index = *rows.entry(class).or_insert(all.waiting.len());
+            match all.waiting.get_mut(index) {
                 Some(known) => add(known, row),
                 None => all.waiting.push(row),
             }
@@ -117,10 +118,6 @@ pub(super) fn has_waiting(work: &wire::Work, selected: &WorkSelector) -> bool {
         let kind = kinds.find(|kind| *kind as u32 == row.kind);
         kind.is_some_and(|kind| selected.selects(kind, &row.name))
     })
-}
-
-fn is_alike(a: &wire::WaitingWork, b: &wire::WaitingWork) -> bool {
-    (a.hub_id, a.kind, &a.name, &a.version) == (b.hub_id, b.kind, &b.name, &b.version)
 }
 
 fn add(known: &mut wire::WaitingWork, more: wire::WaitingWork) {
