@@ -34,6 +34,7 @@ pub mod sabotage;
 mod script_progress;
 pub mod simulation;
 pub mod trace_event;
+mod windows;
 mod workers;
 pub mod world;
 

@@ -167,6 +167,7 @@ impl Boot {
         let node = longhaul_node::Node::start(setup, &mut data, endpoints).await;
         let node = node.map_err(|error| format!("{error:#}"))?;
         let frontend = Frontend::new(&world, id, &node);
+        tokio::spawn(crate::windows::watch(world, node.partitions.downgrade()));
         Ok(Node {
             node,
             frontend,

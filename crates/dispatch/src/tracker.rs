@@ -487,7 +487,6 @@ impl ItemTracker {
     }
 
     /// Returns every item and its state.
-    #[cfg(test)]
     pub(super) fn all(&self) -> impl Iterator<Item = (Item, ItemState)> {
         self.instances.iter().flat_map(|(key, items)| {
             let turn = items.turn.iter();

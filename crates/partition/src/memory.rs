@@ -3,7 +3,7 @@
 //! | budget | counts | refuses when it is full |
 //! |---|---|---|
 //! | commands | each command from its arrival until its log entry has an outcome, also if its caller has gone | starts, events, signals |
-//! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity |
+//! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity; turns that schedule work of ever more classes |
 //!
 //! Everything else is counted but never refused, so that a full node can drain.
 
@@ -52,6 +52,12 @@ pub enum FullBudget {
          instances, or raise memory.waiting"
     )]
     Waiting(usize),
+    /// [`Memory::waiting`], by far, and with the classes of one task hub.
+    #[error(
+        "the waiting work of this task hub has so many different names, versions or task queues that it exceeds the memory \
+         of a node, {0} bytes; keep ids out of them, and start workers, terminate or purge instances, or raise memory.waiting"
+    )]
+    Classes(usize),
 }
 
 impl Memory {
@@ -83,6 +89,10 @@ impl Budget {
 
     pub(crate) fn is_half_full(&self) -> bool {
         self.used() >= self.bytes_max / 2
+    }
+
+    pub(crate) fn is_exceeded_by_half(&self) -> bool {
+        self.used().saturating_sub(self.bytes_max) > self.bytes_max / 2
     }
 
     pub(crate) fn free(&self) -> usize {

@@ -25,6 +25,7 @@ use crate::core::Shared;
 use crate::errors::{ProposeError, ReadError};
 use crate::leader::Leader;
 use crate::leases::{ActivityLease, TurnLease};
+use crate::memory::FullBudget;
 use crate::waiters::WaitFor;
 
 /// A partition with a replica on this node. Cheap to clone.
@@ -170,6 +171,14 @@ impl Partition {
                 drop(guard);
                 self.abandon(lease, AbandonDelay::Backoff);
                 return Err(sealed);
+            }
+            // Likewise when there is room.
+            Err(full @ ProposeError::MemoryFull(FullBudget::Classes(_))) => {
+                let lease = guard.lease();
+                drop(guard);
+                self.set_abandon_reason(lease, &format!("its answer was refused, because {full}"));
+                self.abandon(lease, AbandonDelay::Backoff);
+                return Err(full);
             }
             outcome => outcome? != Reply::Stale,
         };

@@ -22,14 +22,17 @@ use std::collections::{BTreeMap, VecDeque};
 
 use foldhash::HashMap;
 use longhaul_engine::TableFault;
+use longhaul_types::HubId;
 
 use self::window::Window;
 use crate::class::{ClassId, RowClass};
 use crate::index::{ClassChange, Index, Report};
 use crate::position::{Group, ItemId, Position};
 
-/// Estimated sizes of a class and of a known row here, in bytes.
-const CLASS_BYTES: usize = 800;
+/// Estimated size of a class here, in bytes. Most of it is the unused room of its maps.
+pub const CLASS_BYTES: usize = 4_500;
+
+/// Estimated size of a known row, in bytes.
 const ROW_BYTES: usize = 350;
 
 /// The queues of a leader, as far as windows use them.
@@ -420,6 +423,23 @@ impl Windows {
     #[must_use]
     pub fn is_known(&self, class: ClassId, row: &Position) -> bool {
         self.classes.get(&class).is_some_and(|it| it.is_known(row))
+    }
+
+    /// Returns the number of a task hub's classes.
+    #[must_use]
+    pub fn class_count(&self, hub: HubId) -> usize {
+        let first = ClassId {
+            hub,
+            ..ClassId::FIRST
+        };
+        let ids = self.classes.range(first..).map(|(id, _)| id);
+        ids.take_while(|id| id.hub == hub).count()
+    }
+
+    /// Returns whether an item has a known row.
+    #[must_use]
+    pub fn has_item(&self, item: &ItemId) -> bool {
+        self.rows.contains_key(item)
     }
 
     /// Returns the numbers of the known rows of a class by group.

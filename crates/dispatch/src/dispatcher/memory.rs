@@ -34,6 +34,12 @@ impl Dispatcher {
         queued + self.task_queues.gate(hub).map_or(0, |gate| gate.size().1)
     }
 
+    /// Returns the number of a task hub's classes of written work, and their estimated size in bytes.
+    pub fn classes_of(&self, hub: HubId) -> (usize, usize) {
+        let count = self.windows.class_count(hub);
+        (count, count * (CLASS_BYTES + longhaul_waiting::CLASS_BYTES))
+    }
+
     /// Returns its estimated size in bytes. The time that this takes depends only on the number of task hubs.
     pub fn memory_bytes(&self) -> usize {
         let tracked = self.tracker.size();

@@ -31,19 +31,7 @@ struct Step<'a> {
 
 impl Queues for Step<'_> {
     fn presence(&self, id: &ItemId) -> Presence {
-        let (dispatcher, item) = (&*self.dispatcher, Item::from(id.clone()));
-        let is_in_use = || {
-            let key = item.key();
-            item.kind() == WorkKind::Orchestration
-                && (dispatcher.early.contains_key(key)
-                    || dispatcher.ballots.contains_key(key)
-                    || dispatcher.task_queues.is_starting(key))
-        };
-        match dispatcher.tracker.is_plainly_queued(&item) {
-            None => Presence::Absent,
-            Some(true) if !is_in_use() => Presence::Queued,
-            Some(_) => Presence::Pinned,
-        }
+        self.dispatcher.presence(&Item::from(id.clone()))
     }
 
     fn load(&mut self, id: &ItemId) -> Result<(), TableFault> {
@@ -153,6 +141,29 @@ impl Dispatcher {
         );
         let is_limited = |class: &RowClass| limited.binary_search(&class.id()).is_ok();
         self.with_windows(tables, now, |windows, step| windows.tick(is_limited, step));
+    }
+
+    /// Returns the items that could be evicted, and that no window has.
+    pub fn outside_windows(&self) -> Vec<Item> {
+        let items = self.tracker.all().map(|(item, _)| item);
+        items
+            .filter(|it| self.presence(it) == Presence::Queued && !self.windows.has_item(&it.id()))
+            .collect()
+    }
+
+    fn presence(&self, item: &Item) -> Presence {
+        let is_in_use = || {
+            let key = item.key();
+            item.kind() == WorkKind::Orchestration
+                && (self.early.contains_key(key)
+                    || self.ballots.contains_key(key)
+                    || self.task_queues.is_starting(key))
+        };
+        match self.tracker.is_plainly_queued(item) {
+            None => Presence::Absent,
+            Some(true) if !is_in_use() => Presence::Queued,
+            Some(_) => Presence::Pinned,
+        }
     }
 
     fn with_windows<R>(

@@ -154,10 +154,15 @@ impl Node {
     }
 
     pub(crate) fn stream(&self, limit: u32) -> WorkerStream {
+        self.stream_with([limit; 3])
+    }
+
+    /// Opens a stream with a limit for each kind of work.
+    pub(crate) fn stream_with(&self, limits: [u32; 3]) -> WorkerStream {
         self.partitions.worker_streams().open(StreamSpec {
             hub: HUB,
             worker_id: None,
-            limits: [limit; 3],
+            limits,
             filters: None,
             capabilities: Capabilities::default(),
         })

@@ -230,8 +230,10 @@ impl World {
             tags: Default::default(),
             trace: None,
         };
+        // A timer that is due already would fire with the turn.
+        let fire_at = self.now + Duration::from_secs(1);
         let mut actions = Vec::from_iter(
-            (0..steps).flat_map(|_| [activity.clone(), Action::CreateTimer { fire_at: self.now }]),
+            (0..steps).flat_map(|_| [activity.clone(), Action::CreateTimer { fire_at }]),
         );
         actions.extend(match end {
             0 => Some(Action::Complete {
@@ -543,4 +545,16 @@ fn open_instances_are_counted_by_name_from_the_index_and_the_unwritten_changes()
     let running = world.tables.running().into_iter();
     let running = BTreeSet::from_iter(running.map(|it| (it.name.unwrap().to_string(), it.count)));
     assert_eq!(running, [("A".into(), 3), ("B".into(), 1)].into());
+}
+
+#[test]
+fn the_rows_of_long_lists_go_with_their_instance() {
+    let mut world = World::new(SLICE_ROWS);
+    world.start(0, 0);
+    world.turn(0, 300, 2);
+    world.settle();
+    assert_eq!(world.indexed().len(), 600);
+    world.take(Step::Remove(0));
+    world.settle();
+    assert_eq!(world.indexed(), []);
 }

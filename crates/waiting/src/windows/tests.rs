@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_engine::{InstanceKey, TableFault};
-use longhaul_types::{HubId, InstanceId, Timestamp, WorkKind};
+use longhaul_types::{InstanceId, Timestamp, WorkKind};
 use proptest::prelude::*;
 
 use super::*;

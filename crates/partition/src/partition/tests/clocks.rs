@@ -52,6 +52,22 @@ async fn a_timer_lasts_as_long_as_it_should() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_written_timer_from_the_wrong_clock_lasts_as_long_as_it_should_under_the_next_leader() {
+    let node = Node::start(Config::default()).await;
+    let (mut stream, lasts) = (node.stream(1), Duration::from_secs(60));
+    node.clock.set_ahead(HOUR);
+    node.create("before").await;
+    makes_a_timer(&node, &mut stream, lasts).await;
+    node.clock.set_ahead(0);
+    let began = tokio::time::Instant::now();
+    node.partition().checkpoint().await.expect("written");
+    super::waiting_work::elect_again(&node);
+    claim(&node, &mut stream).await;
+    let took = began.elapsed();
+    assert!(lasts <= took && took < lasts * 11 / 10, "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_instance_that_is_scheduled_for_a_point_in_time_begins_then() {
     let node = ahead_by_an_hour().await;
     let mut stream = node.stream(1);

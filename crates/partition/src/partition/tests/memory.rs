@@ -6,7 +6,6 @@ use longhaul_engine::history::entity_event::{self, OperationText};
 use longhaul_engine::{FeatureLevel, Status};
 
 use super::*;
-use crate::FullBudget;
 use crate::testing::creation;
 
 const INPUT: usize = 100_000;
@@ -305,4 +304,90 @@ async fn without_an_index_an_entity_has_an_alarm_for_its_expiry_only_without_a_s
         assert_eq!(partition.figures().timers, alarms, "{request}");
         tokio::time::advance(Duration::from_secs(120)).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_an_index_an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
+    let node = small_node(1).await;
+    let (partition, mut stream) = (node.partition(), node.stream(1));
+    let written_alarms = async || {
+        partition.checkpoint().await.expect("written");
+        partition.figures().timers
+    };
+    for (request, state, alarms) in [
+        ("set", Some("1"), 0),
+        ("delete", None, 1),
+        ("set again", Some("2"), 0),
+        ("delete again", None, 1),
+        ("read", None, 1),
+    ] {
+        let signal = signal("@a@b", request, None);
+        partition.propose(signal).await.expect("committed");
+        let lease = partition.batch_lease(claim(&node, &mut stream).await);
+        let answer = BatchAnswer {
+            results: vec![OperationResult::Completed(None)],
+            state: state.map(Bytes::from),
+            ..BatchAnswer::default()
+        };
+        partition
+            .complete_batch(lease.expect("leased"), answer)
+            .await
+            .expect("committed");
+        assert_eq!(written_alarms().await, alarms, "{request}");
+    }
+    let later = signal("@a@b", "later", Some(node.clock.now() + MONTH));
+    partition.propose(later).await.expect("committed");
+    assert_eq!(written_alarms().await, 1, "only that of the signal");
+}
+
+#[tokio::test(start_paused = true)]
+async fn turns_that_schedule_work_of_ever_more_names_are_refused_until_some_has_ended() {
+    let node = small_node(1).await;
+    let partition = node.partition();
+    let mut turns = node.stream_with([1, 0, 0]);
+    let mut answer = async |actions: Vec<Action>| {
+        let lease = partition.turn_lease(claim(&node, &mut turns).await);
+        let answer = Answer {
+            actions: (1..)
+                .zip(actions)
+                .map(|(id, action)| Decided { id, action })
+                .collect(),
+            ..Answer::default()
+        };
+        let completed = partition.complete_turn(lease.expect("leased"), answer);
+        completed.await
+    };
+    let activities = |count: usize| {
+        Vec::from_iter((0..count).map(|number| Action::ScheduleTask {
+            name: format!("activity {number}"),
+            version: None,
+            input: None,
+            tags: Default::default(),
+            trace: None,
+        }))
+    };
+    for id in ["many", "one", "none"] {
+        node.create(id).await;
+    }
+    answer(activities(300)).await.expect("committed");
+    partition.checkpoint().await.expect("written");
+
+    let refused = answer(activities(1)).await;
+    assert!(
+        matches!(
+            refused,
+            Err(ProposeError::MemoryFull(FullBudget::Classes(WAITING)))
+        ),
+        "{refused:?}"
+    );
+    answer(Vec::new()).await.expect("it schedules nothing");
+    let inspection = partition.inspect(&key("one")).await.expect("it leads");
+    let reason = inspection.and_then(|it| it.work?.abandon_reason);
+    assert!(reason.is_some_and(|it| it.contains("keep ids out of them")));
+
+    let keys = vec![key("many")];
+    let removed = partition.propose(Command::Remove { keys }).await;
+    removed.expect("committed");
+    partition.checkpoint().await.expect("written");
+    answer(activities(1)).await.expect("there is room again");
 }

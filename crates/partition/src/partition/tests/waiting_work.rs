@@ -2,17 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::BoxFuture;
 use longhaul_dispatch::{ItemLocation, Patience};
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{FeatureLevel, Status};
-use longhaul_limiter::{Change, Definition, Limits, Need, PRIORITY_TAG, Pause, Report, SessionId};
+use longhaul_limiter::{Change, Definition, Limits, Need, PRIORITY_TAG, Pause};
 use tokio::time::Instant;
 
 use super::*;
-use crate::LimiterTransport;
-use crate::testing::creation;
+use crate::testing::{LocalLimiter, creation};
 
 const WINDOW: usize = 4;
 const SECOND: Duration = Duration::from_secs(1);
@@ -61,7 +59,7 @@ fn in_memory(node: &Node) -> (usize, usize) {
     counts.expect("it leads")
 }
 
-fn elect_again(node: &Node) {
+pub(super) fn elect_again(node: &Node) {
     let (shared, mut notifications) = (node.partition().shared, Default::default());
     let restarted = shared.restart_leadership(
         &mut shared.core.lock(),
@@ -240,6 +238,50 @@ async fn written_timers_leave_memory_and_fire_in_time_under_the_next_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_timer_in_memory_does_not_pass_one_on_disk() {
+    let node = Node::start(config()).await;
+    // Between two checkpoints.
+    let (mut stream, fire_at) = (node.stream(1), node.clock.now() + 60 * SECOND + SECOND / 2);
+    for name in ["a", "b"] {
+        node.create(name).await;
+        answer(&node, &mut stream, vec![Action::CreateTimer { fire_at }]).await;
+        pass(fire_at.since(node.clock.now()).saturating_sub(SECOND / 10)).await;
+    }
+    assert_eq!(in_memory(&node).1, 1);
+    for name in ["a", "b"] {
+        assert_eq!(complete_next(&node, &mut stream).await, name);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_has_unwritten_work_before_the_next_checkpoint() {
+    let node = Node::start(config()).await;
+    node.create("a").await;
+    checkpoint().await;
+    let fire_at = node.clock.now() + 60 * SECOND;
+    let timer = vec![Action::CreateTimer { fire_at }];
+    answer(&node, &mut node.stream(1), timer).await;
+    node.create("b").await;
+    elect_again(&node);
+    assert_eq!(in_memory(&node), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_for_instances_on_disk_do_not_bring_them_back_into_memory() {
+    let node = Node::start(config()).await;
+    create_many(&node, 50).await;
+    for number in 0..50 {
+        let raise = Command::RaiseEvent {
+            key: key(&id(number)),
+            event: event::event_raised(node.clock.now(), "Go", None),
+        };
+        node.partition().propose(raise).await.expect("committed");
+    }
+    checkpoint().await;
+    assert_eq!(in_memory(&node).0, WINDOW);
+}
+
+#[tokio::test(start_paused = true)]
 async fn scheduled_starts_that_no_worker_takes_do_not_stay_in_memory() {
     let node = Node::start(config()).await;
     let start = node.clock.now() + 60 * SECOND;
@@ -314,28 +356,6 @@ async fn a_partition_without_commands_gets_its_index_after_the_upgrade() {
     assert_eq!(in_memory(&node).0, WINDOW);
 }
 
-/// Calls the limiter of the only partition.
-struct LocalLimiter(Partition);
-
-impl LimiterTransport for LocalLimiter {
-    fn report(
-        &self,
-        hub: HubId,
-        report: Report,
-    ) -> BoxFuture<'static, Option<longhaul_limiter::Answer>> {
-        let partition = self.0.clone();
-        Box::pin(async move { partition.report_usage(hub, report).await.ok() })
-    }
-
-    fn await_permits(&self, hub: HubId, session: SessionId) -> BoxFuture<'static, Option<()>> {
-        let partition = self.0.clone();
-        Box::pin(async move {
-            partition.await_permits(hub, session).await;
-            Some(())
-        })
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_new_start_goes_after_the_backlog_of_its_task_queue() {
     let node = Node::start(Config {
@@ -343,7 +363,7 @@ async fn a_new_start_goes_after_the_backlog_of_its_task_queue() {
         ..config()
     })
     .await;
-    let limiter = Arc::new(LocalLimiter(node.partition()));
+    let limiter = Arc::new(LocalLimiter(node.partitions.downgrade()));
     node.partitions.task_queues().set_transport(limiter);
     let definition = Definition {
         tenant: "tag:customer".parse().ok(),
@@ -356,6 +376,32 @@ async fn a_new_start_goes_after_the_backlog_of_its_task_queue() {
     for number in 0..=200 {
         assert_eq!(complete_next(&node, &mut stream).await, id(number));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_begins_no_instance_before_it_has_counted_all_places() {
+    // More than it counts at a time.
+    const PLACES: usize = 1_200;
+    let node = Node::start(Config::default()).await;
+    let limiter = Arc::new(LocalLimiter(node.partitions.downgrade()));
+    node.partitions.task_queues().set_transport(limiter);
+    let definition = Definition {
+        limits: Limits {
+            instances: Some(PLACES as u32),
+            ..Limits::default()
+        },
+        ..Definition::default()
+    };
+    define(&node, definition).await;
+    create_many(&node, PLACES + 10).await;
+    let mut stream = node.stream(1);
+    for _ in 0..PLACES {
+        answer(&node, &mut stream, Vec::new()).await;
+    }
+    checkpoint().await;
+    elect_again(&node);
+    let further = tokio::time::timeout(60 * SECOND, claim(&node, &mut stream)).await;
+    further.expect_err("all places are taken");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,40 +1,12 @@
 //! Tests of the rate of a task queue whose workers are at another node.
 
-use longhaul_limiter::{
-    Answer as Permits, Change, Definition, Limits, PERMIT_LIFETIME, Rate, Report, SessionId,
-};
-use longhaul_partition::{LimiterTransport, WeakPartitions};
-use longhaul_types::HubId;
+use longhaul_limiter::{Change, Definition, Limits, PERMIT_LIFETIME, Rate};
+use longhaul_partition::testing::LocalLimiter;
 
 use super::*;
 
 /// The time between two tokens.
 const INTERVAL: Duration = Duration::from_secs(10);
-
-/// Calls the limiter of a node's only partition.
-struct OwnLimiter(WeakPartitions);
-
-impl OwnLimiter {
-    fn partition(&self) -> Option<Partition> {
-        self.0.upgrade()?.hosted(PartitionId(0))
-    }
-}
-
-impl LimiterTransport for OwnLimiter {
-    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<Permits>> {
-        let partition = self.partition();
-        async move { partition?.report_usage(hub, report).await.ok() }.boxed()
-    }
-
-    fn await_permits(&self, hub: HubId, session: SessionId) -> BoxFuture<'static, Option<()>> {
-        let partition = self.partition();
-        async move {
-            partition?.await_permits(hub, session).await;
-            Some(())
-        }
-        .boxed()
-    }
-}
 
 /// Starts two nodes. The second one hands out one turn in each [`INTERVAL`].
 async fn start() -> World {
@@ -54,7 +26,7 @@ async fn start() -> World {
         queues: [("slow".into(), Some(definition))].into(),
         pause: None,
     });
-    task_queues.set_transport(Arc::new(OwnLimiter(partitions.downgrade())));
+    task_queues.set_transport(Arc::new(LocalLimiter(partitions.downgrade())));
     task_queues.define([(HUB, Arc::new(queues))].into());
     pass(Duration::from_secs(1)).await;
     world
