@@ -61,6 +61,7 @@ pub use claim::{ClaimRequest, Served};
 use early::EarlyMessage;
 pub use extended_sessions::{Asked, Continued};
 pub use inspect::{Backlog, HeldWork, ItemLocation, ItemStatus, StreamAddress};
+pub use memory::ClassCounts;
 pub use overdue::OverdueClass;
 pub use redelivery::Overlong;
 use slow_workers::Stalled;

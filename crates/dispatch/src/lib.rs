@@ -48,9 +48,9 @@ mod worker_streams;
 pub use backlogs::{Backlogs, LedPartition};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
-    Activities, Asked, BegunTurn, ClaimRequest, Continued, Delayed, Dispatcher, Failure, HubGate,
-    Offer, OverdueClass, Overlong, Served, Settled, Source, StuckWork, Takeover, UnreadSource,
-    UnreadTenants, ignored_priority, instant,
+    Activities, Asked, BegunTurn, ClaimRequest, ClassCounts, Continued, Delayed, Dispatcher,
+    Failure, HubGate, Offer, OverdueClass, Overlong, Served, Settled, Source, StuckWork, Takeover,
+    UnreadSource, UnreadTenants, ignored_priority, instant,
 };
 pub use dispatcher::{
     Attribution, Backlog, FailureCause, HeldWork, Holders, ItemLocation, ItemStatus, Orphans,

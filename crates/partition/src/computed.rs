@@ -326,7 +326,11 @@ impl Partition {
         command: Command,
         guard: CompletionGuard,
     ) -> Result<ComputedOutcome, ProposeError> {
-        if self.propose(command).await? == Reply::Done {
+        let reply = match self.propose(command).await {
+            Err(ProposeError::MemoryFull(full)) => return Err(self.offer_later(guard, full)),
+            outcome => outcome?,
+        };
+        if reply == Reply::Done {
             // If the client keeps its lease, only this completion has ended.
             if !answering.keep {
                 guard.applied();

@@ -3,7 +3,7 @@
 //! | budget | counts | refuses when it is full |
 //! |---|---|---|
 //! | commands | each command from its arrival until its log entry has an outcome, also if its caller has gone | starts, events, signals |
-//! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity; turns that schedule work of ever more classes |
+//! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity; completions that add ever more classes |
 //!
 //! Everything else is counted but never refused, so that a full node can drain.
 

@@ -172,14 +172,7 @@ impl Partition {
                 self.abandon(lease, AbandonDelay::Backoff);
                 return Err(sealed);
             }
-            // Likewise when there is room.
-            Err(full @ ProposeError::MemoryFull(FullBudget::Classes(_))) => {
-                let lease = guard.lease();
-                drop(guard);
-                self.set_abandon_reason(lease, &format!("its answer was refused, because {full}"));
-                self.abandon(lease, AbandonDelay::Backoff);
-                return Err(full);
-            }
+            Err(ProposeError::MemoryFull(full)) => return Err(self.offer_later(guard, full)),
             outcome => outcome? != Reply::Stale,
         };
         if is_applied {
@@ -189,6 +182,18 @@ impl Partition {
             guard.stale();
         }
         Ok(is_applied)
+    }
+
+    /// Takes an item back whose completion has found no memory, so that it is offered again. Returns the error for its worker.
+    pub(crate) fn offer_later(&self, guard: CompletionGuard, full: FullBudget) -> ProposeError {
+        let lease = guard.lease();
+        drop(guard);
+        self.set_abandon_reason(
+            lease,
+            &format!("the server has refused the answer, because {full}"),
+        );
+        self.abandon(lease, AbandonDelay::Backoff);
+        ProposeError::MemoryFull(full)
     }
 
     pub(crate) fn not_leading(&self) -> ReadError {

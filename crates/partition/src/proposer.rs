@@ -8,6 +8,7 @@
 //! While all commands of the open entry have begun early turns, the entry is held for their answers. So a result and its turn
 //! need one commit.
 
+mod class_limit;
 mod inbox_limit;
 mod pace;
 mod queue;
@@ -184,6 +185,7 @@ impl Proposer {
             command,
             before.clone(),
         )?;
+        class_limit::admit(&self.shared.waiting_memory, leader, tables, command)?;
         let config = &self.shared.config;
         self.inbox_limit
             .admit(tables, self.number, command, config.pending_events_max)?;

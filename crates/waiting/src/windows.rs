@@ -425,15 +425,27 @@ impl Windows {
         self.classes.get(&class).is_some_and(|it| it.is_known(row))
     }
 
-    /// Returns the number of a task hub's classes.
+    /// Returns the number of classes.
     #[must_use]
-    pub fn class_count(&self, hub: HubId) -> usize {
+    pub fn class_count(&self) -> usize {
+        self.classes.len()
+    }
+
+    /// Returns the classes of a task hub.
+    pub fn classes_of(&self, hub: HubId) -> impl Iterator<Item = &RowClass> {
         let first = ClassId {
             hub,
             ..ClassId::FIRST
         };
-        let ids = self.classes.range(first..).map(|(id, _)| id);
-        ids.take_while(|id| id.hub == hub).count()
+        let classes = self.classes.range(first..).map(|(_, it)| &it.class);
+        classes.take_while(move |it| it.hub == hub)
+    }
+
+    /// Returns whether an item has the only row of its class.
+    #[must_use]
+    pub fn is_last_of_class(&self, item: &ItemId) -> bool {
+        let window = self.rows.get(item).and_then(|(id, _)| self.classes.get(id));
+        window.is_some_and(|it| it.rows == 1)
     }
 
     /// Returns whether an item has a known row.

@@ -5,7 +5,7 @@
 use longhaul_types::HubId;
 
 use super::Dispatcher;
-use crate::WorkKind;
+use crate::{Item, WorkKind};
 
 /// An instance or entity that has items, with its turn or batch.
 const INSTANCE_BYTES: usize = 740;
@@ -21,6 +21,15 @@ const LEASED_BYTES: usize = 500;
 /// An instance that counts against the limit of a task queue.
 const PLACE_BYTES: usize = 250;
 
+/// The numbers of a task hub's classes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ClassCounts {
+    /// Those of activities.
+    pub of_activities: usize,
+    /// Those of turns and batches.
+    pub of_other_work: usize,
+}
+
 impl Dispatcher {
     /// Estimated size of the largest kind of item in a window, in bytes: the only activity of an instance, at a gate.
     pub const WINDOW_ITEM_BYTES: usize = 2_200;
@@ -34,10 +43,26 @@ impl Dispatcher {
         queued + self.task_queues.gate(hub).map_or(0, |gate| gate.size().1)
     }
 
-    /// Returns the number of a task hub's classes of written work, and their estimated size in bytes.
-    pub fn classes_of(&self, hub: HubId) -> (usize, usize) {
-        let count = self.windows.class_count(hub);
-        (count, count * (CLASS_BYTES + longhaul_waiting::CLASS_BYTES))
+    /// Counts the classes of a task hub's written work.
+    pub fn classes_of(&self, hub: HubId) -> ClassCounts {
+        let mut counts = ClassCounts::default();
+        for class in self.windows.classes_of(hub) {
+            match class.work_kind() {
+                Some(WorkKind::Activity) => counts.of_activities += 1,
+                _ => counts.of_other_work += 1,
+            }
+        }
+        counts
+    }
+
+    /// Returns whether a class of written work ends with this item.
+    pub fn is_last_of_class(&self, item: &Item) -> bool {
+        self.windows.is_last_of_class(&item.id())
+    }
+
+    /// Returns the estimated size of the classes of written work in bytes, without their items.
+    pub fn class_bytes(&self) -> usize {
+        self.windows.class_count() * (CLASS_BYTES + longhaul_waiting::CLASS_BYTES)
     }
 
     /// Returns its estimated size in bytes. The time that this takes depends only on the number of task hubs.

@@ -340,54 +340,96 @@ async fn with_an_index_an_entity_has_an_alarm_for_its_expiry_only_while_it_is_em
     assert_eq!(written_alarms().await, 1, "only that of the signal");
 }
 
+/// Answers the next turn, but takes no other work. Returns whether that was accepted.
+async fn is_accepted(node: &Node, actions: impl IntoIterator<Item = Action>) -> bool {
+    let mut turns = node.stream_with([1, 0, 0]);
+    is_answer_accepted(node, claim(node, &mut turns).await, actions).await
+}
+
+async fn is_answer_accepted(
+    node: &Node,
+    lease: LeaseId,
+    actions: impl IntoIterator<Item = Action>,
+) -> bool {
+    let partition = node.partition();
+    let lease = partition.turn_lease(lease);
+    let answer = Answer {
+        actions: (1..)
+            .zip(actions)
+            .map(|(id, action)| Decided { id, action })
+            .collect(),
+        ..Answer::default()
+    };
+    let outcome = partition
+        .complete_turn(lease.expect("leased"), answer)
+        .await;
+    partition.checkpoint().await.expect("written");
+    match outcome {
+        Ok(_) => true,
+        Err(ProposeError::MemoryFull(FullBudget::Classes(WAITING))) => false,
+        Err(other) => panic!("{other}"),
+    }
+}
+
+fn activity(number: usize) -> Action {
+    Action::ScheduleTask {
+        name: format!("activity {number}"),
+        version: None,
+        input: None,
+        tags: Default::default(),
+        trace: None,
+    }
+}
+
+fn continues_as(version: &str) -> Action {
+    Action::ContinueAsNew {
+        input: None,
+        version: Some(version.into()),
+        carryover: Vec::new(),
+    }
+}
+
 #[tokio::test(start_paused = true)]
-async fn turns_that_schedule_work_of_ever_more_names_are_refused_until_some_has_ended() {
+async fn turns_that_schedule_activities_of_ever_more_names_are_refused_until_some_have_ended() {
     let node = small_node(1).await;
     let partition = node.partition();
-    let mut turns = node.stream_with([1, 0, 0]);
-    let mut answer = async |actions: Vec<Action>| {
-        let lease = partition.turn_lease(claim(&node, &mut turns).await);
-        let answer = Answer {
-            actions: (1..)
-                .zip(actions)
-                .map(|(id, action)| Decided { id, action })
-                .collect(),
-            ..Answer::default()
-        };
-        let completed = partition.complete_turn(lease.expect("leased"), answer);
-        completed.await
-    };
-    let activities = |count: usize| {
-        Vec::from_iter((0..count).map(|number| Action::ScheduleTask {
-            name: format!("activity {number}"),
-            version: None,
-            input: None,
-            tags: Default::default(),
-            trace: None,
-        }))
-    };
     for id in ["many", "one", "none"] {
         node.create(id).await;
     }
-    answer(activities(300)).await.expect("committed");
-    partition.checkpoint().await.expect("written");
-
-    let refused = answer(activities(1)).await;
-    assert!(
-        matches!(
-            refused,
-            Err(ProposeError::MemoryFull(FullBudget::Classes(WAITING)))
-        ),
-        "{refused:?}"
-    );
-    answer(Vec::new()).await.expect("it schedules nothing");
+    assert!(is_accepted(&node, (0..300).map(activity)).await);
+    assert!(!is_accepted(&node, [activity(300)]).await);
     let inspection = partition.inspect(&key("one")).await.expect("it leads");
     let reason = inspection.and_then(|it| it.work?.abandon_reason);
     assert!(reason.is_some_and(|it| it.contains("keep ids out of them")));
+    assert!(is_accepted(&node, []).await);
 
     let keys = vec![key("many")];
     let removed = partition.propose(Command::Remove { keys }).await;
     removed.expect("committed");
     partition.checkpoint().await.expect("written");
-    answer(activities(1)).await.expect("there is room again");
+    assert!(is_accepted(&node, [activity(300)]).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn instances_get_no_further_versions_but_those_that_have_one_go_on() {
+    let node = small_node(1).await;
+    let partition = node.partition();
+    for number in 0..300 {
+        node.create(&number.to_string()).await;
+        partition.checkpoint().await.expect("written");
+    }
+    let (mut stream, mut leases) = (node.stream(300), Vec::new());
+    for _ in 0..300 {
+        leases.push(claim(&node, &mut stream).await);
+    }
+    for (version, lease) in leases.iter().enumerate().take(256) {
+        let answer = [continues_as(&version.to_string())];
+        assert!(is_answer_accepted(&node, *lease, answer).await);
+    }
+    // These turns are the last of their classes.
+    assert!(is_accepted(&node, [continues_as("another")]).await);
+    let mut turns = node.stream_with([1, 0, 0]);
+    let with_activities = claim(&node, &mut turns).await;
+    assert!(!is_answer_accepted(&node, leases[256], [continues_as("further")]).await);
+    assert!(is_answer_accepted(&node, with_activities, [activity(0), activity(1)]).await);
 }
