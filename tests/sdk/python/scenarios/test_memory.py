@@ -18,9 +18,12 @@ def order(_context, _input):
 
 
 def start_many(hub: Hub, count: int = 200, *, has_index: bool = True) -> dict[str, grpc.RpcError | None]:
-    """Starts instances at once, and returns the error of each. With an index, each has its own version, because only versions stay in memory."""
-    requests = [pb.CreateInstanceRequest(instanceId=hub.unique("order"), name="order", version=raw.text(hub.unique("v")) if has_index else None)
-                for _ in range(count)]
+    """Starts instances at once, and returns the error of each.
+
+    With an index, each has its own version, because only versions stay in memory.
+    """
+    versions = [raw.text(hub.unique("v")) if has_index else None for _ in range(count)]
+    requests = [pb.CreateInstanceRequest(instanceId=hub.unique("order"), name="order", version=it) for it in versions]
     calls = {it.instanceId: hub.stub.StartInstance.future(it, metadata=hub.metadata) for it in requests}
     return {instance_id: call.exception() for instance_id, call in calls.items()}
 
@@ -54,7 +57,8 @@ def test_starts_are_refused_at_every_node_until_workers_have_caught_up(tmp_path:
 
         hubs[1].worker(orchestrators=[order])
         assert hubs[0].completed(first) == "done"
-        eventually(lambda: not any(start_many(hubs[2], 10, has_index=has_index).values()), within=60, what="starts in all partitions")
+        eventually(lambda: not any(start_many(hubs[2], 10, has_index=has_index).values()),
+                   within=60, what="starts in all partitions")
     finally:
         for hub in hubs:
             hub.close()
