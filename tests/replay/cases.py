@@ -20,15 +20,15 @@ ORDER = "act:Reserve timer:0 child:Child act:Charge event:go act:Ship"
 
 class Change(NamedTuple):
     new: str | None
-    # The kind of the finding in each of SDKS, or one for all. "-" stands for none, and "a|b" for either.
+    # The kind of the finding in each of SDKS, or one for all. "-" stands for none.
     found: str
     # The step at which the history differs.
     step: int | None = None
     old: str = ORDER
 
-    def found_in(self, sdk: str) -> list[str]:
+    def found_in(self, sdk: str) -> str:
         kinds = self.found.split()
-        return kinds[SDKS.index(sdk) % len(kinds)].split("|")
+        return kinds[SDKS.index(sdk) % len(kinds)]
 
 
 OTHER_NAME = "fails fails fails goes-wrong goes-wrong stuck"
@@ -46,8 +46,7 @@ CHANGES = {
     "child_removed": Change(ORDER.replace("child:Child", ""), MISSING, 3),
     "timer_moved": Change(ORDER.replace("timer:0 child:Child", "child:Child timer:0"), MISSING, 2),
     "wait_inserted": Change(ORDER.replace("act:Charge", "event:check act:Charge"), MISSING, 4),
-    # Go sends both a completion and a failure, in the random order of a map. The first one counts.
-    "ends_earlier": Change("act:Reserve timer:0", "goes-wrong fails fails fails ends|fails stuck", 3),
+    "ends_earlier": Change("act:Reserve timer:0", "goes-wrong fails fails fails ends stuck", 3),
     "made_sequential": Change("act:Ship act:Ship event:go", "fails fails fails repeats crashes stuck", old="fan:2 event:go"),
     "orchestrator_renamed": Change(None, "fails fails fails fails fails not-taken"),
     "throws": Change(ORDER.replace("act:Charge", "throw"), "fails fails fails fails crashes stuck"),

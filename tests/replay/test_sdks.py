@@ -77,7 +77,7 @@ class EverySdk:
 
     def test_the_change_is_found(self, found: list[dict], name: str):
         items, change = [it for it in found if it["name"] == name], CHANGES[name]
-        assert (" ".join(it["kind"] for it in items) or "-") in change.found_in(self.sdk), items
+        assert (" ".join(it["kind"] for it in items) or "-") == change.found_in(self.sdk), items
         if name in MISTYPED.get(self.sdk, ()):
             of_whole, _of_bare = items[0]["details"]
             assert "NonDeterministic" in of_whole or f"step {change.step} was" in of_whole
@@ -123,9 +123,7 @@ class EverySdk:
                 elif kind == "not-taken":
                     assert (turn_of(name)["kind"], turn_of(name)["state"]) == ("turn", "queued")
                 elif kind != "crashes":
-                    status, possible = stage.settle(name, after="go"), CHANGES[name].found_in(self.sdk)
-                    assert kind in possible, name
-                    assert any(status in statuses.get(it, {"Completed"}) for it in possible), (name, kind, status)
+                    assert stage.settle(name, after="go") in statuses.get(kind, {"Completed"}), (name, kind)
             assert process.poll() is None
         for name in crashing:
             with stage.deployed(filled.program, NEW) as process:

@@ -52,14 +52,15 @@ pub fn decide(
         decision.complete(id, Status::Failed, None, failure);
     } else {
         // The action that ends the execution is applied last, regardless of its position. If there are several, the
-        // first one counts.
+        // one that was decided first counts. Only its id tells, because Go sends its actions in random order.
         let (endings, others): (Vec<_>, Vec<_>) = answer
             .actions
             .into_iter()
             .partition(|it| it.action.ends_execution());
         let termination = context.termination.as_ref();
         let termination = termination.filter(|it| it.after < consumed);
-        let ending = endings.into_iter().next().map(|ending| match termination {
+        let first = endings.into_iter().min_by_key(|it| it.id);
+        let ending = first.map(|ending| match termination {
             Some(termination) => termination.instead_of(ending),
             None => ending,
         });

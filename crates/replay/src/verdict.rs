@@ -147,13 +147,16 @@ fn actions<'a>(history: &History, reply: &'a Reply) -> Result<&'a [OrchestratorA
     })
 }
 
+/// Returns the ending that a server would take: the one with the lowest id.
 fn ending(actions: &[OrchestratorAction]) -> Option<&CompleteOrchestrationAction> {
     actions
         .iter()
-        .find_map(|it| match &it.orchestrator_action_type {
-            Some(ActionType::CompleteOrchestration(ending)) => Some(ending),
+        .filter_map(|it| match &it.orchestrator_action_type {
+            Some(ActionType::CompleteOrchestration(ending)) => Some((it.id, ending)),
             _ => None,
         })
+        .min_by_key(|(id, _)| *id)
+        .map(|(_, ending)| ending)
 }
 
 fn compare(history: &History, asked: &Steps<'_>) -> Bare {

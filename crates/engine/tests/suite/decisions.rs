@@ -125,6 +125,18 @@ fn trap_34_of_two_complete_actions_the_first_wins() {
 }
 
 #[test]
+fn trap_34_the_first_complete_action_is_the_one_with_the_lowest_id() {
+    let turn = decided(vec![
+        (2, complete(Status::Failed, "second")),
+        (1, complete(Status::Completed, "first")),
+    ]);
+    assert_eq!(
+        facts(&turn),
+        ["ExecutionCompleted#1 @0 COMPLETED result=first"]
+    );
+}
+
+#[test]
 fn no_action_is_a_turn_that_waits() {
     let turn = decided(vec![]);
     assert_eq!((turn.fact_count, turn.consumed), (0, 1));

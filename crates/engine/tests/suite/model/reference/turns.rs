@@ -135,12 +135,12 @@ impl Model {
     }
 
     /// Applies the actions in their order, and the one that ends the execution last. If there are several of these, the
-    /// first one counts.
+    /// one with the lowest id counts.
     fn act(&mut self, id: &str, answer: &TurnAnswer, taken: &[Event]) {
         let ends =
             |act: &&Act| matches!(act.deed, Deed::Complete { .. } | Deed::ContinueAsNew { .. });
         let made_after = self.number();
-        let ending = answer.acts.iter().find(ends);
+        let ending = answer.acts.iter().filter(ends).min_by_key(|act| act.id);
         let goes_on = matches!(ending, Some(act) if matches!(act.deed, Deed::ContinueAsNew { .. }));
         let mut sent_on = Vec::new();
         for act in answer.acts.iter().filter(|act| !ends(act)) {
