@@ -90,6 +90,12 @@ impl Check {
         Ok(mem::take(&mut self.report))
     }
 
+    /// Ends the program, and returns what has been found so far.
+    pub fn interrupt(mut self) -> Report {
+        self.report.drop_explained_warnings();
+        self.report
+    }
+
     async fn run_batch(&mut self) -> Result<(), Error> {
         let batch = mem::take(&mut self.batch);
         self.batch_bytes = 0;

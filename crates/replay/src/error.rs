@@ -25,7 +25,7 @@ pub enum Error {
     #[error("the directory lacks {} of the saved histories; save them again, or remove {} to check the rest", .1, .0.display())]
     Lost(PathBuf, u64),
     /// This file has fewer events than were saved.
-    #[error("{} has lost events; save the histories again, or remove replay.json to check them as they are", .0.display())]
+    #[error("{} has lost events; save the histories again, or remove {} to check them as they are", .0.display(), crate::saved::MANIFEST)]
     Truncated(PathBuf),
     /// The saving of histories did not end, or its record is damaged.
     #[error("the histories in {} were not saved completely; remove the directory, and save them again", .0.display())]

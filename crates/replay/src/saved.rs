@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Omitted};
 
-const MANIFEST: &str = "replay.json";
+pub(crate) const MANIFEST: &str = "replay.json";
 /// Maximum length of the part of a file's name that comes from the instance id.
 const ID_BYTES_MAX: usize = 100;
 /// Maximum number of names of files in memory.
@@ -248,14 +248,14 @@ mod tests {
         let mut saving = Saving::begin(dir.path()).unwrap();
         saving.add("a", "1\n2\n").unwrap();
         saving.finish("orders", Omitted::default()).unwrap();
-        for (text, is_truncated) in [("1\r\n2", false), ("1\n", true)] {
-            let file = dir.path().join("00000001-2-events-a.jsonl");
+        let file = dir.path().join("00000001-2-events-a.jsonl");
+        let read_as = |text| {
             fs::write(&file, text).unwrap();
-            let mut saved = Saved::open(dir.path()).unwrap();
-            assert_eq!(
-                matches!(saved.next_file(), Err(Error::Truncated(named)) if named == file),
-                is_truncated
-            );
-        }
+            Saved::open(dir.path()).unwrap().next_file()
+        };
+
+        let (_, content) = read_as("1\r\n2").unwrap().unwrap();
+        assert_eq!(content.unwrap(), "1\r\n2");
+        assert!(matches!(read_as("1\n"), Err(Error::Truncated(named)) if named == file));
     }
 }

@@ -95,7 +95,7 @@ pub(super) async fn execute(
         _ = hangup.recv() => {}
         _ = quit.recv() => {}
     }
-    let found = running.map_or_else(Vec::new, |check| check.report().lines());
+    let found = running.map_or_else(Vec::new, |check| check.interrupt().lines());
     if !found.is_empty() {
         // Not on standard output, where it could be taken for a whole report.
         session.tell("The check is incomplete. It has found so far:");
