@@ -108,6 +108,18 @@ fn a_completed_instance_shows_only_an_ignored_event() {
 }
 
 #[test]
+fn of_two_endings_the_one_with_the_lowest_id_counts() {
+    for (words, kind) in [("end fail", Kind::Ends), ("fail end", Kind::Fails)] {
+        let Reply::Actions(mut actions) = reply(words) else {
+            panic!("{words} are actions");
+        };
+        actions.reverse();
+        let found = consequence(&history("act:A"), &Reply::Actions(actions));
+        assert_eq!(found.cause.kind, kind);
+    }
+}
+
+#[test]
 fn both_errors_are_kept_if_they_differ() {
     let details = |to_whole| findings("", "fail:A:x", to_whole).remove(0).details;
     assert_eq!(details("fail:A:x"), ["The worker says: A: x"]);
