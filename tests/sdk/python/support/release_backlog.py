@@ -144,7 +144,7 @@ def check(server: Server, described: dict[str, Any]) -> None:
         hub.raise_event("timers", "end", '"ended"')
         expected = {"activities": [2 * number for number in numbers], "children": numbers, "calls": numbers,
                     "inbox": numbers, "timers": "ended"}
-        assert {name: _completed_without_stall(hub, name) for name in expected} == expected
+        assert {name: hub.completed(name) for name in expected} == expected
         for name in ("called", "signalled"):
             hub.holds(f"@recorder@{name}", numbers)
         statuses = Counter(hub.status(name) for name in described["payments"])
@@ -153,16 +153,6 @@ def check(server: Server, described: dict[str, Any]) -> None:
         assert {hub.completed(name) for name in described["payments"]} == {7}
     finally:
         hub.close()
-
-
-def _completed_without_stall(hub: Hub, instance_id: str) -> Any:
-    """Returns the output of an instance. The time limit holds between its turns, because the worker replays hundreds."""
-    def wait_for_turn(seen: pb.OrchestrationState) -> None:
-        eventually(lambda: hub.state(instance_id) != seen, every=0.5, what=f"a turn after {seen}")
-
-    while (state := hub.state(instance_id)) and state.orchestrationStatus in (raw.PENDING, raw.RUNNING):
-        wait_for_turn(state)
-    return hub.completed(instance_id)
 
 
 def _wait_for_events(hub: Hub, instance_id: str, kind: str, count: int) -> None:
