@@ -160,7 +160,7 @@ impl Shared {
     }
 
     /// Takes a step of the division for `map`. Begins that anew if `begun` is for another split, or for tables that were replaced.
-    /// Returns whether all rows have been copied once.
+    /// Returns whether the halves lack only the latest changes.
     async fn divide(
         &self,
         begun: &mut Option<Begun>,

@@ -5,8 +5,8 @@
 //!   └──────────────────────── in the background ─────────────────────────────┘   └── while no entry is applied ──┘
 //! ```
 //!
-//! So the partition pauses only for its latest changes, however large it is. Until the installation, the halves are scratch
-//! data, which a crash removes.
+//! So the partition pauses only for its latest changes, however large it is. Noted rows are also copied between the steps of the
+//! first copy, so that their keys do not fill the memory. Until the installation, the halves are scratch data, which a crash removes.
 
 #[cfg(test)]
 mod tests;
@@ -26,7 +26,7 @@ use crate::records::{self, IndexRow, InstanceCounts, PartitionRow};
 use crate::rows::{Halves, Operation, RowBatch, Rows, Store};
 use crate::waiting;
 
-/// Bytes that one step copies.
+/// Bytes of new rows that one step of the first copy takes, and of changed ones.
 const STEP_BYTES: usize = 4 << 20;
 
 /// Bytes after which the halves are flushed while all rows are copied, and afterwards. The last flush is part of the pause.
@@ -47,6 +47,17 @@ pub(crate) struct ChangeLog(Arc<Mutex<Option<Changes>>>);
 struct Changes {
     keys: BTreeSet<Vec<u8>>,
     ranges: Vec<Range<Vec<u8>>>,
+}
+
+impl Changes {
+    /// Forgets the changes from a key on.
+    fn truncate(&mut self, end: &[u8]) {
+        drop(self.keys.split_off(end));
+        self.ranges.retain(|range| range.start.as_slice() < end);
+        for range in &mut self.ranges {
+            range.end = end.min(&range.end).to_vec();
+        }
+    }
 }
 
 impl ChangeLog {
@@ -75,6 +86,16 @@ impl ChangeLog {
             .replace(Changes::default())
             .unwrap_or_default()
     }
+
+    /// Notes keys again that were taken, but not copied.
+    fn put_back(&self, mut keys: BTreeSet<Vec<u8>>) {
+        self.0.lock().get_or_insert_default().keys.append(&mut keys);
+    }
+
+    /// Returns the number of keys that a division has yet to take.
+    pub(crate) fn noted_keys(&self) -> usize {
+        self.0.lock().as_ref().map_or(0, |it| it.keys.len())
+    }
 }
 
 /// A division in progress. All its functions block, and so does dropping it.
@@ -87,6 +108,8 @@ pub struct Division {
     /// The key from which on no row has been copied yet.
     uncopied: Option<Vec<u8>>,
     unflushed_bytes: usize,
+    /// [`STEP_BYTES`], except in tests.
+    step_bytes: usize,
 }
 
 struct Half {
@@ -124,29 +147,29 @@ impl Division {
             storage,
             uncopied: Some(Vec::new()),
             unflushed_bytes: 0,
+            step_bytes: STEP_BYTES,
         })
     }
 
-    /// Copies the next few megabytes, or else the rows that have changed. Returns whether all rows have been copied once.
+    /// Copies rows that have changed, and the next few megabytes. Returns whether the halves have all that was written before the call.
     ///
     /// # Errors
     /// [`TableFault`] if the store is broken.
     pub fn step(&mut self) -> Result<bool, TableFault> {
-        match self.uncopied.take() {
-            Some(from) => self.uncopied = self.copy(from..vec![u8::MAX])?,
-            None => self.copy_changes()?,
+        let was_copied = self.is_copied();
+        self.copy_changes()?;
+        if let Some(from) = self.uncopied.take() {
+            self.uncopied = self.copy(from..vec![u8::MAX])?;
         }
-        let is_copied = self.is_copied();
-        if self.unflushed_bytes
-            >= if is_copied {
-                LATE_FLUSH_BYTES
-            } else {
-                FLUSH_BYTES
-            }
-        {
+        let unflushed_max = if self.is_copied() {
+            LATE_FLUSH_BYTES
+        } else {
+            FLUSH_BYTES
+        };
+        if self.unflushed_bytes >= unflushed_max {
             self.flush()?;
         }
-        Ok(is_copied)
+        Ok(was_copied)
     }
 
     /// Returns whether all rows have been copied once.
@@ -226,8 +249,13 @@ impl Division {
         Ok(cursor.row().map(|(key, _)| key.to_vec()))
     }
 
+    /// Copies the noted rows. During the first copy it stops after one batch, so that no load can keep that copy from ending.
     fn copy_changes(&mut self) -> Result<(), TableFault> {
-        let Changes { keys, ranges } = self.whole.changes.take();
+        let mut changes = self.whole.changes.take();
+        if let Some(uncopied) = &self.uncopied {
+            changes.truncate(uncopied);
+        }
+        let Changes { mut keys, ranges } = changes;
         // Ranges are parts of lists and outboxes, so they change no counts.
         for Range { start, end } in ranges {
             self.halves
@@ -238,7 +266,7 @@ impl Division {
                 from = self.copy(start..end.clone())?;
             }
         }
-        for key in keys {
+        while let Some(key) = keys.pop_first() {
             let (value, halves) = (self.whole.rows.get(&key)?, self.halves_of(&key)?);
             for half in &mut self.halves[halves] {
                 if matches!(
@@ -254,6 +282,10 @@ impl Division {
                 }
             }
             if self.is_batch_full() {
+                if !self.is_copied() {
+                    self.whole.changes.put_back(keys);
+                    break;
+                }
                 self.write()?;
             }
         }
@@ -286,7 +318,7 @@ impl Division {
             .iter()
             .map(|half| half.batch.bytes())
             .sum::<usize>()
-            >= STEP_BYTES
+            >= self.step_bytes
     }
 
     fn write(&mut self) -> Result<(), TableFault> {

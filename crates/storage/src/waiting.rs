@@ -26,6 +26,7 @@ use longhaul_waiting::{
 pub(crate) use self::reader::{StoredIndex, classes, classes_of_hub, find_row};
 use self::update::Update;
 pub(crate) use self::update::{Changes, LISTS, read_record};
+pub(crate) use self::upkeep::Slice;
 pub(crate) use self::verify::verify;
 use crate::fault::fault;
 use crate::keys::{self, Kind};
@@ -105,7 +106,7 @@ impl Indexer {
     pub(crate) fn update(
         &mut self,
         rows: &dyn Rows,
-        (mut changes, slice): (Changes<'_>, usize),
+        (mut changes, slice): (Changes<'_>, Slice),
         batch: &mut RowBatch,
     ) -> Result<Report, TableFault> {
         let view = rows.view()?;

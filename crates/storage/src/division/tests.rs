@@ -329,6 +329,68 @@ proptest! {
     fn messages_keep_their_order_and_arrive_once_through_splits(steps in any_steps()) {
         prop_assert!(Model::new(Bug::None).passes(&steps));
     }
+
+    #[test]
+    fn rows_may_change_between_all_steps_of_a_division(mut steps in any_steps(), step_bytes in 1..500_usize) {
+        steps.retain(|step| !matches!(step, Step::Prepare(_) | Step::Split));
+        let (before, during) = steps.split_at(steps.len() / 2);
+        let mut model = Model::new(Bug::None);
+        before.iter().chain([&Step::Checkpoint(0)]).for_each(|step| model.take(*step));
+        let map = model.map.clone().split(PartitionId(0)).expect("valid");
+        let mut division = Division::begin(&model.store, model.tables[0].whole(), &map).expect("begun");
+        division.step_bytes = step_bytes;
+        for steps in during.chunks(3) {
+            steps.iter().chain([&Step::Checkpoint(0)]).for_each(|step| model.take(*step));
+            division.step().expect("copied");
+        }
+        model.division = Some((map, division));
+        prop_assert!(model.passes(&[Step::Split]));
+    }
+}
+
+/// Starts some instances before each step of a division, until it is prepared. Returns the most keys that a step has left.
+fn divide_under_load(starts_per_step: usize) -> usize {
+    const STORED: usize = 300;
+    let (store, whole) = (MemStore::new(), first_map(1));
+    let map = whole.clone().split(PartitionId(0)).expect("valid");
+    let mut tables = open(&store, PartitionId(0), &whole);
+    (0..STORED).for_each(|it| send(&mut tables, key(it), start()));
+    tables.write_through().expect("written");
+    let mut division = Division::begin(&store, tables.whole(), &map).expect("begun");
+    division.step_bytes = 4_000;
+    let (mut started, mut noted_max) = (STORED, 0);
+    while !division.step().expect("copied") {
+        noted_max = noted_max.max(division.whole.changes.noted_keys());
+        let until = (started + starts_per_step).min(10 * STORED);
+        (started..until).for_each(|it| send(&mut tables, key(it), start()));
+        started = until;
+        tables.write_through().expect("written");
+    }
+    assert_eq!(
+        division.whole.changes.noted_keys(),
+        0,
+        "keys are left for the pause"
+    );
+    let halves = split::halves(&mut tables, &map).expect("readable");
+    let rows = halves.expect("the next split").map(row);
+    division.finish(rows, true).expect("installed");
+    let counts = map.all().map(|id| {
+        let mut half = open(&store, id, &map);
+        waiting::verify(&*half.rows().view().expect("opened")).expect("a whole index");
+        pending(&mut half)
+    });
+    assert_eq!(counts.sum::<u64>(), started as u64);
+    noted_max
+}
+
+#[test]
+fn a_division_follows_changes_while_it_copies_all_rows() {
+    assert_eq!(divide_under_load(2), 0);
+}
+
+#[test]
+fn a_division_that_has_fallen_behind_catches_up_before_the_pause() {
+    assert!(divide_under_load(100) > 0);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use crate::division::ChangeLog;
 use crate::keys;
 use crate::records::{self, PartitionRow, Position};
 use crate::rows::{RowBatch, Rows};
-use crate::waiting::Indexer;
+use crate::waiting::{Indexer, Slice};
 
 /// All changes of one generation, as of one log entry. Must be written, unless the replica stops.
 #[must_use = "nothing is written until `write` is called"]
@@ -168,8 +168,12 @@ impl Checkpoint {
         let has_index = self.row.state.level.has(Feature::WaitingIndex);
         let report = has_index.then(|| {
             let changes = waiting::changes(&self.records, &self.lists);
+            let slice = Slice {
+                rows: self.index_slice,
+                uncopied_rows: self.changes.noted_keys(),
+            };
             self.indexer
-                .update(&*self.rows, (changes, self.index_slice), &mut batch)
+                .update(&*self.rows, (changes, slice), &mut batch)
         });
         let report = report.transpose()?;
         self.changes.write(&*self.rows, batch)?;

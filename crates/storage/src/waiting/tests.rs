@@ -616,3 +616,29 @@ fn the_rows_of_long_lists_go_with_their_instance() {
     world.settle();
     assert_eq!(world.indexed(), []);
 }
+
+#[test]
+fn regrouping_waits_for_a_split_that_has_much_to_copy() {
+    let mut world = World::new(4);
+    world.start(0, 0);
+    world.turn(0, 300, 2);
+    world.settle();
+    let map = world.tables.partition().map.clone().split(PartitionId(0));
+    let mut division = Division::begin(&world.store, world.tables.whole(), &map.unwrap()).unwrap();
+    world.take(Step::Define(1));
+    let has_more_upkeep = |world: &mut World| {
+        world.take(Step::Freeze);
+        world.take(Step::Write);
+        let definitions = world.definitions.clone();
+        world.tables.prepare_index(world.now, definitions)
+    };
+    assert!((0..10).all(|_| has_more_upkeep(&mut world)));
+    let noted = world.tables.whole().changes.noted_keys();
+    assert!((0..100).all(|_| has_more_upkeep(&mut world)));
+    assert_eq!(world.tables.whole().changes.noted_keys(), noted);
+    let has_ended = (0..100).any(|_| {
+        division.step().unwrap();
+        !has_more_upkeep(&mut world)
+    });
+    assert!(has_ended);
+}

@@ -16,20 +16,34 @@ use crate::keys::{self, Kind};
 use crate::records::IndexRow;
 use crate::rows::RowsView;
 
+/// Building and regrouping pause while a split has the rows of this many slices to copy.
+const UNCOPIED_SLICES_MAX: usize = 8;
+
+/// The upkeep that one checkpoint may do.
+#[derive(Clone, Copy)]
+pub(crate) struct Slice {
+    /// Number of rows for each kind of upkeep.
+    pub(crate) rows: usize,
+    /// Number of changed rows that a split has yet to copy. Their keys are in memory, and the split may pause the partition for them.
+    pub(crate) uncopied_rows: usize,
+}
+
 impl Indexer {
     /// Adds a slice of each kind of upkeep to the changes of a checkpoint, and moves on to the next slices.
     pub(super) fn add_upkeep(
         &mut self,
         view: &dyn RowsView,
         row: &mut IndexRow,
-        slice: usize,
+        slice: Slice,
         changes: &mut Changes<'_>,
     ) -> Result<(), TableFault> {
-        if let Some(from) = row.unbuilt_from.take() {
-            row.unbuilt_from = build(view, from, slice, changes)?;
+        if slice.uncopied_rows / UNCOPIED_SLICES_MAX < slice.rows {
+            if let Some(from) = row.unbuilt_from.take() {
+                row.unbuilt_from = build(view, from, slice.rows, changes)?;
+            }
+            self.regroup(view, slice.rows, changes)?;
         }
-        self.regroup(view, slice, changes)?;
-        self.release_starts(view, slice, changes)
+        self.release_starts(view, slice.rows, changes)
     }
 
     fn regroup(
