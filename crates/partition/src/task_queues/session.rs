@@ -152,6 +152,8 @@ impl SessionJob {
     /// Waits until the gate has news, and returns its report; `None` if the session has ended.
     async fn next_with_news(&self, id: SessionId) -> Option<Report> {
         loop {
+            // While windows are filled, each use of the gate reads a page and so makes news, and a limiter on this node answers at once.
+            tokio::task::yield_now().await;
             let report = self.with_gate(|gate| {
                 if gate.has_news(id)? {
                     gate.report(id).map(Some)

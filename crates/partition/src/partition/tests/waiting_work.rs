@@ -379,6 +379,39 @@ async fn a_new_start_goes_after_the_backlog_of_its_task_queue() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn other_tasks_run_while_a_new_leader_fills_the_window_of_a_task_queue() {
+    const ITEMS: usize = 10_000;
+    let node = Node::start(Config::default()).await;
+    let limiter = Arc::new(LocalLimiter(node.partitions.downgrade()));
+    node.partitions.task_queues().set_transport(limiter);
+    let definition = Definition {
+        tenant: "instance".parse().ok(),
+        limits: Limits {
+            concurrency: Some(20),
+            ..Limits::default()
+        },
+        ..Definition::default()
+    };
+    node.create("fan-out").await;
+    let activity = schedules_an_activity().actions.remove(0).action;
+    answer(&node, &mut node.stream(1), vec![activity; ITEMS]).await;
+    define(&node, definition).await;
+    checkpoint().await;
+    elect_again(&node);
+    let (began, mut read) = (Instant::now(), 0);
+    while read < ITEMS {
+        assert!(began.elapsed() < 60 * SECOND, "only {read} were read");
+        tokio::time::advance(Duration::from_millis(5)).await;
+        let shared = node.partition().shared;
+        // Not `with_leader`, which reads a page itself.
+        let leader = &shared.core.lock().leader;
+        let now = leader.as_ref().expect("it leads").dispatcher.queued_in(HUB);
+        assert!(now < read + ITEMS / 2, "from {read} to {now} at once");
+        read = now;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_leader_begins_no_instance_before_it_has_counted_all_places() {
     // More than it counts at a time.
     const PLACES: usize = 1_200;
