@@ -24,6 +24,8 @@ struct Known<V> {
     began: Instant,
     /// Duration of the computation.
     took: Duration,
+    /// The shorter of that and the duration before, because one computation may have waited for a slow node.
+    cost: Duration,
 }
 
 /// Maximum number of keys. When a new key would exceed it, the cache is cleared.
@@ -34,6 +36,8 @@ const KEPT_MAX: usize = 1_000;
 const REST: u32 = 50;
 /// Minimum age at which [`Cache::get_sparingly`] computes a value again.
 const SPARING_AGE: Duration = Duration::from_secs(1);
+/// Limit of the cost of a first computation, for which there is no comparison.
+const FIRST_COST_MAX: Duration = Duration::from_secs(1);
 
 impl<K, V> Default for Cache<K, V> {
     fn default() -> Self {
@@ -77,13 +81,13 @@ impl<K: Eq + Hash + Clone, V: Clone> Cache<K, V> {
         }
     }
 
-    /// Returns a value that is computed again only after [`REST`] times the duration of its last computation.
+    /// Returns a value that is computed again only after [`REST`] times the shorter of its last two computations.
     pub(crate) async fn get_sparingly<E>(
         &self,
         key: K,
         find: impl Future<Output = Result<V, E>>,
     ) -> Result<V, E> {
-        self.find(key, |took| (took * REST).max(SPARING_AGE), find)
+        self.find(key, |cost| (cost * REST).max(SPARING_AGE), find)
             .await
     }
 
@@ -105,7 +109,7 @@ impl<K: Eq + Hash + Clone, V: Clone> Cache<K, V> {
         let young = || {
             let known = slot.known.lock().clone();
             let age = |known: &Known<V>| asked.saturating_duration_since(known.began);
-            known.filter(|known| age(known) <= age_max(known.took))
+            known.filter(|known| age(known) <= age_max(known.cost))
         };
         if let Some(known) = young() {
             return Ok(known.value);
@@ -117,10 +121,16 @@ impl<K: Eq + Hash + Clone, V: Clone> Cache<K, V> {
         }
         let began = Instant::now();
         let value = find.await?;
-        *slot.known.lock() = Some(Known {
+        let (took, mut known) = (began.elapsed(), slot.known.lock());
+        let cost = known
+            .as_ref()
+            .map_or(FIRST_COST_MAX, |it| it.took)
+            .min(took);
+        *known = Some(Known {
             value: value.clone(),
             began,
-            took: began.elapsed(),
+            took,
+            cost,
         });
         Ok(value)
     }
@@ -193,5 +203,18 @@ mod tests {
         assert_eq!(ask().await, Ok(0));
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(ask().await, Ok(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_slow_computation_does_not_delay_the_next() {
+        let cache = Cache::default();
+        for (number, seconds) in [0, 30, 0, 3, 0].into_iter().enumerate() {
+            let find = async {
+                tokio::time::advance(Duration::from_secs(seconds)).await;
+                Ok::<_, Infallible>(number)
+            };
+            assert_eq!(cache.get_sparingly("key", find).await, Ok(number));
+            tokio::time::advance(2 * SPARING_AGE).await;
+        }
     }
 }

@@ -415,8 +415,8 @@ impl Dashboard {
         self.0.work.get(hub, WORK_AGE, ask).await
     }
 
-    /// Returns the number of instances of a task hub by status, cached for one second. If the count takes longer than
-    /// usual, it is cached for 50 times its duration, because nodes of earlier releases search all instances for it.
+    /// Returns the number of instances of a task hub by status, cached for one second. If the count is slow twice in a
+    /// row, it is cached for 50 times its duration, because nodes of earlier releases search all instances for it.
     pub(crate) async fn counts(&self, hub: HubId) -> Result<StatusCounts, Refusal> {
         let count = async {
             let as_of = self.now();
