@@ -13,6 +13,4 @@ cargo build --release --locked --target-dir target >&2
 cc -O2 -Wall -Wextra -Werror -o target/slow_sync slow_sync.c
 npm install --silent --no-audit --no-fund --ignore-scripts --prefix target/restate "$package@$restate_version" >&2
 
-# In a network with loopback alone, the ports are free and no server can call home.
-exec unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh \
-    python3 -B compare.py --longhaul "$longhaul" --restate "target/restate/node_modules/$package/bin/restate-server" "$@"
+exec ../isolated.sh restate/compare.py --longhaul "$longhaul" --restate "target/restate/node_modules/$package/bin/restate-server" "$@"

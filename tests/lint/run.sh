@@ -84,7 +84,7 @@ check "rustfmt of benches" cargo fmt --check "${restate[@]}"
 # All checkouts share the target directory, and cargo would take the result of another one if these files were older.
 touch benches/restate/src/main.rs
 check "clippy of benches" cargo clippy --quiet --locked "${restate[@]}" --target-dir "${CARGO_TARGET_DIR:-target}/restate" -- --deny warnings
-check "C of benches" cc -fsyntax-only -Wall -Wextra -Werror benches/restate/slow_sync.c
+check "C of benches" cc -fsyntax-only -Wall -Wextra -Werror benches/*.c benches/restate/*.c
 
 # So are the fuzz targets. A search would rewrite an outdated lock file.
 check "lock file of the fuzz targets" cargo tree --locked --depth 0 --manifest-path chaos/fuzz/libfuzzer/Cargo.toml
