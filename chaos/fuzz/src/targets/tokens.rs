@@ -74,14 +74,15 @@ fn changed(token: &str, input: &mut Input<'_>) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Checks that arbitrary text is never accepted as a token.
+/// Checks that arbitrary text is never accepted as a token. Uses the key that issues none, because libFuzzer copies genuine tokens
+/// from comparisons into its inputs.
 fn nothing_was_made(text: &[u8]) {
     let text = String::from_utf8_lossy(text);
     for listing in LISTINGS {
-        assert_eq!(paging::open(listing, HubId(1), &text, &KEY), None);
+        assert_eq!(paging::open(listing, HubId(1), &text, &OTHER_KEY), None);
     }
     for kind in WorkKind::ALL {
-        let opened = CompletionTokens::new(&KEY).open(partitions(), HubId(1), kind, &text);
+        let opened = CompletionTokens::new(&OTHER_KEY).open(partitions(), HubId(1), kind, &text);
         assert_eq!(opened, None);
     }
 }
