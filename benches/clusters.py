@@ -16,8 +16,9 @@ from pathlib import Path
 # Not the temporary directory, which may be in memory.
 SCRATCH = Path(__file__).resolve().parent.parent / "target/benches"
 PARTITIONS = 8
-START_SECONDS = 300
-RUN_SECONDS = 1800
+START_SECONDS = 90
+RUN_SECONDS = 300
+ORCHESTRATION_SECONDS = 60
 
 
 @dataclass(frozen=True)
@@ -28,6 +29,8 @@ class Setup:
     # Longhaul's variables, without their prefix.
     settings: Mapping[str, str] = field(default_factory=dict)
     first_port: int = 25000
+    # Multiplies the time limits, for a launcher that slows the servers down.
+    time_factor: int = 1
 
 
 @dataclass(frozen=True)
@@ -43,10 +46,11 @@ class Load:
 
     servers: list[int]
     command: Callable[[int, int], list[str]]
+    seconds_max: int = RUN_SECONDS
 
     def run(self, in_flight: int, count: int) -> Run:
         before = self.cpu_ms()
-        done = subprocess.run(self.command(in_flight, count), capture_output=True, text=True, timeout=RUN_SECONDS)
+        done = subprocess.run(self.command(in_flight, count), capture_output=True, text=True, timeout=self.seconds_max)
         if done.returncode != 0:
             raise OSError(f"{done.args} has failed: {done.stdout} {done.stderr}")
         report = json.loads(done.stdout)
@@ -66,19 +70,19 @@ class Processes(contextlib.ExitStack):
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
         SCRATCH.mkdir(parents=True, exist_ok=True)
         self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(dir=SCRATCH)))
-        self.launcher = setup.launcher
+        self.setup = setup
         self.started: list[subprocess.Popen[bytes]] = []
 
     def start(self, name: str, command: list[str], variables: dict[str, str]) -> int:
         with open(self.directory / f"{name}.log", "w") as log:
-            process = subprocess.Popen([*self.launcher, *command], env=os.environ | variables, stdout=log, stderr=log)
+            process = subprocess.Popen([*self.setup.launcher, *command], env=os.environ | variables, stdout=log, stderr=log)
         self.started.append(process)
         self.callback(process.wait)
         self.callback(process.kill)
         return process.pid
 
     def repeat(self, attempt: Callable[[], object]) -> None:
-        deadline = time.monotonic() + START_SECONDS
+        deadline = time.monotonic() + START_SECONDS * self.setup.time_factor
         while True:
             try:
                 attempt()
@@ -103,7 +107,7 @@ def longhaul(binary: str, setup: Setup, generator: str | None = None) -> Iterato
 
     def command(in_flight: int, count: int) -> list[str]:
         load = f"hello5 --concurrency {in_flight} --orchestrations {count} --unit-duration 0s --task-hub default"
-        options = f"--timeout {RUN_SECONDS}s --endpoint http://{at(0, 0)} --output json"
+        options = f"--timeout {ORCHESTRATION_SECONDS * setup.time_factor}s --endpoint http://{at(0, 0)} --output json"
         return [generator or binary, "bench", "run", *load.split(), *options.split()]
 
     def check_leaders() -> None:
@@ -131,4 +135,4 @@ def longhaul(binary: str, setup: Setup, generator: str | None = None) -> Iterato
             variables = {f"LONGHAUL_{key}": value for key, value in settings.items()}
             servers.append(processes.start(f"n{node}", [binary, "server"], variables))
         processes.repeat(check_leaders)
-        yield Load(servers, command)
+        yield Load(servers, command, RUN_SECONDS * setup.time_factor)

@@ -60,7 +60,7 @@ def read(profiles: list[Path], orchestrations: int) -> Counts:
 def measure(args: argparse.Namespace, directory: Path) -> list[Counts]:
     launcher = str(directory / "without_auxv")
     subprocess.run(["cc", "-o", launcher, Path(__file__).with_name("without_auxv.c")], check=True)
-    setup = Setup(args.nodes, [launcher, *CALLGRIND, f"--callgrind-out-file={directory}/callgrind.%p"], SETTINGS)
+    setup = Setup(args.nodes, [launcher, *CALLGRIND, f"--callgrind-out-file={directory}/callgrind.%p"], SETTINGS, time_factor=3)
     rounds = []
     with longhaul(args.binary, setup, args.generator) as load:
         # Lets buffers and maps grow to their sizes.
