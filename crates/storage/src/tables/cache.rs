@@ -360,6 +360,12 @@ impl Residents {
         dropped
     }
 
+    /// Returns whether a record has changed since it was last written.
+    pub(super) fn is_unwritten(&self, key: &InstanceKey) -> bool {
+        let place = self.places.get(key);
+        place.is_some_and(|it| self.filled(*it).changed != WRITTEN)
+    }
+
     /// Returns the places of all records that have changed since they were last written, sorted by key.
     pub(super) fn unwritten(&mut self) -> &[Place] {
         if self.unwritten.is_none() {

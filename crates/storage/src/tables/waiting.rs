@@ -59,7 +59,8 @@ impl PartitionTables {
         records.chain(lists.map(|(key, _)| key)).cloned().collect()
     }
 
-    /// Returns the work that these changes have given an instance or entity.
+    /// Returns the work that these changes have given an instance or entity. Work that a checkpoint has written meanwhile is left out:
+    /// no later one would report it, so it would stay in the leader's memory.
     ///
     /// # Errors
     /// [`TableFault`] if the store is broken.
@@ -67,10 +68,13 @@ impl PartitionTables {
         let Some(new) = self.record(key)?.filter(|it| it.is_active()).cloned() else {
             return Ok(Vec::new());
         };
-        let old = read_record(&*self.rows.view()?, key)?;
-        let entries = new
-            .as_owner()
-            .entries(key, old.as_ref().map(Record::as_owner));
+        let entries = if self.residents.is_unwritten(key) {
+            let old = read_record(&*self.rows.view()?, key)?;
+            new.as_owner()
+                .entries(key, old.as_ref().map(Record::as_owner))
+        } else {
+            Vec::new()
+        };
         let mut all = BTreeSet::from_iter(entries.into_iter().filter_map(|entry| {
             match entry {
                 Entry::Alarm(alarm) => Some(Unindexed::Alarm(alarm.kind, alarm.number)),

@@ -440,6 +440,16 @@ impl World {
         }
     }
 
+    /// Checks that a new leader, which may get to a key after its checkpoint, leaves written work to the index.
+    fn check_written_work(&mut self) {
+        let unwritten = self.tables.unwritten_keys();
+        for (key, _) in self.outstanding() {
+            if !unwritten.contains(&key) {
+                assert_eq!(self.tables.unindexed(&key).unwrap(), [], "{key:?}");
+            }
+        }
+    }
+
     /// Checks that the counts by name and version are those of the records, or else are lower and say so.
     fn check_open_instances(&mut self) {
         let mut expected = BTreeMap::new();
@@ -491,6 +501,7 @@ proptest! {
         for step in steps {
             world.take(step);
             world.check_new_leader();
+            world.check_written_work();
             world.check_open_instances();
         }
         world.take(Step::Define(1));
