@@ -182,9 +182,9 @@ impl Shared {
             };
             Ok((division.step()?, division))
         });
-        let (is_copied, division) = step.await?;
+        let (is_prepared, division) = step.await?;
         *begun = Some(Begun { division, of });
-        Ok(is_copied)
+        Ok(is_prepared)
     }
 }
 
@@ -200,8 +200,8 @@ pub(crate) async fn prepare(shared: Arc<Shared>) {
             give_up(&shared).await;
             continue;
         }
-        let is_copied = match shared.divide(&mut begun, &map).await {
-            Ok(is_copied) => is_copied,
+        let is_prepared = match shared.divide(&mut begun, &map).await {
+            Ok(is_prepared) => is_prepared,
             // Also if a snapshot has replaced the rows meanwhile. Other users of a broken store stop the node.
             Err(fault) => {
                 tracing::warn!(partition = %shared.id, %fault, "could not prepare a split; beginning again");
@@ -214,10 +214,10 @@ pub(crate) async fn prepare(shared: Arc<Shared>) {
         next.send_modify(|next| {
             next.iter_mut()
                 .filter(|(next, _)| *next == map)
-                .for_each(|it| it.1 = is_copied)
+                .for_each(|it| it.1 = is_prepared)
         });
         // Leaves half of the time to other users of the disk.
-        tokio::time::sleep(if is_copied {
+        tokio::time::sleep(if is_prepared {
             FOLLOW_INTERVAL
         } else {
             began.elapsed().max(Duration::from_millis(1))

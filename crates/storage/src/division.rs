@@ -6,7 +6,8 @@
 //! ```
 //!
 //! So the partition pauses only for its latest changes, however large it is. Noted rows are also copied between the steps of the
-//! first copy, so that their keys do not fill the memory. Until the installation, the halves are scratch data, which a crash removes.
+//! first copy, so that their keys pile up in memory only if rows change faster than they are copied.
+//! Until the installation, the halves are scratch data, which a crash removes.
 
 #[cfg(test)]
 mod tests;
