@@ -10,9 +10,9 @@ use super::WorkerStreams;
 use crate::claims::{Client, Subscription};
 use crate::{Class, StreamLease, StreamState, Takeover, WorkKind};
 
-/// How long streams here have to take new work before other nodes are told about it. The delay is noticed only if the
-/// clients of these streams do not read their connections.
-const FIRST_HERE: Duration = Duration::from_millis(10);
+/// Pause between two checks for work that streams here have not taken. Other nodes are told about it at the second one. The delay
+/// is noticed only if the clients of these streams do not read their connections.
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 impl WorkerStreams {
     /// Lets the streams that open from now on claim work of other nodes. Must be called only once.
@@ -39,16 +39,37 @@ impl WorkerStreams {
     }
 
     /// Tells other nodes about work that streams here were expected to take but have not. Never returns.
+    ///
+    /// A partition must have work at two checks in a row. On a busy node, a single one often finds items that have just become ready.
     pub(crate) async fn share_what_is_left(self) {
+        let mut seen_once = Vec::new();
         loop {
-            self.0.kept_here.notified().await;
-            tokio::time::sleep(FIRST_HERE).await;
-            for hub in self.subscribed_hubs() {
-                for kind in WorkKind::ALL {
-                    self.offer_elsewhere(hub, kind);
+            if seen_once.is_empty() {
+                self.0.kept_here.notified().await;
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let before = std::mem::replace(&mut seen_once, self.ready_kinds());
+            if seen_once.iter().any(|it| before.contains(it)) {
+                seen_once.clear();
+                for hub in self.subscribed_hubs() {
+                    for kind in WorkKind::ALL {
+                        self.offer_elsewhere(hub, kind);
+                    }
                 }
             }
         }
+    }
+
+    /// Returns the kinds of work that are ready in each partition.
+    fn ready_kinds(&self) -> Vec<(PartitionId, WorkKind)> {
+        let mut ready = Vec::new();
+        for partition in self.partitions().iter() {
+            let kinds = WorkKind::ALL
+                .into_iter()
+                .filter(|it| partition.has_ready(*it));
+            ready.extend(kinds.map(|kind| (partition.id(), kind)));
+        }
+        ready
     }
 
     /// Returns the hubs for which other nodes have subscriptions. Also updates which of the streams here are late.

@@ -125,3 +125,30 @@ async fn an_item_reaches_the_one_stream_whose_client_reads() {
         assert_eq!(counted(&streams, 1), [1], "from {home} to {reading}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn work_that_a_stream_of_the_leader_takes_soon_is_not_offered_to_other_nodes() {
+    let world = World::start(&[ONE, TWO]).await;
+    let (leader, other) = (world.node(ONE), world.node(TWO));
+    let (mut near, mut far) = (leader.stream(100), other.stream(100));
+    nothing(&mut far).await;
+    nothing(&mut near).await;
+    let notices = || other.handler.notified.load(Ordering::Relaxed);
+    let before = notices();
+    // With some of these gaps, the second item is ready during the check that the first one has caused.
+    for gap in 0..15 {
+        leader.create(&format!("first-{gap}")).await;
+        let first = next(&mut near).await;
+        pass(Duration::from_millis(gap)).await;
+        leader.create(&format!("second-{gap}")).await;
+        pass(Duration::from_millis(2)).await;
+        assert_eq!(notices(), before, "after {gap} ms");
+        for turn in [first, next(&mut near).await] {
+            leader.complete_turn(&turn, Answer::default()).await;
+        }
+        nothing(&mut near).await;
+    }
+    leader.create("left").await;
+    let left = timeout(Duration::from_millis(20), next(&mut far)).await;
+    assert_eq!(text(&left.expect("offered")), "orchestration of left");
+}
