@@ -48,7 +48,7 @@ impl Tokens {
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
-    /// Returns the partition and the lease of a token, or `None` if the token was not created for this hub and kind of
+    /// Returns the instance and the lease of a token, or `None` if the token was not created for this hub and kind of
     /// work.
     pub fn open(
         &self,
@@ -56,10 +56,11 @@ impl Tokens {
         hub: HubId,
         kind: WorkKind,
         token: &str,
-    ) -> Option<(PartitionId, LeaseId)> {
-        let text = Text::read(token)?;
-        let partition = count.partition_of(hub, &text.instance());
-        Some((partition, self.fitting(&text, partition, hub, kind)?))
+    ) -> Option<(InstanceKey, LeaseId)> {
+        let Text { lease, tag, id } = Text::read(token)?;
+        let bound = bound(count.partition_of(hub, &id), hub, kind, lease);
+        let fits = self.0.fits(&tag, &[&bound, id.as_str().as_bytes()]);
+        fits.then(|| (InstanceKey::new(hub, id), lease))
     }
 
     /// Returns the lease that a token names. Does not check whether the token is genuine.
@@ -69,19 +70,7 @@ impl Tokens {
 
     /// Returns the instance that a token names. Does not check whether the token is genuine.
     pub fn instance(token: &str) -> Option<InstanceId> {
-        Some(Text::read(token)?.instance())
-    }
-
-    fn fitting(
-        &self,
-        text: &Text,
-        partition: PartitionId,
-        hub: HubId,
-        kind: WorkKind,
-    ) -> Option<LeaseId> {
-        let bound = bound(partition, hub, kind, text.lease);
-        let fits = self.0.fits(&text.tag, &[&bound, text.id.as_bytes()]);
-        fits.then_some(text.lease)
+        Some(Text::read(token)?.id)
     }
 }
 
@@ -89,7 +78,7 @@ impl Tokens {
 struct Text {
     lease: LeaseId,
     tag: [u8; TAG_BYTES],
-    id: String,
+    id: InstanceId,
 }
 
 impl Text {
@@ -107,12 +96,8 @@ impl Text {
                 nonce: u64::from_be_bytes(*nonce),
             },
             tag: *tag,
-            id: std::str::from_utf8(id).ok()?.to_owned(),
+            id: InstanceId::trusted(std::str::from_utf8(id).ok()?),
         })
-    }
-
-    fn instance(&self) -> InstanceId {
-        InstanceId::trusted(&*self.id)
     }
 }
 
@@ -146,10 +131,10 @@ mod tests {
         Tokens::new(&[9; 32])
     }
 
-    fn token(id: &str) -> (PartitionId, String) {
+    fn token(id: &str) -> (InstanceKey, String) {
         let key = InstanceKey::new(HUB, InstanceId::trusted(id));
         let partition = count().partition_of(HUB, &key.id);
-        (partition, tokens().issue(partition, KIND, &key, LEASE))
+        (key.clone(), tokens().issue(partition, KIND, &key, LEASE))
     }
 
     #[test]
@@ -161,9 +146,9 @@ mod tests {
             "@counter@a b",
             &longest,
         ] {
-            let (partition, token) = token(id);
+            let (key, token) = token(id);
             let opened = tokens().open(count(), HUB, KIND, &token);
-            assert_eq!(opened, Some((partition, LEASE)), "{id}");
+            assert_eq!(opened, Some((key, LEASE)), "{id}");
         }
     }
 

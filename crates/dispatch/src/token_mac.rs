@@ -4,15 +4,15 @@
 //! The algorithm is HMAC-SHA256, truncated to 128 bits. Each purpose has its own key, derived from the cluster's. So a
 //! text for one purpose is not accepted for another.
 
-use hmac::{Hmac, Mac};
-use sha2::Sha256;
+use ring::hmac::{self, HMAC_SHA256, Key};
+use subtle::ConstantTimeEq;
 
 /// Size of a tag in bytes.
 pub const TAG_BYTES: usize = 16;
 
 /// Authenticates bytes for one purpose. The key schedule is done once; clones are cheap.
 #[derive(Clone)]
-pub struct TokenMac(Hmac<Sha256>);
+pub struct TokenMac(Key);
 
 impl std::fmt::Debug for TokenMac {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -24,32 +24,28 @@ impl TokenMac {
     /// Creates the code for one purpose from the key of the cluster.
     #[must_use]
     pub fn new(key: &[u8; 32], purpose: &str) -> Self {
-        let derived = keyed(key).chain_update(purpose).finalize().into_bytes();
-        Self(keyed(&derived))
+        let derived = hmac::sign(&Key::new(HMAC_SHA256, key), purpose.as_bytes());
+        Self(Key::new(HMAC_SHA256, derived.as_ref()))
     }
 
     /// Returns the tag of the concatenated `parts`. Their layout must make clear where each of them ends.
     #[must_use]
     pub fn tag(&self, parts: &[&[u8]]) -> [u8; TAG_BYTES] {
-        let whole = self.over(parts).finalize().into_bytes();
-        *whole.first_chunk().expect("a digest is longer than a tag")
+        let mut mac = hmac::Context::with_key(&self.0);
+        parts.iter().for_each(|part| mac.update(part));
+        let whole = mac.sign();
+        *whole
+            .as_ref()
+            .first_chunk()
+            .expect("a digest is longer than a tag")
     }
 
     /// Returns whether `tag` is the tag of `parts`. Takes the same time for every tag.
     #[must_use]
     pub fn fits(&self, tag: &[u8; TAG_BYTES], parts: &[&[u8]]) -> bool {
-        self.over(parts).verify_truncated_left(tag).is_ok()
+        let [expected, given] = [self.tag(parts), *tag].map(u128::from_ne_bytes);
+        expected.ct_eq(&given).into()
     }
-
-    fn over(&self, parts: &[&[u8]]) -> Hmac<Sha256> {
-        let mut mac = self.0.clone();
-        parts.iter().for_each(|part| mac.update(part));
-        mac
-    }
-}
-
-fn keyed(key: &[u8]) -> Hmac<Sha256> {
-    Hmac::new_from_slice(key).expect("a key may have any length")
 }
 
 #[cfg(test)]

@@ -36,8 +36,8 @@ impl CompletionTokens {
         kind: WorkKind,
         token: &str,
     ) -> Option<Delivery> {
-        let (partition, lease) = self.0.open(count, hub, kind, token)?;
-        Some((partition, lease.number, lease.nonce))
+        let (key, lease) = self.0.open(count, hub, kind, token)?;
+        Some((count.partition_of(hub, &key.id), lease.number, lease.nonce))
     }
 }
 

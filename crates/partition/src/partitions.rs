@@ -319,8 +319,19 @@ impl Partitions {
     /// and kind of work. The partition need not be hosted here.
     #[must_use]
     pub fn open_token(&self, hub: HubId, kind: WorkKind, token: &str) -> Option<LeaseId> {
-        let (_, lease) = self.0.tokens.open(self.0.setup.count, hub, kind, token)?;
+        let (_, lease) = self.open_token_with_key(hub, kind, token)?;
         Some(lease)
+    }
+
+    /// Does the same, and also returns the key of the instance or entity.
+    #[must_use]
+    pub fn open_token_with_key(
+        &self,
+        hub: HubId,
+        kind: WorkKind,
+        token: &str,
+    ) -> Option<(InstanceKey, LeaseId)> {
+        self.0.tokens.open(self.0.setup.count, hub, kind, token)
     }
 
     /// Returns the instance that a completion token names. Does not check whether the token is genuine.

@@ -145,11 +145,8 @@ impl Router {
         kind: WorkKind,
         token: &str,
     ) -> Option<(PartitionClient, LeaseId)> {
-        let lease = self.0.partitions.open_token(hub, kind, token)?;
-        Some((
-            self.client(&self.0.partitions.instance_of_token(hub, token)?),
-            lease,
-        ))
+        let (key, lease) = self.0.partitions.open_token_with_key(hub, kind, token)?;
+        Some((self.client(&key), lease))
     }
 
     /// Returns the id of this node.

@@ -178,10 +178,12 @@ fn answering(
     count: i32,
     keep: Keep,
 ) -> Option<Answering> {
-    let lease = completions.partitions.open_token(hub, kind, token)?;
+    let (key, lease) = completions
+        .partitions
+        .open_token_with_key(hub, kind, token)?;
     Some(Answering {
         lease,
-        key: completions.partitions.instance_of_token(hub, token)?,
+        key,
         count: u32::try_from(count).ok()?,
         input_bytes_max: completions.limits_in(hub).payload_bytes,
         keep: keep == Keep::Yes,
