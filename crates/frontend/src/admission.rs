@@ -88,11 +88,11 @@ where
         let permit = Held::default();
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
         let may_be_refused = MEMORY.rpcs.iter().any(|rpc| rpc.name() == method);
-        let hub = request.headers().get("taskhub").cloned();
+        let hub = may_be_refused.then(|| request.headers().get("taskhub").cloned());
         let request = request.map(|body| Message {
             body,
             limits: self.limits.clone(),
-            hub: may_be_refused.then_some(hub),
+            hub,
             permit: permit.clone(),
             progress: Progress::Head([0; HEAD_BYTES], 0),
             waiting: None,

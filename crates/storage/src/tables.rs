@@ -264,7 +264,7 @@ impl PartitionTables {
 
     /// Finds a record in memory, or reads it into memory.
     fn locate(&mut self, key: &InstanceKey) -> Result<Option<Place>, TableFault> {
-        let known = self.residents.find(key);
+        let known = self.residents.find_again(key);
         if known.is_some() || self.residents.has_all() || self.absent.as_ref() == Some(key) {
             return Ok(known);
         }

@@ -39,6 +39,13 @@ impl Timestamp {
     /// Converts nanoseconds since 1970.
     #[must_use]
     pub fn from_nanos(nanos: i128) -> Self {
+        // The years 1970 to 2554 need no division of 128 bits, which is slow.
+        if let Ok(since_epoch) = u64::try_from(nanos).map(Duration::from_nanos) {
+            return Self {
+                seconds: since_epoch.as_secs().cast_signed(),
+                nanos: since_epoch.subsec_nanos(),
+            };
+        }
         Self {
             seconds: i64::try_from(nanos.div_euclid(NANOS_PER_SECOND)).unwrap_or(i64::MAX),
             nanos: u32::try_from(nanos.rem_euclid(NANOS_PER_SECOND))

@@ -10,8 +10,8 @@ use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
 use super::read::{body_of, kind_of};
 use super::wire::{
-    put_bool, put_bytes, put_int32, put_map_entry, put_message, put_string_value, put_text,
-    put_timestamp, put_varint,
+    message, put_bool, put_bytes, put_int32, put_map_entry, put_message, put_string_value,
+    put_text, put_timestamp, put_varint,
 };
 use crate::instance::{Status, Tags};
 use crate::message::Creation;
@@ -20,15 +20,16 @@ use crate::message::Creation;
 pub const INBOUND: i32 = -1;
 
 pub(super) fn event(id: i32, at: Timestamp, kind: u32, body: impl FnOnce(&mut BytesMut)) -> Bytes {
-    let mut out = started_event(id, at);
-    put_message(&mut out, kind, body);
-    out.freeze()
+    event_with_body(id, at, kind, &message(body)).freeze()
 }
 
-fn started_event(id: i32, at: Timestamp) -> BytesMut {
-    let mut out = BytesMut::with_capacity(64);
+fn event_with_body(id: i32, at: Timestamp, kind: u32, body: &[u8]) -> BytesMut {
+    /// Room for the id, the time, and the fields that [`Executed`] appends.
+    const OTHER_FIELDS_BYTES: usize = 48;
+    let mut out = BytesMut::with_capacity(body.len() + OTHER_FIELDS_BYTES);
     put_int32(&mut out, 1, id);
     put_timestamp(&mut out, 2, at);
+    put_bytes(&mut out, kind, body);
     out
 }
 
@@ -158,12 +159,12 @@ impl From<Timestamp> for Executed<'_> {
 
 impl Executed<'_> {
     fn event(self, kind: u32, body: impl FnOnce(&mut BytesMut)) -> Bytes {
-        let mut out = started_event(INBOUND, self.at);
-        put_message(&mut out, kind, |out| {
+        let body = message(|out| {
             body(out);
             put_text(out, WORKER, self.worker.unwrap_or_default());
             put_text(out, TASK_QUEUE, self.queue.unwrap_or_default());
         });
+        let mut out = event_with_body(INBOUND, self.at, kind, &body);
         if let Some(took) = self.took {
             let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
             put_varint(&mut out, u64::from(EXECUTION_MICROS) << 3);

@@ -52,6 +52,7 @@ impl<'a> Fields<'a> {
         Self(message)
     }
 
+    #[inline]
     fn read(&self) -> Option<(Field<'a>, &'a [u8])> {
         let (tag, tag_len) = read_varint(self.0)?;
         let rest = &self.0[tag_len..];
@@ -82,6 +83,7 @@ impl<'a> Fields<'a> {
 impl<'a> Iterator for Fields<'a> {
     type Item = Result<Field<'a>, MalformedMessage>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {
             return None;

@@ -23,6 +23,7 @@ pub fn framed_len(len: usize) -> usize {
 
 /// Appends an encoded event to `out` with a frame.
 pub fn frame(out: &mut BytesMut, event: &[u8]) {
+    out.reserve(framed_len(event.len()));
     out.put_u8(TAG);
     put_varint(out, event.len() as u64);
     out.put_slice(event);

@@ -21,6 +21,7 @@ use longhaul_types::{InstanceId, Timestamp};
 use self::streaks::Streaks;
 use super::Frames;
 use super::classic::{self, ToEntity};
+use super::fields::Fields;
 use super::read::{Stored, failure_of, kind_of, read, time_of};
 
 /// The field numbers of TaskFailed and SubOrchestrationInstanceFailed.
@@ -91,8 +92,9 @@ pub enum NextAttempt {
 /// an entity that may have no answer. It costs much less than [`Progress::of`].
 pub fn shows_setback<'a>(runs: impl IntoIterator<Item = &'a Bytes>) -> bool {
     let (mut is_unanswered, mut requests) = (false, 0_usize);
-    for event in runs.into_iter().cloned().flat_map(Frames::new).flatten() {
-        match kind_of(&event) {
+    // A frame is a protobuf field. `Frames` would count a reference for each event.
+    for frame in runs.into_iter().flat_map(|run| Fields::of(run)).flatten() {
+        match kind_of(frame.content()) {
             kind if FAILURES.contains(&kind) => return true,
             kind if ANSWERS.contains(&kind) => requests = requests.saturating_sub(1),
             RAISED => is_unanswered = true,

@@ -24,6 +24,7 @@ pub fn put_varint(out: &mut BytesMut, mut value: u64) {
 /// Reads a varint from the front of `input`. Returns the value and the number of bytes read; `None` if the varint is
 /// cut off or too long.
 #[must_use]
+#[inline]
 pub fn read_varint(input: &[u8]) -> Option<(u64, usize)> {
     let mut value = 0u64;
     for (at, byte) in input.iter().take(10).enumerate() {
@@ -106,9 +107,16 @@ pub fn put_timestamp(out: &mut BytesMut, field: u32, at: Timestamp) {
 
 /// Writes a message field whose content `body` writes.
 pub fn put_message(out: &mut BytesMut, field: u32, body: impl FnOnce(&mut BytesMut)) {
-    let mut inner = BytesMut::new();
-    body(&mut inner);
-    put_bytes(out, field, &inner);
+    put_bytes(out, field, &message(body));
+}
+
+/// Returns what `body` writes, in a buffer that is too large to be kept.
+pub(super) fn message(body: impl FnOnce(&mut BytesMut)) -> BytesMut {
+    /// Most messages fit, so that the buffer does not have to grow.
+    const USUAL_BYTES: usize = 512;
+    let mut out = BytesMut::with_capacity(USUAL_BYTES);
+    body(&mut out);
+    out
 }
 
 /// Writes one entry of a `map<string, string>` field.

@@ -9,6 +9,7 @@ use longhaul_engine::command::{
     Batch, Command, CompleteBatch, CreateInstance, DueOperation, DueTimer, PurgeTarget,
     ReusePolicy, StateChange, Undo,
 };
+use longhaul_engine::history::fields::Fields;
 use longhaul_engine::{Now, RequestId};
 use longhaul_proto::storage::v1 as wire;
 use longhaul_types::{HubId, NodeId};
@@ -20,6 +21,9 @@ use super::values::{
     status, text, text_to_wire, timestamp, timestamp_to_wire,
 };
 use super::{Corrupt, blobs, creation, entity, envelope, message, partition, turn};
+
+/// The number of the field [`wire::Batch::commands`].
+const COMMANDS_FIELD: u32 = 4;
 
 /// Encodes a batch as a log entry.
 #[must_use]
@@ -38,7 +42,18 @@ pub fn encode_batch(batch: &Batch) -> Bytes {
 /// # Errors
 /// [`Corrupt`] says what is wrong with the entry.
 pub fn decode_batch(entry: Bytes) -> Result<Batch, Corrupt> {
-    let batch: wire::Batch = envelope::open(entry)?;
+    // Commands are large, so lists that grow would copy much.
+    let fields = Fields::of(entry.get(1..).unwrap_or_default()).flatten();
+    let count = fields.filter(|it| it.number == COMMANDS_FIELD).count();
+    let empty = wire::Batch {
+        commands: Vec::with_capacity(count),
+        ..wire::Batch::default()
+    };
+    let batch = envelope::open_into(entry, empty)?;
+    let mut commands = Vec::with_capacity(count);
+    for command in batch.commands {
+        commands.push(command_from_wire(command)?);
+    }
     Ok(Batch {
         now: Now {
             at: timestamp(batch.at, "time of the batch")?,
@@ -46,11 +61,7 @@ pub fn decode_batch(entry: Bytes) -> Result<Batch, Corrupt> {
         },
         proposer: batch.proposer,
         number: batch.number,
-        commands: batch
-            .commands
-            .into_iter()
-            .map(command_from_wire)
-            .collect::<Result<_, _>>()?,
+        commands,
     })
 }
 

@@ -32,14 +32,20 @@ pub(super) fn seal(message: &impl Message) -> Bytes {
 }
 
 /// Decodes the message in `value`.
-pub(super) fn open<M: Message + Default>(mut value: Bytes) -> Result<M, Corrupt> {
+pub(super) fn open<M: Message + Default>(value: Bytes) -> Result<M, Corrupt> {
+    open_into(value, M::default())
+}
+
+/// Does the same into an empty message, whose lists may have room already.
+pub(super) fn open_into<M: Message>(mut value: Bytes, mut message: M) -> Result<M, Corrupt> {
     if value.is_empty() {
         return Err(Corrupt::Empty);
     }
     match value.get_u8() {
-        PROTOBUF | PROTOBUF_SINCE_0_3 => Ok(M::decode(value)?),
-        version => Err(Corrupt::UnknownVersion(version)),
+        PROTOBUF | PROTOBUF_SINCE_0_3 => message.merge(value)?,
+        version => return Err(Corrupt::UnknownVersion(version)),
     }
+    Ok(message)
 }
 
 #[cfg(test)]

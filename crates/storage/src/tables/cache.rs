@@ -28,6 +28,8 @@ pub(super) struct Residents {
     places: HashMap<InstanceKey, Place>,
     slots: Vec<Option<Slot>>,
     free: Vec<Place>,
+    /// The last result of [`Residents::find_again`]. The slot may have been vacated or reused since.
+    last_found: Place,
     /// Counts checkpoints, from 1.
     generation: u64,
     /// Slots changed in this generation, each once, in order of their first change.
@@ -137,6 +139,7 @@ impl Residents {
             places: HashMap::default(),
             slots: Vec::new(),
             free: Vec::new(),
+            last_found: Place(0),
             generation: WRITTEN + 1,
             dirty: Vec::new(),
             dirty_bytes: 0,
@@ -180,6 +183,15 @@ impl Residents {
 
     pub(super) fn find(&self, key: &InstanceKey) -> Option<Place> {
         self.places.get(key).copied()
+    }
+
+    /// Does the same without hashing if the key is that of the last call. A command asks for the same record many times.
+    pub(super) fn find_again(&mut self, key: &InstanceKey) -> Option<Place> {
+        let last = self.slots.get(self.last_found.0 as usize);
+        if !matches!(last, Some(Some(slot)) if slot.key == *key) {
+            self.last_found = self.find(key)?;
+        }
+        Some(self.last_found)
     }
 
     pub(super) fn get(&mut self, place: Place) -> Option<&Record> {
