@@ -125,6 +125,7 @@ pub struct Dispatcher {
     /// `None` while all waiting work has to stay in memory.
     index: Option<Arc<dyn Index>>,
     windows: Windows,
+    is_memory_full: bool,
     /// Items that were ready by this time may have been leased by an earlier leader.
     led_since: Timestamp,
 }
@@ -259,6 +260,7 @@ impl Dispatcher {
             task_queues: TaskQueues::default(),
             index: None,
             windows: Windows::default(),
+            is_memory_full: false,
             led_since: Timestamp::MAX,
         }
     }
@@ -360,12 +362,13 @@ impl Dispatcher {
     }
 
     /// Returns whether there are items that other streams may claim but this one may not: it has abandoned them, has too many
-    /// suspects, or is stalled.
+    /// suspects or leases, or is stalled.
     pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
         self.offered(stream.spec.hub, kind).any(|(class, _)| {
             let is_refused = class.is_refused_by(stream.id)
                 || !stream.has_room_for(kind, class)
-                || stream.is_stalled();
+                || stream.is_stalled()
+                || self.lacks_memory_for(stream, kind);
             is_refused && stream.admits(kind, class)
         })
     }

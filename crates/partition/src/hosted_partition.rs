@@ -70,6 +70,7 @@ impl HostedPartition for Partition {
             if tables.partition().seal != Seal::Open || leader.is_superseded() {
                 return Ok(Default::default());
             }
+            leader.count_memory();
             let served = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
             leader.reconsider_released(tables, request.now, notifications)?;
             let Overlong { held, ended } = leader.dispatcher.take_overlong();

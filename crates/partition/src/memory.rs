@@ -3,7 +3,7 @@
 //! | budget | counts | refuses when it is full |
 //! |---|---|---|
 //! | commands | each command from its arrival until its log entry has an outcome, also if its caller has gone | starts, events, signals |
-//! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity; completions that add ever more classes |
+//! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity; completions that add ever more classes; claims of streams that have many items |
 //!
 //! Everything else is counted but never refused, so that a full node can drain.
 
@@ -89,6 +89,11 @@ impl Budget {
 
     pub(crate) fn is_half_full(&self) -> bool {
         self.used() >= self.bytes_max / 2
+    }
+
+    /// Returns whether at most a tenth is free. Claims wait from then on, so that leases alone cause no refusal of a start.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.free() <= self.bytes_max / 10
     }
 
     pub(crate) fn is_exceeded_by_half(&self) -> bool {

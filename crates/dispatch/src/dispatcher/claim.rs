@@ -208,6 +208,9 @@ impl Dispatcher {
         let fan_out_max = fan_out.map(|it| it.of(ready));
         let budget = ReadBudget::begin(tables);
         while left > 0 && fan_out_max != Some(served.of_fan_outs) && !stream.is_stalled() {
+            if self.lacks_memory_for(stream, kind) {
+                return Ok(served);
+            }
             // Otherwise, work of a later priority would overtake the rows that are not read yet.
             if budget.is_spent(tables) || (left < limit && self.vacate()) {
                 (served.has_spent_budget, served.left_to_others) = (true, true);

@@ -2,10 +2,11 @@
 //!
 //! The sizes include the unused room of maps, and ids of the length of a UUID.
 
+use foldhash::HashSet;
 use longhaul_types::HubId;
 
 use super::Dispatcher;
-use crate::{Item, WorkKind};
+use crate::{Item, StreamState, WorkKind};
 
 /// An instance or entity that has items, with its turn or batch.
 const INSTANCE_BYTES: usize = 740;
@@ -21,6 +22,13 @@ const LEASED_BYTES: usize = 500;
 /// An instance that counts against the limit of a task queue.
 const PLACE_BYTES: usize = 250;
 
+/// A lease together with its item and its row in a window.
+const WHOLE_LEASE_BYTES: usize = 1_600;
+
+/// Numbers of leases that a partition, and a stream for each kind of work, get even if memory is full, so that the node can drain.
+const PARTITION_LEASES_MIN: usize = 512;
+const STREAM_LEASES_MIN: u32 = 16;
+
 /// The numbers of a task hub's classes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ClassCounts {
@@ -33,6 +41,30 @@ pub struct ClassCounts {
 impl Dispatcher {
     /// Estimated size of the largest kind of item in a window, in bytes: the only activity of an instance, at a gate.
     pub const WINDOW_ITEM_BYTES: usize = 2_200;
+
+    /// Returns the estimated size of the leased items in bytes. No checkpoint evicts them.
+    pub fn lease_bytes(&self) -> usize {
+        self.leases.len() * WHOLE_LEASE_BYTES
+    }
+
+    /// Records whether the node's memory for waiting work has no room for further leases.
+    pub fn set_memory_full(&mut self, is_full: bool) {
+        self.is_memory_full = is_full;
+    }
+
+    /// Returns whether the node's memory is full, and leases take most of this partition's.
+    pub(super) fn is_full_of_leases(&self) -> bool {
+        // Without the lost ones, which would hold back the workers that have to take them again.
+        let at_streams = || self.by_stream.values().map(HashSet::len).sum::<usize>();
+        self.is_memory_full
+            && at_streams() >= PARTITION_LEASES_MIN
+            && 2 * self.lease_bytes() >= self.memory_bytes()
+    }
+
+    /// Returns whether a stream has to wait for further items because of that.
+    pub(super) fn lacks_memory_for(&self, stream: &StreamState, kind: WorkKind) -> bool {
+        self.is_full_of_leases() && stream.leased()[kind as usize] >= STREAM_LEASES_MIN
+    }
 
     /// Returns the number of a task hub's items that wait in memory for a worker or a permit.
     pub fn queued_in(&self, hub: HubId) -> usize {

@@ -22,9 +22,12 @@ pub struct OverdueClass {
 }
 
 impl Dispatcher {
-    /// Returns the overdue classes, in no particular order. Work that only a pause, a limit or a delay holds back is not among them.
+    /// Returns the overdue classes, in no particular order. Work that only a pause, a limit, a delay or full memory holds back is not among them.
     /// The cost depends on the number of classes, not on that of items.
     pub fn overdue_classes(&self, now: Timestamp) -> Vec<OverdueClass> {
+        if self.is_full_of_leases() {
+            return Vec::new();
+        }
         let queues = self.queues.iter();
         let queued = queues
             .filter(|((hub, _), _)| !self.task_queues.is_paused(*hub))

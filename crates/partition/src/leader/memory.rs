@@ -19,13 +19,15 @@ impl Leader {
     /// Updates this leader's share of the node's memory for waiting work. Work that the next checkpoint can evict counts as
     /// [unwritten](Leader::unwritten_bytes) instead.
     pub(crate) fn count_memory(&mut self) {
-        let bytes = self.memory_bytes();
+        let (bytes, leased) = (self.memory_bytes(), self.dispatcher.lease_bytes());
         let written = self
             .indexed
             .as_ref()
-            .map_or(bytes, |it| it.written_bytes.min(bytes));
+            .map_or(bytes, |it| it.written_bytes.max(leased).min(bytes));
         self.unwritten_bytes = (bytes - written) as u64;
         self.memory.set(written);
+        self.dispatcher
+            .set_memory_full(self.memory.budget().is_nearly_full());
     }
 
     /// Drops the alarms of an instance or entity that its record no longer needs.

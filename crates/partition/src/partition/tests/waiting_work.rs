@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_dispatch::{ItemLocation, Patience};
+use longhaul_dispatch::{HostedPartition, ItemLocation, Patience};
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{FeatureLevel, Status};
@@ -536,4 +536,66 @@ async fn items_that_workers_give_back_neither_fill_the_memory_nor_hide_the_other
     for _ in 0..300 {
         assert!(completed.insert(complete_next(&node, &mut stream).await));
     }
+}
+
+/// A backlog, and memory for the leases of a third of it.
+const BACKLOG: usize = 2_000;
+const BUDGET: usize = 1_200_000;
+
+async fn node_with_backlog() -> Node {
+    let node = Node::start(Config {
+        node_waiting_bytes_max: BUDGET,
+        ..config()
+    })
+    .await;
+    for number in 1..=BACKLOG {
+        node.create(&id(number)).await;
+        if number % 100 == 0 {
+            checkpoint().await;
+        }
+    }
+    node
+}
+
+async fn take_all(node: &Node, stream: &mut WorkerStream) -> Vec<LeaseId> {
+    let mut leases = Vec::new();
+    while let Ok(lease) = tokio::time::timeout(2 * SECOND, claim(node, stream)).await {
+        leases.push(lease);
+    }
+    leases
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leases_of_a_lost_worker_do_not_hold_back_the_next_one() {
+    let node = node_with_backlog().await;
+    take_all(&node, &mut node.stream(10_000)).await;
+    assert_eq!(take_all(&node, &mut node.stream(200)).await.len(), 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_with_many_slots_gets_only_the_items_that_fit_into_memory() {
+    let node = node_with_backlog().await;
+    let mut greedy = node.stream(10_000);
+    let mut leases = take_all(&node, &mut greedy).await;
+    assert!((600..900).contains(&leases.len()), "{}", leases.len());
+    assert!(node.partitions.memory().waiting.used() < BUDGET);
+    pass(10 * SECOND).await;
+    let overdue = HostedPartition::overdue_classes(&node.partition());
+    assert_eq!(overdue, [], "the rest is not reported as missed");
+
+    let mut small = node.stream(10);
+    let of_small = take_all(&node, &mut small).await;
+    assert_eq!(of_small.len(), 10, "other workers still get work");
+    leases.extend(of_small);
+
+    let (partition, mut completed) = (node.partition(), 0);
+    while !leases.is_empty() {
+        for id in leases {
+            let lease = partition.turn_lease(id).expect("leased");
+            let turn = partition.complete_turn(lease, Answer::default());
+            completed += usize::from(turn.await.expect("committed"));
+        }
+        leases = take_all(&node, &mut greedy).await;
+    }
+    assert_eq!(completed, BACKLOG);
 }
