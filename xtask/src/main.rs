@@ -55,7 +55,8 @@ usage: cargo xtask <command>
   dev [-- ARGS]       build the optimised binary and run `longhaul dev ARGS`
   test                the quick tests: lints, Rust tests, the README's program, a failover of real nodes
   test --rest         the SDKs, and the suites whose inputs differ from the last complete run; .ci/run runs both
-  test --all          the complete run: also browsers, packages, proxies and Kubernetes, with the optimised server
+  test --all          the complete run: also browsers, packages, proxies and Kubernetes, with the optimised server,
+                      or with the one that --binary PATH names
   test PHASE...       only these phases; --list names them; --optimised before them tests the optimised server
   soak [PHASE...]     the long runs, for hours: thousands of seeds, all faults, fuzzing, benchmarks
   check msrv          compile with the oldest supported Rust, which rustup installs

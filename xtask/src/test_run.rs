@@ -61,7 +61,8 @@ struct Run {
     checkout: BuildEnv,
     /// Compiles, in the [copy of the sources](source_copy) and with the lowest priority.
     copy: BuildEnv,
-    server: Server,
+    /// The server that the suites test.
+    server: PathBuf,
     cores: usize,
     /// In CI and in the soak, only these skips pass. Elsewhere all do, because a contributor need not have every language.
     expected_skips: Option<ExpectedSkips>,
@@ -90,16 +91,22 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
     let tested_commit = changes::clean_head(root);
     let in_ci = env::var_os("CI").is_some_and(|value| !value.is_empty());
     let is_soak = plan.phases.iter().any(|phase| phase.tier == Tier::Soak);
+    let checkout = BuildEnv::with_target(root, target.dir().to_owned());
+    let server = match (selection, plan.server) {
+        (Selection::CompleteWith(binary), _) => binary.clone(),
+        (_, Server::OfTests) => checkout.debug_binary(),
+        (_, Server::Optimised) => checkout.binary(),
+    };
     let run = Run {
         root: root.to_owned(),
-        checkout: BuildEnv::with_target(root, target.dir().to_owned()),
+        checkout,
         copy: BuildEnv::with_target(&target.sources(), target.dir().to_owned())
             .in_background()
             // For `longhaul version`, because the copy is not a repository.
             .with_default("LONGHAUL_COMMIT", changes::head(root).as_deref())
             // Line tables take time to compile and link, and a panic names its line without them.
             .with_default("CARGO_PROFILE_DEV_DEBUG", Some("0")),
-        server: plan.server,
+        server,
         cores: thread::available_parallelism().map_or(1, NonZero::get),
         expected_skips: (in_ci || is_soak).then(|| expected_skips.clone()),
     };
@@ -157,20 +164,12 @@ impl Run {
         self.checkout.target().join("test-logs")
     }
 
-    /// Returns the path of the server that the suites test.
-    fn server(&self) -> PathBuf {
-        match self.server {
-            Server::OfTests => self.checkout.debug_binary(),
-            Server::Optimised => self.checkout.binary(),
-        }
-    }
-
-    /// Returns the command that runs a script of this repository with that server.
+    /// Returns the command that runs a script of this repository with the server.
     fn script(&self, command: &[&str]) -> Result<Command> {
         let released = env::join_paths(released_builds::archives(&self.root)?)?;
         let mut bash = self.checkout.command("bash");
         bash.args(command)
-            .env("LONGHAUL_BIN", self.server())
+            .env("LONGHAUL_BIN", &self.server)
             .env("LONGHAUL_RELEASED_BUILD", released)
             // `cargo xtask` in a script would compile it again, in the shared target directory.
             .env("XTASK", env::current_exe()?);

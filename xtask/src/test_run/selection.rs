@@ -1,5 +1,7 @@
 //! Decides which phases a command line runs, and with which server.
 
+use std::{fs, path::PathBuf};
+
 use anyhow::{Context, Result, bail};
 
 use super::{
@@ -9,6 +11,9 @@ use super::{
 
 /// The beginning of the name of each phase of the soak.
 const SOAK_PREFIX: &str = "soak-";
+
+/// The tiers of the complete run.
+const COMPLETE: [Tier; 3] = [Tier::Quick, Tier::Always, Tier::Optional];
 
 /// Variables with which tests run fewer cases, or rewrite what they should compare.
 const NARROWING_VARIABLES: [&str; 6] = [
@@ -29,6 +34,8 @@ pub(crate) enum Selection {
     Rest,
     /// `test --all`.
     Complete,
+    /// `test --all --binary PATH`. It is not recorded as a complete run, because the binary may have other sources.
+    CompleteWith(PathBuf),
     /// `soak`.
     Soak,
     /// The phases with these names, of any tier.
@@ -50,6 +57,9 @@ impl Selection {
         match args {
             [] => Ok(Self::Quick),
             ["--all"] => Ok(Self::Complete),
+            ["--all", "--binary", path] => fs::canonicalize(path)
+                .map(Self::CompleteWith)
+                .with_context(|| format!("cannot find the binary {path}")),
             ["--rest"] => Ok(Self::Rest),
             ["--optimised", names @ ..] if !names.is_empty() => {
                 Self::named(names, "", Server::Optimised)
@@ -97,10 +107,8 @@ impl Selection {
                 }
                 (names, Server::OfTests)
             }
-            Self::Complete => {
-                let tiers = [Tier::Quick, Tier::Always, Tier::Optional];
-                (of_tiers(&tiers), Server::Optimised)
-            }
+            Self::Complete => (of_tiers(&COMPLETE), Server::Optimised),
+            Self::CompleteWith(_) => (of_tiers(&COMPLETE), Server::OfTests),
             Self::Soak => (of_tiers(&[Tier::Soak]), Server::Optimised),
             Self::Named(names, server) => (names.iter().map(String::as_str).collect(), *server),
         };
@@ -189,6 +197,11 @@ mod tests {
             ("", Some("build rust")),
             ("--rest", Some("build java proxies -alerts")),
             ("--all", Some("build release rust java proxies alerts")),
+            (
+                "--all --binary /bin/sh",
+                Some("build rust java proxies alerts"),
+            ),
+            ("--all --binary /missing", None),
             ("alerts java", Some("build java alerts")),
             ("--optimised java", Some("release java")),
             ("--optimised", None),

@@ -125,7 +125,7 @@ pub(super) fn soak_crash(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn faults(run: &Run, log: &mut Log, args: &str) -> Result<Counts> {
     let args = args.split(' ');
-    log.suite(chaos::command(&run.checkout, "debug", &run.server(), args))
+    log.suite(chaos::command(&run.checkout, "debug", &run.server, args))
 }
 
 pub(super) fn published_docs(run: &Run, log: &mut Log) -> Result<Counts> {
@@ -207,6 +207,6 @@ pub(super) fn soak_benchmarks(run: &Run, log: &mut Log) -> Result<Counts> {
     let mut benchmarks = run.script(&["benches/node.sh"])?;
     benchmarks
         .arg(run.logs().join("benchmarks"))
-        .env("LONGHAUL", run.server());
+        .env("LONGHAUL", &run.server);
     log.check(benchmarks)
 }
