@@ -93,6 +93,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, "all --minutes 60"))).after(&["build", SERVER]).checks(22),
     Phase::new(Soak, "soak-crash", Alone, "one node that is killed 500 times", Call(work::soak_crash)).after(&["build", SERVER]).needs(PYTHON),
     Phase::new(Soak, "soak-fuzz", Alone, "five minutes of search with each fuzz target", Call(work::soak_fuzz)).needs(&["cargo-fuzz"]),
+    Phase::new(Soak, "soak-instructions", Alone, "the instructions of a hello5, on one node and on three", Call(work::soak_instructions)).after(&[SERVER]).needs(&["valgrind"]),
     Phase::new(Soak, "soak-benchmarks", Alone, "the benchmarks of one node", Call(work::soak_benchmarks)).after(&[SERVER]),
 ];
 

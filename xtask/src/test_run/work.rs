@@ -203,6 +203,12 @@ pub(super) fn soak_fuzz(run: &Run, log: &mut Log) -> Result<Counts> {
     log.check(xtask)
 }
 
+pub(super) fn soak_instructions(run: &Run, log: &mut Log) -> Result<Counts> {
+    let mut count = run.script(&["benches/isolated.sh", "instructions.py", "--check"])?;
+    count.arg(&run.server);
+    log.check(count)
+}
+
 pub(super) fn soak_benchmarks(run: &Run, log: &mut Log) -> Result<Counts> {
     let mut benchmarks = run.script(&["benches/node.sh"])?;
     benchmarks
