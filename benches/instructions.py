@@ -36,9 +36,9 @@ SETTINGS = {
 ENVIRONMENT = ["env", "_RJEM_MALLOC_CONF=tcache_gc_incr_bytes:2097152", "TOKIO_WORKER_THREADS=2"]
 ALLOCATIONS = re.compile(r"^cfn=(?:_rjem_)?(?:malloc|calloc|realloc|mallocx|rallocx)(?:'\d+)?\ncalls=(\d+)", re.MULTILINE)
 TOTALS = re.compile(r"^totals: (\d+)", re.MULTILINE)
-# Instructions on x86-64 by the number of nodes: 3 % above those of `cargo xtask dev` on two idle cores.
+# Instructions on x86-64 by the number of nodes: 3 % above those of `cargo xtask dev` on two cores.
 # Allocations vary too much for a bound.
-INSTRUCTIONS_MAX = {1: 1_700_000, 3: 3_000_000}
+INSTRUCTIONS_MAX = {1: 1_570_000, 3: 2_910_000}
 
 
 @dataclass(frozen=True)
