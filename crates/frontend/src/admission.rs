@@ -22,6 +22,7 @@ use tonic::codegen::{Service, StdError};
 use tonic::server::NamedService;
 
 use crate::memory::{HubFull, MessageMemory, Permit};
+use crate::metadata::TASK_HUB_HEADER;
 use crate::validation::fields::MEMORY;
 
 /// Smaller messages are not counted, because the queues behind the calls have limits of their own.
@@ -88,7 +89,7 @@ where
         let permit = Held::default();
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
         let may_be_refused = MEMORY.rpcs.iter().any(|rpc| rpc.name() == method);
-        let hub = may_be_refused.then(|| request.headers().get("taskhub").cloned());
+        let hub = may_be_refused.then(|| request.headers().get(&TASK_HUB_HEADER).cloned());
         let request = request.map(|body| Message {
             body,
             limits: self.limits.clone(),

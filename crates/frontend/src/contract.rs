@@ -4,18 +4,21 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use bytes::Bytes;
 use http::{Request, Response};
 use longhaul_proto::large_payloads::large_payload_purge_server::LargePayloadPurgeServer;
 use longhaul_proto::preencoded::backend_service_server::BackendServiceServer;
 use longhaul_proto::preencoded::task_hub_sidecar_service_server::TaskHubSidecarServiceServer;
+use longhaul_proto::sidecar::{ActivityResponse, OrchestratorResponse};
 use tonic::body::Body;
 use tonic::codec::CompressionEncoding;
 use tonic::codegen::{Body as HttpBody, BoxFuture, Service, StdError};
 use tonic::server::NamedService;
 
 use crate::backend_service::BackendService;
+use crate::fast_path;
 use crate::large_payloads::LargePayloads;
-use crate::task_hub_service::TaskHubService;
+use crate::task_hub_service::{Completion, TaskHubService};
 
 /// The names of the services that are served.
 pub const SERVICES: [&str; 3] = [
@@ -26,7 +29,11 @@ pub const SERVICES: [&str; 3] = [
 
 /// All services.
 #[derive(Clone)]
-pub struct Contract {
+pub struct Contract(Arc<Servers>);
+
+struct Servers {
+    service: Arc<TaskHubService>,
+    message_bytes_max: usize,
     sidecar: TaskHubSidecarServiceServer<TaskHubService>,
     backend: BackendServiceServer<BackendService>,
     large_payloads: LargePayloadPurgeServer<LargePayloads>,
@@ -37,7 +44,9 @@ impl Contract {
     pub(crate) fn new(service: TaskHubService, message_bytes_max: usize) -> Self {
         let service = Arc::new(service);
         let backend = BackendService(service.clone());
-        Self {
+        Self(Arc::new(Servers {
+            service: service.clone(),
+            message_bytes_max,
             large_payloads: LargePayloadPurgeServer::new(LargePayloads(service.clone()))
                 .accept_compressed(CompressionEncoding::Gzip)
                 .max_decoding_message_size(message_bytes_max),
@@ -49,7 +58,36 @@ impl Contract {
                 .accept_compressed(CompressionEncoding::Gzip)
                 .max_decoding_message_size(message_bytes_max)
                 .max_encoding_message_size(usize::MAX),
+        }))
+    }
+
+    /// Serves a completion on the [fast path](fast_path), if its form allows that.
+    fn complete<M, B>(&self, request: Request<B>) -> BoxFuture<Response<Body>, Infallible>
+    where
+        M: Completion,
+        B: HttpBody<Data = Bytes, Error = StdError> + Unpin + Send + 'static,
+    {
+        if !fast_path::is_uncompressed(request.headers()) {
+            return self.0.sidecar.clone().call(request);
         }
+        let (servers, (head, body)) = (self.0.clone(), request.into_parts());
+        Box::pin(async move {
+            match fast_path::read(body, servers.message_bytes_max).await {
+                Ok(message) => {
+                    let request = tonic::Request::from_http(Request::from_parts(head, message));
+                    let outcome = M::serve(&servers.service, request).await;
+                    Ok(outcome
+                        .map_or_else(tonic::Status::into_http, |_| fast_path::empty_response()))
+                }
+                Err(body) => {
+                    servers
+                        .sidecar
+                        .clone()
+                        .call(Request::from_parts(head, body))
+                        .await
+                }
+            }
+        })
     }
 }
 
@@ -59,8 +97,7 @@ impl NamedService for Contract {
 
 impl<B> Service<Request<B>> for Contract
 where
-    B: HttpBody + Send + 'static,
-    B::Error: Into<StdError> + Send + 'static,
+    B: HttpBody<Data = Bytes, Error = StdError> + Unpin + Send + 'static,
 {
     type Response = Response<Body>;
     type Error = Infallible;
@@ -71,13 +108,16 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let path = request.uri().path().get(1..).unwrap_or_default();
-        if path.starts_with(SERVICES[1]) {
-            self.backend.call(request)
-        } else if path.starts_with(SERVICES[2]) {
-            self.large_payloads.call(request)
-        } else {
-            self.sidecar.call(request)
+        match request.uri().path().get(1..).unwrap_or_default() {
+            "TaskHubSidecarService/CompleteOrchestratorTask" => {
+                self.complete::<OrchestratorResponse, _>(request)
+            }
+            "TaskHubSidecarService/CompleteActivityTask" => {
+                self.complete::<ActivityResponse, _>(request)
+            }
+            path if path.starts_with(SERVICES[1]) => self.0.backend.clone().call(request),
+            path if path.starts_with(SERVICES[2]) => self.0.large_payloads.clone().call(request),
+            _ => self.0.sidecar.clone().call(request),
         }
     }
 }

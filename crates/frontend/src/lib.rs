@@ -15,6 +15,7 @@ mod calls;
 mod classic;
 mod config;
 mod contract;
+mod fast_path;
 mod from_proto;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
@@ -49,7 +50,7 @@ pub use history_chunks::HistoryChunks;
 pub use hubs::{ChangeRefused, Existing, Hubs, UnknownHub};
 pub use limits::{Limits, PayloadLimits};
 pub use memory::MessageMemory;
-pub use metadata::{ClientConnection, ConnectionClosed, parse_timeout};
+pub use metadata::{ClientConnection, ConnectionClosed, TASK_HUB_HEADER, parse_timeout};
 pub use task_hub_service::{
     CommitInterceptor, CompletionContext, Dependencies, Server, TaskHubService, service,
     service_with,

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::HeaderName;
 use longhaul_types::HubName;
 use tonic::Request;
 use tonic::metadata::MetadataMap;
@@ -11,6 +12,9 @@ use tonic::metadata::MetadataMap;
 use crate::validation::Refusal;
 use crate::validation::fields::HUB;
 use crate::validation::rules::{HUB_SEVERAL, HUB_UNREADABLE};
+
+/// The header that names the task hub of a call. Unlike a text, it is not parsed for each lookup.
+pub static TASK_HUB_HEADER: HeaderName = HeaderName::from_static("taskhub");
 
 /// Maximum length of a worker's name in a history, in bytes.
 const WORKER_BYTES_MAX: usize = 128;
@@ -34,7 +38,7 @@ pub struct ConnectionClosed(pub tokio_util::sync::CancellationToken);
 /// # Errors
 /// [`Refusal`] if the name is invalid, or if the call has several different ones.
 pub(crate) fn task_hub(metadata: &MetadataMap) -> Result<Option<HubName>, Refusal> {
-    let mut named = metadata.get_all("taskhub").iter();
+    let mut named = metadata.as_ref().get_all(&TASK_HUB_HEADER).iter();
     let Some(first) = named.next() else {
         return Ok(None);
     };

@@ -54,7 +54,7 @@ impl Endings for LongCalls {
             return None;
         }
         // If the name is invalid, the service refuses the call at once.
-        let name = match call.headers.get("taskhub") {
+        let name = match call.headers.get(&longhaul_frontend::TASK_HUB_HEADER) {
             Some(name) => HubName::parse(name.to_str().ok()?).ok()?,
             None => self.default_hub.clone(),
         };

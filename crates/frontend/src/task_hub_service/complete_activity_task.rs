@@ -10,21 +10,31 @@ use longhaul_routing::{CompletionKind, PartitionClient};
 use longhaul_types::{HubId, InstanceId};
 use tonic::{Request, Status};
 
-use super::TaskHubService;
 use super::completion::{self, Completed, CompletionContext};
+use super::{Answered, Completion, TaskHubService};
+use crate::rpc::Rpc;
 use crate::validation::fields::ANSWER_ID;
 use crate::work_item::answered_probe;
 use crate::{from_proto, metadata};
 
+impl Completion for ActivityResponse {
+    fn serve(
+        service: &TaskHubService,
+        request: Request<Box<Self>>,
+    ) -> impl Future<Output = Answered<CompleteTaskResponse>> + Send {
+        service.answer(Rpc::CompleteActivityTask, call(service, request))
+    }
+}
+
 /// Accepts a stale result without effect: the .NET worker repeats calls whose response was lost, and the Java worker
 /// closes its stream on any error.
-pub(super) async fn call(
+async fn call(
     service: &TaskHubService,
-    request: Request<ActivityResponse>,
+    request: Request<Box<ActivityResponse>>,
 ) -> Result<CompleteTaskResponse, Status> {
     let hub = service.hub(request.metadata()).await?;
     let worker = metadata::worker(&request);
-    let response = Box::new(request.into_inner());
+    let response = request.into_inner();
     if let Some(probe) = answered_probe(&response) {
         // Boxed, because it is rare and would enlarge the future of every call.
         Box::pin(service.dependencies.router.hold_probe(hub, probe)).await;

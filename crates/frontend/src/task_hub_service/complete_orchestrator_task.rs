@@ -17,20 +17,30 @@ use longhaul_types::{HubId, InstanceId};
 use prost::Message;
 use tonic::{Request, Status};
 
-use super::TaskHubService;
 use super::completion::{self, Completed, CompletionContext};
+use super::{Answered, Completion, TaskHubService};
 use crate::from_proto;
+use crate::rpc::Rpc;
 use crate::validation::fields::{ANSWER_ID, PART_TOKEN};
 use crate::validation::rules::REQUIRED;
 
+impl Completion for OrchestratorResponse {
+    fn serve(
+        service: &TaskHubService,
+        request: Request<Box<Self>>,
+    ) -> impl Future<Output = Answered<CompleteTaskResponse>> + Send {
+        service.answer(Rpc::CompleteOrchestratorTask, call(service, request))
+    }
+}
+
 /// Accepts a stale answer without effect: the .NET worker repeats calls whose response was lost, and the Java worker
 /// closes its stream on any error.
-pub(super) async fn call(
+async fn call(
     service: &TaskHubService,
-    request: Request<OrchestratorResponse>,
+    request: Request<Box<OrchestratorResponse>>,
 ) -> Result<CompleteTaskResponse, Status> {
     let hub = service.hub(request.metadata()).await?;
-    let response = Box::new(request.into_inner());
+    let response = request.into_inner();
     if let Some((client, lease)) = find(service, hub, &response)? {
         let context = &service.completions;
         let here = |partition: Partition, response| async move {

@@ -269,7 +269,8 @@ where
 
 /// Sends a completion to the leader of the partition.
 async fn forward(client: &PartitionClient, completion: ForwardedCompletion) -> Result<(), Status> {
-    let completed = client.complete(completion).await;
+    // Boxed, because it would enlarge the future of calls that stay on this node.
+    let completed = Box::pin(client.complete(completion)).await;
     completed
         .map(drop)
         .map_err(|error| status::of_propose_error(&error, Repeat::Harmless))

@@ -223,6 +223,15 @@ impl TaskHubService {
 
 pub(crate) type Answered<T> = Result<Response<T>, Status>;
 
+/// The message of a call that tonic or the [fast path](crate::fast_path) may have read.
+pub(crate) trait Completion: prost::Message + Default + 'static {
+    /// Runs the call, and counts its result.
+    fn serve(
+        service: &TaskHubService,
+        request: Request<Box<Self>>,
+    ) -> impl Future<Output = Answered<CompleteTaskResponse>> + Send;
+}
+
 #[tonic::async_trait]
 impl TaskHubSidecarService for TaskHubService {
     type StreamInstanceHistoryStream = HistoryChunks;
@@ -377,22 +386,14 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<ActivityResponse>,
     ) -> Answered<CompleteTaskResponse> {
-        self.answer(
-            Rpc::CompleteActivityTask,
-            complete_activity_task::call(self, request),
-        )
-        .await
+        Completion::serve(self, request.map(Box::new)).await
     }
 
     async fn complete_orchestrator_task(
         &self,
         request: Request<OrchestratorResponse>,
     ) -> Answered<CompleteTaskResponse> {
-        self.answer(
-            Rpc::CompleteOrchestratorTask,
-            complete_orchestrator_task::call(self, request),
-        )
-        .await
+        Completion::serve(self, request.map(Box::new)).await
     }
 
     async fn complete_entity_task(

@@ -276,7 +276,7 @@ where
 
     /// Returns the task hub that a call names. The services refuse a call that names several, or an invalid one.
     fn hub<'a>(&'a self, request: &'a Request<Incoming>) -> &'a str {
-        let named = request.headers().get("taskhub");
+        let named = request.headers().get(&longhaul_frontend::TASK_HUB_HEADER);
         named.map_or(&self.guard.default_hub, |hub| {
             hub.to_str().unwrap_or_default()
         })
