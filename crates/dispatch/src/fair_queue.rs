@@ -16,7 +16,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::Hash;
+use std::hash::{Hash, Hasher};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ use super::Capabilities;
 use super::suspicion::Suspicion;
 
 /// The properties of an item that decide which streams may take it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Class {
     pub(crate) name: Arc<str>,
     pub(crate) version: Option<Arc<str>>,
@@ -47,6 +47,16 @@ pub struct Class {
     pub(crate) priority: Priority,
     /// Its task queue.
     pub(crate) queue: Option<QueueName>,
+}
+
+/// Leaves out the fields that have few values, because each work item is looked up several times.
+impl Hash for Class {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write(self.name.as_bytes());
+        self.version.iter().for_each(|it| it.hash(state));
+        self.refused_by.iter().for_each(|it| it.hash(state));
+        self.queue.iter().for_each(|it| it.hash(state));
+    }
 }
 
 impl Class {
@@ -206,8 +216,9 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
     /// Adds an item that has been ready since this time.
     pub(crate) fn push_back(&mut self, class: &Class, of: &F, item: T, since: Timestamp) {
         self.len += 1;
-        let queue = self.class_queue(class);
-        if let Some(rank) = queue.ranks.get(of) {
+        if let Some(queue) = self.classes.get_mut(class)
+            && let Some(rank) = queue.ranks.get(of)
+        {
             let flow = queue.flows.get_mut(rank).expect("a ranked flow is there");
             queue.len += 1;
             return flow.items.push_back(item);
@@ -225,8 +236,11 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
     /// Adds an item in front of all others.
     pub(crate) fn push_front(&mut self, class: &Class, of: &F, item: T, since: Timestamp) {
         self.len += 1;
-        let queue = self.class_queue(class);
-        let rank = queue.ranks.get(of).copied();
+        let rank = self
+            .classes
+            .get(class)
+            .and_then(|it| it.ranks.get(of))
+            .copied();
         let mut flow = rank
             .and_then(|rank| self.remove(class, rank))
             .unwrap_or_else(|| Flow {
@@ -343,15 +357,11 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         self.last_number
     }
 
-    fn class_queue(&mut self, class: &Class) -> &mut ClassQueue<F, T> {
-        if !self.classes.contains_key(class) {
-            self.classes.insert(class.clone(), ClassQueue::default());
-        }
-        self.classes.get_mut(class).expect("just made sure")
-    }
-
     fn insert(&mut self, class: &Class, rank: Rank, flow: Flow<F, T>) {
-        let queue = self.class_queue(class);
+        let queue = match self.classes.get_mut(class) {
+            Some(queue) => queue,
+            None => self.classes.entry(class.clone()).or_default(),
+        };
         let head = queue.flows.keys().next().copied();
         queue.len += flow.items.len();
         queue.ranks.insert(flow.of.clone(), rank);
@@ -370,10 +380,10 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
         queue.len -= flow.items.len();
         queue.ranks.remove(&flow.of);
         let next = queue.flows.keys().next().copied();
-        if self.heads.remove(&(class.priority, rank)).is_some()
+        if let Some(head) = self.heads.remove(&(class.priority, rank))
             && let Some(next) = next
         {
-            self.heads.insert((class.priority, next), class.clone());
+            self.heads.insert((class.priority, next), head);
         }
         if next.is_none() {
             self.classes.remove(class);

@@ -105,7 +105,7 @@ fn is_same(a: &str, b: &str) -> bool {
             .flat_map(char::to_lowercase)
             .collect::<String>()
     };
-    a.eq_ignore_ascii_case(b) || !a.is_ascii() && folded(a) == folded(b)
+    a == b || a.eq_ignore_ascii_case(b) || !a.is_ascii() && folded(a) == folded(b)
 }
 
 #[cfg(test)]

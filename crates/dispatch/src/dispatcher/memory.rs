@@ -63,7 +63,7 @@ impl Dispatcher {
 
     /// Returns whether a stream has to wait for further items because of that.
     pub(super) fn lacks_memory_for(&self, stream: &StreamState, kind: WorkKind) -> bool {
-        self.is_full_of_leases() && stream.leased()[kind as usize] >= STREAM_LEASES_MIN
+        stream.leased()[kind as usize] >= STREAM_LEASES_MIN && self.is_full_of_leases()
     }
 
     /// Returns the number of a task hub's items that wait in memory for a worker or a permit.
