@@ -22,7 +22,7 @@ use longhaul_types::Feature;
 
 use crate::blobs::Tombstone;
 use crate::entity::{Queued, Scheduled};
-use crate::instance::{Activity, Child, InboxMessage, Timer};
+use crate::instance::{Activity, Child, InboxMessage, Instance, Timer};
 use crate::key::InstanceKey;
 use crate::tables::{TableFault, Tables};
 
@@ -140,6 +140,13 @@ pub(crate) fn remove_all(tables: &mut dyn Tables, key: &InstanceKey) -> Result<(
 
 /// Moves what an instance's activities, timers and children have beyond the limit into rows.
 pub(crate) fn spill_awaited(tables: &mut dyn Tables, key: &InstanceKey) -> Result<(), TableFault> {
+    // Most instances await one thing, and the first entry of a map always fits.
+    let inline = |it: &Instance| {
+        it.activities.inline.len() + it.timers.inline.len() + it.children.inline.len()
+    };
+    if tables.instance(key)?.is_none_or(|it| inline(it) <= 1) {
+        return Ok(());
+    }
     map::spill::<Activity>(tables, key)?;
     map::spill::<Timer>(tables, key)?;
     map::spill::<Child>(tables, key)

@@ -52,7 +52,7 @@ impl<'a> Fields<'a> {
         Self(message)
     }
 
-    #[inline]
+    #[inline(always)]
     fn read(&self) -> Option<(Field<'a>, &'a [u8])> {
         let (tag, tag_len) = read_varint(self.0)?;
         let rest = &self.0[tag_len..];

@@ -26,6 +26,9 @@ pub fn put_varint(out: &mut BytesMut, mut value: u64) {
 #[must_use]
 #[inline]
 pub fn read_varint(input: &[u8]) -> Option<(u64, usize)> {
+    if let [byte @ ..0x80, ..] = *input {
+        return Some((byte.into(), 1));
+    }
     let mut value = 0u64;
     for (at, byte) in input.iter().take(10).enumerate() {
         value |= u64::from(byte & 0x7F) << (7 * at);

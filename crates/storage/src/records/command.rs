@@ -43,7 +43,7 @@ pub fn encode_batch(batch: &Batch) -> Bytes {
 /// [`Corrupt`] says what is wrong with the entry.
 pub fn decode_batch(entry: Bytes) -> Result<Batch, Corrupt> {
     // Commands are large, so lists that grow would copy much.
-    let fields = Fields::of(entry.get(1..).unwrap_or_default()).flatten();
+    let fields = Fields::of(envelope::content(&entry)).flatten();
     let count = fields.filter(|it| it.number == COMMANDS_FIELD).count();
     let empty = wire::Batch {
         commands: Vec::with_capacity(count),

@@ -31,6 +31,11 @@ pub(super) fn seal(message: &impl Message) -> Bytes {
     out.freeze()
 }
 
+/// Returns the encoded message in `value`, without a check of its format.
+pub(super) fn content(value: &[u8]) -> &[u8] {
+    value.get(1..).unwrap_or_default()
+}
+
 /// Decodes the message in `value`.
 pub(super) fn open<M: Message + Default>(value: Bytes) -> Result<M, Corrupt> {
     open_into(value, M::default())

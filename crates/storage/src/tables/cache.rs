@@ -374,8 +374,8 @@ impl Residents {
 
     /// Returns whether a record has changed since it was last written.
     pub(super) fn is_unwritten(&self, key: &InstanceKey) -> bool {
-        let place = self.places.get(key);
-        place.is_some_and(|it| self.filled(*it).changed != WRITTEN)
+        self.find(key)
+            .is_some_and(|it| self.filled(it).changed != WRITTEN)
     }
 
     /// Returns the places of all records that have changed since they were last written, sorted by key.
