@@ -9,7 +9,7 @@ use crate::findings::finding;
 const WARNING_PERCENT: usize = 80;
 
 const ADVICE: &str = "start workers for the work that waits, or terminate or purge instances. If workers hold thousands of items, \
-                      these take the memory, and from 90 % on the workers get no more. Otherwise give the node more memory, \
+                      these take the memory, and from 90 % on a worker holds at most 16 of a kind. Otherwise give the node more memory, \
                       raise memory.waiting, or add nodes";
 
 /// Returns the finding about the memory for the waiting work of a node, if there is one.
