@@ -11,7 +11,7 @@ use longhaul_types::NodeId;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot},
-    task::coop,
+    task::{coop, yield_now},
     time::Instant,
 };
 
@@ -23,6 +23,9 @@ use crate::link::{Class, Link, LinkReceiver, LinkSender, Links};
 
 /// Limit for the size of all unanswered requests to one node, in bytes. Further requests wait.
 pub(super) const WINDOW_BYTES: usize = 64 << 20;
+
+/// A link is busy if it has more unanswered requests than this.
+const QUIET_REQUESTS_MAX: usize = 4;
 
 /// The connection with one node. It uses one link after another.
 pub(super) struct PeerChannel {
@@ -294,6 +297,10 @@ impl Session {
                 }
             }
             self.more.notified().await;
+            // tokio runs this task right after the first caller. The others get the chance to share its frame.
+            if self.talk.lock().expects_more() {
+                yield_now().await;
+            }
         }
     }
 
@@ -360,6 +367,10 @@ impl Session {
 }
 
 impl Talk {
+    fn expects_more(&self) -> bool {
+        !self.unsent.is_empty() && self.open.len() > QUIET_REQUESTS_MAX
+    }
+
     /// Returns the next message to send. Cancellations go first, so that the other node never works on more than the
     /// window holds.
     fn next(&mut self) -> Option<Content> {

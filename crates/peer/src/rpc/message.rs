@@ -8,7 +8,7 @@ use prost::Message;
 use crate::link::FRAME_BYTES_MAX;
 
 /// No further message is added to a frame that has reached this size, in bytes.
-const FRAME_BYTES: usize = 256 << 10;
+pub(super) const FRAME_BYTES: usize = 256 << 10;
 
 /// Largest body of a message that fits into a frame, in bytes.
 pub(super) const BODY_BYTES_MAX: usize = FRAME_BYTES_MAX - 64;

@@ -7,6 +7,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     panic::AssertUnwindSafe,
     sync::Arc,
+    task::Poll,
 };
 
 use bytes::Bytes;
@@ -26,7 +27,7 @@ use tokio::{
 use super::{
     RpcCaller, RpcCallerId, RpcHandler,
     client::WINDOW_BYTES,
-    message::{self, BODY_BYTES_MAX, Content},
+    message::{self, BODY_BYTES_MAX, Content, FRAME_BYTES},
 };
 use crate::link::{Incoming, Link, LinkSender};
 
@@ -103,6 +104,10 @@ impl Outgoing {
         let mut queue = self.queue.lock();
         queue.answers += answer_weight(&content);
         queue.contents.push_back(content);
+    }
+
+    fn fills_frame(&self) -> bool {
+        self.queue.lock().answers >= FRAME_BYTES
     }
 
     fn next_frame(&self) -> Option<Bytes> {
@@ -222,6 +227,7 @@ impl Serving {
                 }
                 Some(answered) = self.open.next(), if answers < SENDING_BYTES_MAX => {
                     self.answered(answered);
+                    self.take_ready_answers().await;
                 }
                 sent = send(&sender, &outgoing), if waiting => {
                     if let Err(broken) = sent {
@@ -230,6 +236,15 @@ impl Serving {
                 }
                 () = outgoing.more.notified() => {}
             }
+        }
+    }
+
+    /// Queues further responses that are ready, such as those of one commit, so that they share a frame. Does not wait.
+    async fn take_ready_answers(&mut self) {
+        while !self.caller.outgoing.fills_frame()
+            && let Poll::Ready(Some(answered)) = futures::poll!(self.open.next())
+        {
+            self.answered(answered);
         }
     }
 

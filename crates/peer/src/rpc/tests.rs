@@ -589,3 +589,65 @@ async fn with_the_last_handle_links_and_jobs_end() {
     })
     .await;
 }
+
+fn endpoint(hub: &MemoryLinks, node: NodeId, heard: &Arc<Heard>) -> RpcEndpoint {
+    RpcEndpoint::start(RpcSetup {
+        links: hub.of(node),
+        class: Class::Forward,
+        answers: Arc::new(Scripted(Arc::default())),
+        events: heard.clone(),
+    })
+}
+
+async fn messages_in_next_frame(link: &mut crate::Link) -> usize {
+    let frame = soon(link.receiver.next()).await.expect("open");
+    message::messages(frame.expect("a frame"))
+        .expect("valid")
+        .len()
+}
+
+#[tokio::test(start_paused = true)]
+async fn responses_that_are_ready_together_share_a_frame() {
+    let hub = MemoryLinks::new();
+    let _answering = endpoint(&hub, TWO, &Arc::default());
+    let mut link = soon(hub.of(ONE).open(TWO, Class::Forward))
+        .await
+        .expect("a link");
+    let mut requests = (1..=40).map(|number| {
+        message::Content::Request(longhaul_proto::peer::v1::Request {
+            number,
+            body: Bytes::new(),
+        })
+    });
+    let frame = message::frame(|| requests.next()).expect("not empty");
+    link.sender
+        .room()
+        .await
+        .expect("open")
+        .send(frame)
+        .expect("sent");
+    assert_eq!(messages_in_next_frame(&mut link).await, 40);
+}
+
+/// Only the runtime with threads runs a woken task before those that were ready earlier.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn requests_of_ready_tasks_share_the_frames_of_a_busy_link() {
+    let (hub, heard) = (MemoryLinks::new(), Arc::new(Heard::default()));
+    let mut links = hub.of(TWO).accept(Class::Forward);
+    let asking = Arc::new(endpoint(&hub, ONE, &heard));
+    asking.keep(BTreeSet::from([TWO]));
+    heard.until(|it| it.contains(&Event::Opened(TWO))).await;
+    let frames = tokio::spawn(async move {
+        let mut link = soon(links.recv()).await.expect("a link");
+        for asking in std::iter::repeat_n(asking, 40) {
+            tokio::spawn(async move { asking.call(TWO, Bytes::new()).await });
+        }
+        let mut sizes = Vec::new();
+        while sizes.iter().sum::<usize>() < 40 {
+            sizes.push(messages_in_next_frame(&mut link).await);
+        }
+        sizes
+    });
+    let sizes = frames.await.expect("received");
+    assert!(sizes.len() <= 8, "{sizes:?}");
+}
