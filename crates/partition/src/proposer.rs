@@ -26,6 +26,7 @@ use longhaul_engine::{Command, Tables};
 use longhaul_replication::{Group, ProposeError as Failure};
 use longhaul_storage::PartitionTables;
 use longhaul_storage::records::encode_batch;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use self::inbox_limit::InboxLimit;
@@ -46,6 +47,8 @@ struct OpenEntry {
     /// Whether no further command fits.
     is_full: bool,
     held_until: Option<Instant>,
+    /// How often the proposer has let other tasks run since it is due.
+    yields: u32,
 }
 
 /// An entry that was proposed and has no outcome yet.
@@ -90,7 +93,12 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group) {
         let due = proposer.due();
         match due {
             Some(due) if due <= now => {
-                outcomes.extend(proposer.propose(now));
+                if proposer.open.yields < proposer.pace.yields() && proposer.may_grow() {
+                    proposer.open.yields += 1;
+                    yield_now().await;
+                } else {
+                    outcomes.extend(proposer.propose(now));
+                }
                 continue;
             }
             Some(due) if due != alarm.deadline() => alarm.as_mut().reset(due),
@@ -220,6 +228,10 @@ impl Proposer {
         }
     }
 
+    fn may_grow(&self) -> bool {
+        !self.open.is_full && !self.shared.queue.is_closed()
+    }
+
     /// Returns when the open entry is to be proposed; `None` if it is empty, or if another entry has to end first.
     fn due(&self) -> Option<Instant> {
         let config = &self.shared.config;
@@ -230,8 +242,7 @@ impl Proposer {
             return None;
         }
         let next = self.pace.next_entry(self.load(), self.group.sync_time())?;
-        let waits = !self.open.is_full && !self.shared.queue.is_closed();
-        let held_until = self.open.held_until.filter(|_| waits);
+        let held_until = self.open.held_until.filter(|_| self.may_grow());
         Some(held_until.map_or(next, |until| until.max(next)))
     }
 
@@ -273,8 +284,8 @@ impl Proposer {
             bytes: entry.bytes,
             at: now,
         };
+        self.pace.proposed(now, proposed.commands.len());
         self.in_flight.insert(number, proposed);
-        self.pace.proposed(now);
         Some(async move { (number, proposal.await.map(drop)) })
     }
 

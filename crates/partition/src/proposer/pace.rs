@@ -3,6 +3,9 @@
 //! An entry that is proposed late misses a sync that it could have had. But each entry costs CPU time, however few commands it
 //! has. So a command gets an entry at once unless the partition is busy, and a busy partition proposes a few entries for each
 //! sync.
+//!
+//! On a node whose cores are busy, commands wait in sockets and in other tasks, where the partition cannot count them. So while
+//! commands arrive together, the proposer first lets these tasks run. Unlike a timer, that takes no time if there are none.
 
 use std::time::Duration;
 
@@ -16,6 +19,15 @@ const BUSY_ENTRIES: usize = 2;
 
 /// Number of entries that a busy partition proposes during one slow sync.
 const ENTRIES_PER_SYNC: u32 = 4;
+
+/// Number of commands that one orchestration puts into an entry: a result and its early turn.
+const LONE_COMMANDS_MAX: usize = 2;
+
+/// Number of entries before which the proposer yields, after one with more commands than that.
+const YIELDING_ENTRIES: u32 = 4;
+
+/// How often it yields before an entry: for sockets to be polled, for connections to read their calls, and for these to run.
+const YIELDS: u32 = 3;
 
 /// The resolution of timers.
 const TICK: Duration = Duration::from_millis(1);
@@ -47,6 +59,8 @@ pub(super) struct Pace {
     skips: u32,
     /// Whether the last entry that has ended was not applied.
     has_failed: bool,
+    /// Number of further entries before which the proposer yields.
+    yielding_entries: u32,
 }
 
 impl Pace {
@@ -57,6 +71,7 @@ impl Pace {
             misses: 0,
             skips: 0,
             has_failed: false,
+            yielding_entries: 0,
         }
     }
 
@@ -67,6 +82,11 @@ impl Pace {
         }
         let gap = sync_time / ENTRIES_PER_SYNC;
         (gap >= TICK / 2).then(|| self.proposed_at + gap)
+    }
+
+    /// Returns how often other tasks may run and add commands before an entry that is due is proposed.
+    pub(super) fn yields(&self) -> u32 {
+        if self.yielding_entries > 0 { YIELDS } else { 0 }
     }
 
     /// Returns whether early turns are worth their cost. In a busy partition, they cost more CPU time than they save. While entries
@@ -95,8 +115,13 @@ impl Pace {
         self.misses = (self.misses + 1).min(MISSES_MAX);
     }
 
-    pub(super) fn proposed(&mut self, now: Instant) {
+    pub(super) fn proposed(&mut self, now: Instant, commands: usize) {
         self.proposed_at = now;
+        self.yielding_entries = if commands > LONE_COMMANDS_MAX {
+            YIELDING_ENTRIES
+        } else {
+            self.yielding_entries.saturating_sub(1)
+        };
     }
 
     pub(super) fn committed(&mut self, after: Duration) {
@@ -141,6 +166,17 @@ mod tests {
         assert!(!pace.wants_early_turns(load(1)));
         pace.committed(TICK);
         assert!(pace.wants_early_turns(load(1)));
+    }
+
+    #[test]
+    fn the_proposer_yields_only_while_commands_arrive_together() {
+        let now = Instant::now();
+        let mut pace = Pace::new(now);
+        let yields = [1, 2, 3, 1, 2, 2, 2].map(|commands| {
+            pace.proposed(now, commands);
+            pace.yields()
+        });
+        assert_eq!(yields, [0, 0, 3, 3, 3, 3, 0]);
     }
 
     #[test]
