@@ -139,13 +139,13 @@ pub(super) async fn run(args: WaitingArgs) -> anyhow::Result<ExitCode> {
         (kind != Kind::Timers).then(|| sources.min(args.drain_thousands.get()) * ITEMS_OF_SOURCE);
     let (resumed, rss_restarted_bytes) =
         with_peak(&server, resume(&server, &ready.client, drained)).await?;
-    server.stop(Stop::AtOnce).await?;
     let mut again = None;
     if drained.is_some_and(|it| 2 * it <= items) {
+        server.stop(Stop::AtOnce).await?;
         let client = server.start().await?.client;
         again = resume(&server, &client, Some(1)).await?.drain;
-        server.stop(Stop::AtOnce).await?;
     }
+    server.stop(Stop::Gracefully).await?;
 
     let report = Report {
         kind,
