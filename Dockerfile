@@ -2,7 +2,7 @@
 #
 # Builds the image from these sources, under the name that the Compose files use: docker compose --file deploy/compose.yaml build
 #
-# The last stage has the files and settings that `cargo xtask image` writes, which needs no Docker. To name the commit in
+# The last stage has the files and settings that `cargo xtask image --fast` writes, which needs no Docker. To name the commit in
 # `longhaul version`, add: --build-arg LONGHAUL_COMMIT="$(git rev-parse HEAD)"
 
 FROM node:22-bookworm-slim AS dashboard
@@ -23,7 +23,7 @@ ARG LONGHAUL_COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/root/.cache/longhaul \
     --mount=type=cache,target=/src/target \
-    cargo xtask image /tmp/image.tar
+    cargo xtask image --fast /tmp/image.tar
 # The layer is the largest file of the image.
 RUN mkdir /tmp/image /layer \
     && tar --extract --file /tmp/image.tar --directory /tmp/image \

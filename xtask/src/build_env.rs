@@ -89,7 +89,7 @@ impl BuildEnv {
     }
 
     /// Returns the command that builds the optimised server binary for this machine. It leaves out link-time
-    /// optimisation and debug information, which only packages need: they double the time of the build.
+    /// optimisation and debug information, which only packages and profilers need: they double the time of the build.
     pub(crate) fn optimised_server(&self) -> Command {
         let mut cargo = self.cargo(&["build", "--release", "--package", SERVER_PACKAGE]);
         cargo

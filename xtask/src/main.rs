@@ -24,6 +24,7 @@ mod fuzz;
 mod generate;
 mod image;
 mod licenses;
+mod optimisation_profile;
 mod release;
 mod release_binary;
 mod released_builds;
@@ -73,7 +74,7 @@ usage: cargo xtask <command>
                       write the packages of a release: tarball, .deb, NuGet, list of components, checksums
   image [--binary PATH] [--arch amd64|arm64] [--name NAME:TAG] [--fast] OUT.tar
                       write a container image with the optimised binary, or with the one at PATH;
-                      with --fast, both commands compress less
+                      with --fast, both commands build once instead of twice, for a slower server, and compress less
   release check TAG | pack DIR | publish DIR | verify amd64|arm64|libraries
                       the steps of a release, see docs/internals/releasing.md
 ";

@@ -1,7 +1,7 @@
 //! The server binary that packages and images contain.
 
 use std::{
-    fs,
+    env, fs,
     path::{Path, PathBuf},
     process::{self, Command},
 };
@@ -12,6 +12,7 @@ use crate::{
     build_env::{BuildEnv, SERVER_PACKAGE},
     dashboard,
     elf::{self, Arch},
+    optimisation_profile::{INSTRUMENT, Profiler},
     setup,
     toolchain::{self, Toolchain},
 };
@@ -22,15 +23,25 @@ pub(crate) struct ReleaseBinary {
     pub(crate) arch: Arch,
 }
 
+/// How the binary is built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Build {
+    /// Twice, the second time with a [profile](crate::optimisation_profile).
+    WithProfile,
+    /// Once.
+    Fast,
+}
+
 /// Reads the binary at `given`, or builds one. With `arch`, it must be for this architecture.
 pub(crate) fn obtain(
     root: &Path,
     given: Option<&Path>,
     arch: Option<Arch>,
+    build: Build,
 ) -> Result<ReleaseBinary> {
     let path = match given {
         Some(path) => path.to_owned(),
-        None => build(root, arch.unwrap_or(Arch::HOST))?,
+        None => build.run(root, arch.unwrap_or(Arch::HOST))?,
     };
     let found = elf::arch(&elf::read(&path)?).with_context(|| path.display().to_string())?;
     if let Some(arch) = arch {
@@ -48,40 +59,74 @@ pub(crate) fn obtain(
     })
 }
 
-/// Builds the optimised binary, for old distributions too, and returns its path.
-fn build(root: &Path, arch: Arch) -> Result<PathBuf> {
-    setup::prepare()?;
-    dashboard::build(root)?;
-    let build = BuildEnv::of_checkout(root);
-    let mut cargo = build.cargo(&[
-        "build",
-        "--locked",
-        "--release",
-        "--package",
-        SERVER_PACKAGE,
-    ]);
-    let target = toolchain::target(arch);
-    let binary = match Toolchain::install(arch)? {
-        Some(toolchain) => {
-            toolchain::add_rust_target(arch)?;
-            toolchain.apply(&mut cargo);
-            cargo.args(["--target", &target]);
-            build.target().join(target).join("release/longhaul")
+impl Build {
+    /// Builds the optimised binary, for old distributions too, and returns its path.
+    fn run(self, root: &Path, arch: Arch) -> Result<PathBuf> {
+        setup::prepare()?;
+        dashboard::build(root)?;
+        let (build, toolchain) = (BuildEnv::of_checkout(root), choose_toolchain(arch)?);
+        let compile = |option: Option<&str>| compile(&build, arch, toolchain.as_ref(), option);
+        match self {
+            Self::Fast => compile(None),
+            Self::WithProfile if arch != Arch::HOST => {
+                eprintln!(
+                    "building without a profile, which only a machine with {} can record",
+                    arch.name()
+                );
+                compile(None)
+            }
+            Self::WithProfile => {
+                let profiler = Profiler::install()?;
+                let instrumented = compile(Some(INSTRUMENT))?;
+                let option =
+                    profiler.record(&instrumented, &build.target().join("optimisation-profile"))?;
+                compile(Some(&option))
+            }
         }
-        None if arch == Arch::HOST => {
-            eprintln!(
-                "the binary needs the glibc of this machine or a newer one; install micromamba to support older ones"
-            );
-            build.binary()
-        }
+    }
+}
+
+/// Returns the compilers for old distributions; `None` if this machine's own have to do.
+fn choose_toolchain(arch: Arch) -> Result<Option<Toolchain>> {
+    let toolchain = Toolchain::install(arch)?;
+    match toolchain {
+        Some(_) => toolchain::add_rust_target(arch)?,
+        None if arch == Arch::HOST => eprintln!(
+            "the binary needs the glibc of this machine or a newer one; install micromamba to support older ones"
+        ),
         None => bail!(
             "install micromamba, which fetches compilers for {}",
             arch.name()
         ),
-    };
+    }
+    Ok(toolchain)
+}
+
+/// Compiles the server with a further option of rustc, and returns its path.
+fn compile(
+    build: &BuildEnv,
+    arch: Arch,
+    toolchain: Option<&Toolchain>,
+    option: Option<&str>,
+) -> Result<PathBuf> {
+    let target = toolchain::target(arch);
+    let mut cargo = build.cargo(&["build", "--locked", "--release"]);
+    // With a target, build scripts do not get the option.
+    cargo.args(["--package", SERVER_PACKAGE, "--target", &target]);
+    // Debug information would be stripped.
+    cargo.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
+    cargo.env("CARGO_PROFILE_RELEASE_SPLIT_DEBUGINFO", "off");
+    if let Some(toolchain) = toolchain {
+        toolchain.apply(&mut cargo);
+    }
+    if let Some(option) = option {
+        let own = env::var("RUSTFLAGS").unwrap_or_default();
+        let options = Vec::from_iter(own.split_whitespace().chain([option]));
+        cargo.env("CARGO_ENCODED_RUSTFLAGS", options.join("\x1f"));
+    }
     let status = cargo.status().context("cannot run cargo")?;
     ensure!(status.success(), "the build failed");
-    Ok(binary)
+    Ok(build.target().join(target).join("release/longhaul"))
 }
 
 /// Returns a copy of a binary without symbols and debug information.
@@ -97,7 +142,7 @@ fn strip(binary: &Path, arch: Arch) -> Result<Vec<u8>> {
             })?
             .program("strip"),
     };
-    let copy = std::env::temp_dir().join(format!("longhaul-{}-stripped", process::id()));
+    let copy = env::temp_dir().join(format!("longhaul-{}-stripped", process::id()));
     let status = Command::new(&program)
         .arg("--strip-all")
         .arg("-o")

@@ -38,24 +38,13 @@ impl Toolchain {
         if toolchain.program("g++").exists() {
             return Ok(Some(toolchain));
         }
-        let installer = INSTALLERS
-            .iter()
-            .find(|program| setup::succeeds(&[program, "--version"]));
-        let Some(installer) = installer else {
-            return Ok(None);
-        };
-        eprintln!("installing compilers for {machine} with glibc {GLIBC}, once for this machine");
         // Compilers for other architectures are named after the kernel's architecture, too.
         let platform = if machine == "x86_64" { "64" } else { machine };
-        let mut install = Command::new(installer);
-        install
-            .args(["create", "--yes", "--quiet", "--override-channels"])
-            .args(["--channel", "conda-forge", "--prefix"])
-            .arg(&toolchain.dir)
-            .arg(format!("gxx_linux-{platform}"))
-            .arg(format!("sysroot_linux-{platform}={GLIBC}"));
-        run(&mut install)?;
-        Ok(Some(toolchain))
+        let packages = [
+            format!("gxx_linux-{platform}"),
+            format!("sysroot_linux-{platform}={GLIBC}"),
+        ];
+        Ok(install_from_conda(&toolchain.dir, &packages)?.then_some(toolchain))
     }
 
     /// Lets a `cargo build --target` use the toolchain.
@@ -132,23 +121,48 @@ pub(crate) fn target(arch: Arch) -> String {
 
 /// Installs Rust's standard library for an architecture, unless it is there.
 pub(crate) fn add_rust_target(arch: Arch) -> Result<()> {
-    let target = target(arch);
-    let sysroot = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
-        .args(["--print", "sysroot"])
-        .output()
-        .context("cannot run rustc")?;
-    let sysroot = String::from_utf8(sysroot.stdout)?;
-    if Path::new(sysroot.trim())
-        .join("lib/rustlib")
-        .join(&target)
-        .exists()
-    {
+    if rust_libraries(arch)?.exists() {
         return Ok(());
     }
-    run(Command::new("rustup").args(["target", "add", &target]))
+    run(Command::new("rustup").args(["target", "add", &target(arch)]))
 }
 
-fn run(command: &mut Command) -> Result<()> {
+/// Returns the directory with Rust's standard library and tools for an architecture.
+pub(crate) fn rust_libraries(arch: Arch) -> Result<PathBuf> {
+    let sysroot = ask_rustc(&["--print", "sysroot"])?;
+    Ok(Path::new(sysroot.trim())
+        .join("lib/rustlib")
+        .join(target(arch)))
+}
+
+/// Returns what rustc prints for these arguments.
+pub(crate) fn ask_rustc(args: &[&str]) -> Result<String> {
+    let mut rustc = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+    let output = rustc.args(args).output().context("cannot run rustc")?;
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Installs packages of conda-forge in `dir`. Returns false if no installer is there.
+pub(crate) fn install_from_conda(dir: &Path, packages: &[String]) -> Result<bool> {
+    let installer = INSTALLERS
+        .iter()
+        .find(|program| setup::succeeds(&[program, "--version"]));
+    let Some(installer) = installer else {
+        return Ok(false);
+    };
+    eprintln!(
+        "installing {}, once for this machine",
+        packages.join(" and ")
+    );
+    let mut install = Command::new(installer);
+    install
+        .args(["create", "--yes", "--quiet", "--override-channels"])
+        .args(["--channel", "conda-forge", "--prefix"]);
+    run(install.arg(dir).args(packages)).map(|()| true)
+}
+
+/// Runs a command, which must succeed.
+pub(crate) fn run(command: &mut Command) -> Result<()> {
     let status = command
         .status()
         .with_context(|| format!("cannot run {command:?}"))?;

@@ -30,7 +30,7 @@ use crate::{
     elf::Arch,
     file_tree::Compression,
     licenses,
-    release_binary::{self, ReleaseBinary},
+    release_binary::{self, Build, ReleaseBinary},
 };
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -44,6 +44,7 @@ const READABLE: u32 = 0o644;
 pub(crate) struct Options<'a> {
     binary: Option<&'a Path>,
     arch: Option<Arch>,
+    build: Build,
     output: Option<PathBuf>,
     nuget: bool,
     compression: Compression,
@@ -55,6 +56,7 @@ impl<'a> Options<'a> {
         let mut options = Self {
             binary: None,
             arch: None,
+            build: Build::WithProfile,
             output: None,
             nuget: true,
             compression: Compression::Small,
@@ -78,7 +80,7 @@ impl<'a> Options<'a> {
                     rest
                 }
                 ["--fast", ref rest @ ..] => {
-                    options.compression = Compression::Fast;
+                    (options.build, options.compression) = (Build::Fast, Compression::Fast);
                     rest
                 }
                 _ => bail!(
@@ -130,7 +132,7 @@ impl Contents<'_> {
 
 /// Writes the packages, and prints their names and sizes.
 pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
-    let binary = release_binary::obtain(root, options.binary, options.arch)?;
+    let binary = release_binary::obtain(root, options.binary, options.arch, options.build)?;
     let arch = binary.arch;
     let components = components::list(root, arch)?;
     let contents = Contents {

@@ -15,7 +15,13 @@ use std::{
 use anyhow::{Context, Result, bail};
 
 pub(crate) use self::layout::join;
-use crate::{components, elf::Arch, file_tree::Compression, licenses, release_binary};
+use crate::{
+    components,
+    elf::Arch,
+    file_tree::Compression,
+    licenses,
+    release_binary::{self, Build},
+};
 
 const MEGABYTE: f64 = 1e6;
 
@@ -23,6 +29,7 @@ const MEGABYTE: f64 = 1e6;
 pub(crate) struct Options<'a> {
     binary: Option<&'a Path>,
     arch: Option<Arch>,
+    build: Build,
     name: String,
     compression: Compression,
     output: PathBuf,
@@ -32,7 +39,7 @@ impl<'a> Options<'a> {
     /// Parses `[--binary PATH] [--arch ARCH] [--name NAME:TAG] [--fast] OUT.tar`.
     pub(crate) fn parse(mut args: &[&'a str]) -> Result<Self> {
         let (mut binary, mut arch, mut name) = (None, None, None);
-        let mut compression = Compression::Small;
+        let (mut build, mut compression) = (Build::WithProfile, Compression::Small);
         loop {
             args = match *args {
                 ["--binary", path, ref rest @ ..] => {
@@ -48,13 +55,14 @@ impl<'a> Options<'a> {
                     rest
                 }
                 ["--fast", ref rest @ ..] => {
-                    compression = Compression::Fast;
+                    (build, compression) = (Build::Fast, Compression::Fast);
                     rest
                 }
                 [output] if !output.starts_with('-') => {
                     return Ok(Self {
                         binary,
                         arch,
+                        build,
                         name: name
                             .unwrap_or_else(|| format!("longhaul:{}", env!("CARGO_PKG_VERSION"))),
                         compression,
@@ -71,7 +79,7 @@ impl<'a> Options<'a> {
 
 /// Writes the image, and prints its name, size and digest.
 pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
-    let binary = release_binary::obtain(root, options.binary, options.arch)?;
+    let binary = release_binary::obtain(root, options.binary, options.arch, options.build)?;
     let components = components::list(root, binary.arch)?;
     let files = root::files(&binary, &licenses::text(root, &components)?)?;
     let image = layout::pack(&files, binary.arch, &options.name, options.compression)?;
