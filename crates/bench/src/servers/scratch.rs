@@ -26,6 +26,16 @@ const READY_MAX: Duration = Duration::from_secs(120);
 const STOP_MAX: Duration = Duration::from_secs(15);
 /// The type of a tmpfs file system, see statfs(2).
 const TMPFS_MAGIC: FsWord = 0x0102_1994;
+/// A benchmark may run with the configuration of a real node, as in its pod. These values keep a scratch server away from that
+/// node's cluster, bucket, audit log and ports. Its other settings apply.
+const ISOLATION: [(&str, &str); 6] = [
+    ("LONGHAUL_CLUSTER__PEERS", ""),
+    ("LONGHAUL_CLUSTER__ADVERTISE", ""),
+    ("LONGHAUL_BACKUP__URL", ""),
+    ("LONGHAUL_AUTH__AUDIT_FILE", ""),
+    ("LONGHAUL_LISTEN__PEERS", "off"),
+    ("LONGHAUL_LISTEN__METRICS", "off"),
+];
 
 /// Arguments for scratch servers.
 #[derive(Debug, Clone, Args)]
@@ -142,6 +152,7 @@ impl ScratchServer {
     /// Starts the server, with the same directory and ports each time, and waits until it responds.
     pub(crate) async fn start(&mut self) -> anyhow::Result<Ready> {
         let mut command = Command::new(std::env::current_exe()?);
+        self.isolate(&mut command);
         command
             .arg("dev")
             .arg("--data")
@@ -184,6 +195,18 @@ impl ScratchServer {
             Err(_) => eprintln!("the scratch server ignored SIGTERM for {STOP_MAX:?}; killing it"),
         }
         Ok(())
+    }
+
+    /// Applies [`ISOLATION`], but does not override a file that was named for this server.
+    fn isolate(&self, command: &mut Command) {
+        let has_own_file = self.server_args.iter().any(|it| it.starts_with("--config"));
+        for (variable, value) in ISOLATION {
+            if has_own_file {
+                command.env_remove(variable);
+            } else {
+                command.env(variable, value);
+            }
+        }
     }
 
     fn data_dir(&self) -> PathBuf {

@@ -1,5 +1,6 @@
 //! Tests of the binary as users and service managers run it.
 
+mod bench;
 mod collector;
 mod commands;
 mod dev;

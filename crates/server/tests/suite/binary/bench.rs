@@ -1,0 +1,59 @@
+//! The servers that `longhaul bench` starts for itself.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+
+use super::dev::longhaul;
+
+fn bench() -> Command {
+    let mut command = longhaul(&["bench", "run", "hello5", "--spawn"]);
+    command.args(["--orchestrations", "20", "--unit-duration", "0s"]);
+    command
+}
+
+fn run(command: &mut Command) {
+    let output = command.output().expect("the binary runs");
+    assert!(output.status.success(), "{output:?}");
+}
+
+fn is_empty(dir: &Path) -> bool {
+    fs::read_dir(dir).expect("a directory").next().is_none()
+}
+
+#[test]
+fn a_benchmark_with_the_configuration_of_a_node_leaves_its_cluster_bucket_and_audit_log_alone() {
+    let [config, written] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, dir) = (node.local_addr().unwrap(), written.path().display());
+    let file = config.path().join("longhaul.toml");
+    let settings = format!(
+        "[cluster]\nname = 'b'\npeers = ['a={address}']\nadvertise = '{address}'\n\
+         [listen]\npeers = '{address}'\nmetrics = '{address}'\n\
+         [backup]\nurl = 'file://{dir}'\n\
+         [auth]\naudit_file = '{dir}/audit.log'\n"
+    );
+    fs::write(&file, settings).unwrap();
+
+    run(bench().env("LONGHAUL_CONFIG", &file));
+
+    assert!(is_empty(written.path()));
+    node.set_nonblocking(true).unwrap();
+    assert!(node.accept().is_err());
+}
+
+#[test]
+fn a_benchmark_uses_the_bucket_of_its_own_file_and_not_that_of_the_environment() {
+    let [config, own, other] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let [own_url, other_url] = [&own, &other].map(|it| format!("file://{}", it.path().display()));
+    let file = config.path().join("longhaul.toml");
+    fs::write(&file, format!("[backup]\nurl = '{own_url}'\n")).unwrap();
+
+    run(bench()
+        .arg(format!("--server-arg=--config={}", file.display()))
+        .env("LONGHAUL_BACKUP__URL", other_url));
+
+    assert!(!is_empty(own.path()));
+    assert!(is_empty(other.path()));
+}
