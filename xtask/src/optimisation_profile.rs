@@ -93,7 +93,7 @@ fn run_benchmarks(binary: &Path, counts: &Path) -> Result<()> {
         eprintln!("recording the profile: longhaul bench {args}");
         let mut bench = Command::new(binary);
         bench.arg("bench").args(args.split(' '));
-        // Settings of the caller could point the servers at real data, or at a bucket.
+        // Settings of the caller would change the profile.
         bench.env_clear().envs(
             std::env::vars_os()
                 .filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"LONGHAUL_")),
@@ -106,11 +106,11 @@ fn run_benchmarks(binary: &Path, counts: &Path) -> Result<()> {
             "the benchmark failed; try again on an idle machine, or add --fast\n{}",
             String::from_utf8_lossy(&output.stdout)
         );
-        ensure!(
-            fs::read_dir(counts)?.next().is_some(),
-            "the binary has counted nothing"
-        );
     }
+    ensure!(
+        fs::read_dir(counts)?.next().is_some(),
+        "the binary has counted nothing"
+    );
     Ok(())
 }
 
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_profile_is_recorded_once_for_each_binary_and_only_if_all_benchmarks_count() {
+    fn a_profile_is_recorded_once_for_each_binary_that_counts_and_passes_all_benchmarks() {
         let temporary = tempfile::tempdir().unwrap();
         let path = |name| temporary.path().join(name);
         let profiler = Profiler(script(path("merge"), r#"cat "$2"/* > "$4""#));
