@@ -38,7 +38,7 @@ ALLOCATIONS = re.compile(r"^cfn=(?:_rjem_)?(?:malloc|calloc|realloc|mallocx|rall
 TOTALS = re.compile(r"^totals: (\d+)", re.MULTILINE)
 # Instructions on x86-64 by the number of nodes: 3 % above those of `cargo xtask dev` on two cores.
 # Allocations vary too much for a bound.
-INSTRUCTIONS_MAX = {1: 1_570_000, 3: 2_910_000}
+INSTRUCTIONS_MAX = {1: 1_400_000, 3: 2_500_000}
 
 
 @dataclass(frozen=True)
