@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import logging
 import random
 import statistics
 import sys
@@ -200,6 +201,8 @@ def order() -> None:
 
 
 if __name__ == "__main__":
+    # The SDK logs each call, and each attempt to reach a stopped node.
+    logging.disable(logging.ERROR)
     ALL: list[Callable[[], None]] = [leaders, use, rate, failover, order]
     for measure in ALL:
         if measure.__name__ in sys.argv[1:] or len(sys.argv) == 1:
