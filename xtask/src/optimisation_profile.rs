@@ -106,11 +106,11 @@ fn run_benchmarks(binary: &Path, counts: &Path) -> Result<()> {
             "the benchmark failed; try again on an idle machine, or add --fast\n{}",
             String::from_utf8_lossy(&output.stdout)
         );
+        ensure!(
+            fs::read_dir(counts)?.next().is_some(),
+            "the binary has counted nothing"
+        );
     }
-    ensure!(
-        fs::read_dir(counts)?.next().is_some(),
-        "the binary has counted nothing"
-    );
     Ok(())
 }
 
