@@ -135,33 +135,44 @@ fn forged_tokens_are_refused() {
     let (message, signature) = valid.rsplit_once('.').expect("three parts");
     let (_, payload) = message.split_once('.').expect("three parts");
 
-    let mut forged = vec![stranger.sign(&header, &claims())];
+    let verified = issuer().verify(&valid, &keys, NOW);
+    assert_eq!(verified.map(|it| it.subject).as_deref(), Ok("ann"));
+
+    let mut forged = vec![(stranger.sign(&header, &claims()), "InvalidSignature")];
     // Without a signature.
     let none = encoded(json!({ "alg": "none" }).to_string());
     forged.extend([
-        format!("{none}.{payload}."),
-        format!("{none}.{payload}.{signature}"),
+        (format!("{none}.{payload}."), "signed with \"none\""),
+        (
+            format!("{none}.{payload}.{signature}"),
+            "signed with \"none\"",
+        ),
     ]);
     // The signature of another token.
     let other = encoded(with("sub", json!("bob")).to_string());
     let head = message.split_once('.').expect("three parts").0;
-    forged.push(format!("{head}.{other}.{signature}"));
+    forged.push((format!("{head}.{other}.{signature}"), "InvalidSignature"));
     // Signed with the public key as if it were a shared secret.
     let hs256 = encoded(json!({ "alg": "HS256", "kid": "k1" }).to_string());
     let message = format!("{hs256}.{payload}");
     let secret = hmac::Key::new(hmac::HMAC_SHA256, signer.pair.public_key().as_ref());
-    forged.push(format!(
-        "{message}.{}",
-        encoded(hmac::sign(&secret, message.as_bytes()))
-    ));
+    let mac = encoded(hmac::sign(&secret, message.as_bytes()));
+    forged.push((format!("{message}.{mac}"), "signed with \"HS256\""));
     // With an extension that must be understood.
     let critical = json!({ "alg": "ES256", "kid": "k1", "crit": ["b64"], "b64": false });
-    forged.push(signer.sign(&critical, &claims()));
+    forged.push((signer.sign(&critical, &claims()), "InvalidToken"));
     // With another key id, or with another algorithm of the same key.
-    forged.push(signer.sign(&json!({ "alg": "ES256", "kid": "k2" }), &claims()));
-    forged.push(signer.sign(&json!({ "alg": "ES384", "kid": "k1" }), &claims()));
-    for token in forged {
-        assert!(issuer().verify(&token, &keys, NOW).is_err(), "{token}");
+    forged.push((
+        signer.sign(&json!({ "alg": "ES256", "kid": "k2" }), &claims()),
+        "has no key \"k2\"",
+    ));
+    forged.push((
+        signer.sign(&json!({ "alg": "ES384", "kid": "k1" }), &claims()),
+        "InvalidAlgorithm",
+    ));
+    for (token, reason) in forged {
+        let refused = issuer().verify(&token, &keys, NOW).expect_err(&token);
+        assert!(refused.contains(reason), "{reason}: {refused}");
     }
 }
 
