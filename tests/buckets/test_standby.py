@@ -129,9 +129,9 @@ def test_only_an_owner_seals_and_unseals(rig: Rig):
     admin, operator = (["--key-file", rig.directory / role] for role in ("admin", "operator"))
 
     for command, before, after in [("seal", "open", "sealed"), ("unseal", "sealed", "open")]:
-        assert node.ask("cluster", command, code=None).returncode != 0
-        refused = node.ask("cluster", command, *operator, code=None)
-        assert refused.returncode != 0 and "own" in refused.stderr
+        node.ask("cluster", command, code=5)
+        refused = node.ask("cluster", command, *operator, code=5)
+        assert 'needs the "own" permission on the cluster' in refused.stderr, refused.stderr
         assert f'"{before}"' in node.ask("backup", "status", "-o", "json", *operator, code=None).stdout
         node.ask("cluster", command, *admin)
         assert f'"{after}"' in node.ask("backup", "status", "-o", "json", *operator, code=None).stdout

@@ -58,7 +58,7 @@ def test_the_report_names_step_cause_and_remedy(stage: Stage):
         "",
         "error  20 of 20 instances of Order would fail at step 1",
         "       The history has activity Reserve. The code now has activity Charge.",
-        "       For example order-0. Keep the old code as a version, or let these instances end first.",
+        "       For example order-0. Keep the old code as a version, or let these instances finish first.",
     ]
     assert "checking open instances: 0 of 21" in done.stderr and "chatter" not in done.stderr
 
@@ -104,7 +104,7 @@ def test_a_crash_blames_only_its_instance(stage: Stage):
     checked = report(10, stage.endpoint, program=PYTHON, plan=before_order("crash:order-3"))
     [item] = checked["items"]
     assert (item["kind"], item["examples"], checked["checked"]) == ("crashes", ["order-3"], 20)
-    assert (item["details"][0], item["details"][-1]) == ("The program ended with exit status: 3.", "| last words")
+    assert (item["details"][0], item["details"][-1]) == ("The application ended with exit status: 3.", "| last words")
     assert len(item["details"]) < 50
 
 

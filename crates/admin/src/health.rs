@@ -109,8 +109,8 @@ impl Observed<'_> {
             finding(
                 Severity::Critical,
                 "no-majority",
-                "the meta group has no majority: the cluster's members and task hubs cannot be changed, and this report \
-                 may be old",
+                "the meta group has no majority: the cluster's members and task hubs cannot be changed, and this \
+                 report may be out of date",
                 Phrase::from("start the nodes that are down, or repair the network between them; if their data is lost, ") + WAYS_OUT,
             )
         })
@@ -158,7 +158,8 @@ impl Observed<'_> {
                         are,
                     ),
                     phrase!(
-                        "start {nodes}, which have the other replicas; if their data is lost, see docs/operate/recovery.md",
+                        "start {nodes}, which have the other replicas; if their data is lost, see \
+                         https://github.com/longhaul/longhaul/blob/main/docs/operate/recovery.md",
                         nodes = self.missing(stalled)
                     ),
                 )
@@ -184,7 +185,7 @@ impl Observed<'_> {
                         partitions,
                         are,
                     ),
-                    "start that node again; the findings about nodes say how to replace it",
+                    "start that node again, or replace it as described in the finding for that node",
                 )
             }),
             lacking.map(|(partitions, are)| {
@@ -192,7 +193,7 @@ impl Observed<'_> {
                     Severity::Warning,
                     "under-replicated",
                     phrase!(
-                        "{partitions} {are} served, but with fewer replicas than wanted",
+                        "{partitions} {are} served, but with fewer replicas than configured",
                         partitions,
                         are,
                     ),
@@ -205,9 +206,9 @@ impl Observed<'_> {
 
     fn advice_without_leader(&self) -> &'static str {
         if self.members().any(|node| self.is_down(node.id)) {
-            "start the nodes that are down; a majority of the replicas of a partition is needed"
+            "start the nodes that are down; each partition needs a majority of its replicas"
         } else {
-            "an election takes a few seconds; if this lasts, check the network between the nodes, and their disks"
+            "an election takes a few seconds; if this persists, check the network between the nodes, and their disks"
         }
     }
 
@@ -325,12 +326,12 @@ impl Observed<'_> {
                     severity,
                     "disk-nearly-full",
                     phrase!(
-                        "the disk of {node} has {free} % ({mebibytes} MiB) left",
+                        "the disk of {node} has {free}% ({mebibytes} MiB) left",
                         node = self.name(*node),
                         free,
                         mebibytes
                     ),
-                    "use a larger disk, delete ended instances sooner (`retention`), or add nodes",
+                    "use a larger disk, delete finished instances sooner (`retention`), or add nodes",
                 ))
             })
     }
@@ -355,7 +356,7 @@ impl Observed<'_> {
                         way,
                         caller
                     ),
-                    "synchronise the clocks of all nodes (NTP)",
+                    "synchronize the clocks of all nodes (NTP)",
                 )
             })
         })

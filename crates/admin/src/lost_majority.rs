@@ -11,8 +11,9 @@ use longhaul_replication::NodeId;
 use wire::Severity;
 
 /// The ways out, as the end of an advice.
-pub(crate) const WAYS_OUT: &str = "stop all nodes, and make a new cluster from the data of those that are left with `longhaul recover`, \
-                                   or from a backup with `longhaul restore`; see docs/operate/recovery.md";
+pub(crate) const WAYS_OUT: &str = "stop all nodes, and make a new cluster from the data of those that are left with \
+                                   `longhaul recover`, or from a backup with `longhaul restore`; see \
+                                   https://github.com/longhaul/longhaul/blob/main/docs/operate/recovery.md";
 
 /// The kinds of findings whose advice to start nodes is wrong if they run.
 const CONSEQUENCES: [&str; 6] = [

@@ -43,6 +43,6 @@ pub(super) fn finding(first_nodes: &[String], catalog: &Catalog) -> Option<Findi
             copies,
             wanted = catalog.spec.replicas,
         ),
-        "start each with an empty data directory; if it is not meant to run, remove it from cluster.peers",
+        "start each with an empty data directory; if it is no longer needed, remove it from cluster.peers",
     ))
 }

@@ -87,8 +87,8 @@ pub(super) fn run(
                 tracing::warn!(
                     node,
                     ahead_ms = report.ahead_ms,
-                    "the clocks of this and another node differ by more than a second; nodes use the time of the majority \
-                     until all clocks are synchronised (NTP)"
+                    "the clocks of this and another node differ by more than a second; nodes use the time of the \
+                     majority until all clocks are synchronized (NTP)"
                 );
             }
             let backups = reports.values().map(|it| it.message.last_backup_ms);

@@ -57,7 +57,7 @@ impl Cluster<'_> {
         found.ok_or_else(|| {
             Refused::Unknown(match called {
                 NodeRef::Id(id) => {
-                    format!("no member of the cluster has id {id}; ids of removed nodes are never reused")
+                    format!("no member of the cluster has ID {id}; IDs of removed nodes are never reused")
                 }
                 NodeRef::Name(name) => {
                     let name = longhaul_types::excerpt::of(name);
@@ -117,7 +117,7 @@ impl Cluster<'_> {
         match leads {
             true => Ok(()),
             false => Err(Refused::NotNow(format!(
-                "no other node is active and up to lead in place of {name}; resume one, or start one, first"
+                "no other node is active and up to lead instead of {name}; resume or start one first"
             ))),
         }
     }
@@ -236,13 +236,14 @@ impl Cluster<'_> {
         let reason = match obstacle(self.catalog, &observed, id).filter(|it| *it != Obstacle::OtherSplit(id)) {
             None => return Ok(self.catalog.next_split(id)),
             Some(Obstacle::Upgrade) => NeedsUpgrade(Feature::Splits).to_string(),
-            Some(Obstacle::OtherSplit(other)) => format!("partition {other} is being split; wait until `longhaul partition list` shows its end"),
+            Some(Obstacle::OtherSplit(other)) => format!("partition {other} is being split; wait until \
+                                                          `longhaul partition list` shows that the split has finished"),
             Some(Obstacle::Limit) => format!("a cluster has at most {PARTITIONS_MAX} partitions, each with at least 1/65536 of the instances"),
             Some(Obstacle::Lost(lost)) => format!("partition {lost} has lost its data; restore a backup"),
             Some(Obstacle::Moving) => "one of its replicas is being moved; wait until `longhaul partition list` shows no move".to_owned(),
             Some(Obstacle::NoLeader) => "it has no leader; see `longhaul cluster health`".to_owned(),
             Some(Obstacle::NotCurrent(node)) => format!("its replica on {} is down or behind; start that node, or wait for it", name(node)),
-            Some(Obstacle::NoRoom(node)) => format!("{} needs twice its size in free disk space; make room there", name(node)),
+            Some(Obstacle::NoRoom(node)) => format!("{} needs twice its size in free disk space; free up space there", name(node)),
         };
         Err(Refused::NotNow(format!(
             "partition {id} cannot be split: {reason}"
@@ -253,8 +254,7 @@ impl Cluster<'_> {
         let map = &self.catalog.map;
         let unknown = || {
             Refused::Unknown(format!(
-                "there is no partition {number}, only 0 to {}",
-                map.count() - 1
+                "partition {number} does not exist; run `longhaul partition list`"
             ))
         };
         map.all()

@@ -366,7 +366,7 @@ impl Admin for Service {
             .map_err(unavailable)?
         {
             return Err(Status::failed_precondition(
-                "a move or another split has just begun; try again when it has ended",
+                "a move or another split has just started; try again when it has finished",
             ));
         }
         tracing::info!(partition = %split.parent, child = %split.child, "an operator has begun to split a partition");

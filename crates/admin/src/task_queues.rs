@@ -206,19 +206,18 @@ fn limiter_finding(
             unheard
         ),
         None => phrase!(
-            "its limiter does not run; it belongs to the leader of partition {id}",
+            "its limiter is not running; it belongs to the leader of partition {id}",
             id = Phrase::value(map.at(limiter_hash(hub.id)))
         ),
     };
     let queue = Phrase::name(&work.queues.iter().find(needs_it)?.name);
     let what = phrase!(
-        "work of task queue {queue} in task hub {name} waits, because {what}",
+        "work in task queue {queue} in task hub {name} is waiting, because {what}",
         queue,
         name,
         what
     );
-    let advice =
-        "it continues by itself after a change of leaders; otherwise start the nodes that are down";
+    let advice = "it continues automatically after a leader election; otherwise start the nodes that are down";
     Some(finding(
         Severity::Warning,
         "limiter-not-ready",
@@ -254,7 +253,7 @@ fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
                 what,
                 hours = seconds / 3_600
             );
-            let advice = phrase!("{command} lets its work continue", command);
+            let advice = phrase!("resume it with {command}", command);
             (seconds > PAUSE_MAX.as_secs())
                 .then(|| finding(Severity::Warning, "paused-for-long", what, advice))
         })
@@ -267,7 +266,7 @@ fn unknown_queue(hub: &Hub, work: &wire::Work) -> Option<wire::Finding> {
         .find(|it| it.hub_id == hub.id.0 && hub.queues.get(&it.name).is_none())?;
     let name = Phrase::name(&hub.name);
     let what = phrase!(
-        "work in task hub {name} has the tag {tag}={queue}, which names no task queue and is ignored",
+        "work in task hub {name} has the tag {tag}={queue}, which does not match any task queue and is ignored",
         name,
         tag = QUEUE_TAG,
         queue = Phrase::name(&unknown.name),
@@ -279,8 +278,7 @@ fn unknown_queue(hub: &Hub, work: &wire::Work) -> Option<wire::Finding> {
             name
         ),
         Err(_) => {
-            "correct the tag: the name of a task queue has 3 to 64 letters, digits and hyphens"
-                .into()
+            "correct the tag: a task queue name must have 3 to 64 letters, digits or hyphens".into()
         }
     };
     Some(finding(Severity::Note, "unknown-task-queue", what, advice))
@@ -422,7 +420,8 @@ mod tests {
             instance: "child".to_owned(),
             queues: vec!["imports".to_owned(), "payments".to_owned()],
         };
-        let orphaned = "(one of 2) has held a place of task queue payments in task hub orders for 11m, although its instance old has";
+        let orphaned = "(one of 2) has held a concurrency slot in task queue payments in task hub orders for 11m, \
+                        although its instance old has";
         for (waiting, is_hanging, deadlock, expected) in [
             (1, false, None, None),
             (0, true, None, Some((Severity::Note, orphaned))),
@@ -431,7 +430,7 @@ mod tests {
                 1,
                 false,
                 Some(deadlock),
-                Some((Severity::Warning, "need places in imports and payments")),
+                Some((Severity::Warning, "need slots in imports and payments")),
             ),
         ] {
             let mut work = wire::Work {

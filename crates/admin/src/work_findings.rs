@@ -129,7 +129,10 @@ fn unaccepted(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding
             hub_name,
             "work-not-accepted",
             what,
-            phrase!("`longhaul backlog --hub {name}` lists all that waits", name),
+            phrase!(
+                "`longhaul backlog --hub {name}` lists all waiting work",
+                name
+            ),
         )
     });
     let found = old.iter().take(NAMES_MAX).map(|it| {
@@ -146,7 +149,8 @@ fn unaccepted(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding
                 shown,
             ),
             phrase!(
-                "start a worker that has registered {work}, or correct the name; `longhaul backlog --hub {name}` lists all that waits",
+                "start a worker that has registered {work}, or correct the name; `longhaul backlog --hub {name}` \
+                 lists all waiting work",
                 work,
                 name,
             ),
@@ -217,14 +221,15 @@ pub(super) fn failing(
             hub_name,
             "activity-failing",
             phrase!(
-                "activity {name} of task hub {hub} has failed {count} of {runs} times in the last minutes",
+                "activity {name} of task hub {hub} has failed {count} of {runs} times in the last few minutes",
                 name,
                 hub,
                 count,
                 runs,
             ),
             phrase!(
-                "`longhaul instance causes --hub {hub} -q 'ended>-1h'` counts the causes of instances that have failed; the filter attention:retrying finds those that keep trying",
+                "`longhaul instance causes --hub {hub} -q 'ended>-1h'` groups failed instances by cause; the filter \
+                 attention:retrying finds those that are still retrying",
                 hub,
             ),
         ))
@@ -246,13 +251,15 @@ fn dropped_signals(
             count => phrase!("{count} signals", count),
         };
         let what = phrase!(
-            "entities named {name} in task hub {hub} have dropped {signals} in the last minutes",
+            "entities named {name} in task hub {hub} have dropped {signals} in the last few minutes",
             name,
             hub,
             signals,
         );
         let advice = phrase!(
-            "`longhaul entity why {id} --hub {hub}` says why for one of them, unless it was deleted since or the cluster is being upgraded; the log of the partition's leader names each entity; if a state is too large, raise the limit with `longhaul hub set {hub} --payload-limit SIZE`",
+            "`longhaul entity why {id} --hub {hub}` shows the error for one of them, unless it was deleted since or \
+             the cluster is being upgraded; the log of the partition's leader names each entity; if a state is too \
+             large, raise the limit with `longhaul hub set {hub} --payload-limit SIZE`",
             id = Phrase::name(&work.dropped_by),
             hub,
         );
@@ -272,7 +279,7 @@ fn waiting(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding
             hub_name,
             "work-without-worker",
             phrase!(
-                "{items} of task hub {name} wait, the oldest for {shown}, and no worker is connected to it",
+                "{items} waiting in task hub {name}, the oldest for {shown}, and no worker is connected to it",
                 items,
                 name,
                 shown
@@ -292,7 +299,7 @@ fn waiting(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding
                 name,
                 shown,
             ),
-            why(&oldest.oldest_instance, hub_name) + " says what it waits for",
+            why(&oldest.oldest_instance, hub_name) + " explains what it is waiting for",
         )
     })
 }
@@ -305,7 +312,8 @@ fn parked(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
             hub_name,
             "work-parked",
             phrase!(
-                "{items} of task hub {name} came back from workers too often, or exceeded their message limit; further attempts are seldom",
+                "{items} of task hub {name} came back from workers too often, or exceeded their message limit; \
+                 retries are now infrequent",
                 items,
                 name,
             ),
@@ -329,7 +337,7 @@ fn repeated(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
                 items,
                 name,
             ),
-            why(hub.repeated_in, hub_name) + " says why for one of them",
+            why(hub.repeated_in, hub_name) + " shows the cause for one of them",
         )
     })
 }
@@ -339,11 +347,17 @@ fn unresponsive(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
     let workers = match hub.unresponsive[..] {
         [] => return None,
         [one] if one.worker_id.is_empty() => phrase!(
-            "the worker at {address} answers",
+            "the worker at {address} is not responding to",
             address = Phrase::name(&one.address)
         ),
-        [one] => phrase!("worker {id} answers", id = Phrase::name(&one.worker_id)),
-        ref several => phrase!("{count} workers answer", count = several.len()),
+        [one] => phrase!(
+            "worker {id} is not responding to",
+            id = Phrase::name(&one.worker_id)
+        ),
+        ref several => phrase!(
+            "{count} workers are not responding to",
+            count = several.len()
+        ),
     };
     let held = items(
         hub.unresponsive
@@ -356,12 +370,13 @@ fn unresponsive(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
         hub_name,
         "worker-unresponsive",
         phrase!(
-            "in task hub {name}, {workers} no pings, with {held} in progress",
+            "in task hub {name}, {workers} pings, with {held} in progress",
             name,
             workers,
             held
         ),
-        "if its process is frozen, end it, and other workers get its items at once; otherwise they do after grpc.busy_timeout",
+        "if the worker process is frozen, kill it to redeliver its work items immediately; otherwise they are \
+         redelivered after grpc.busy_timeout",
     ))
 }
 

@@ -103,9 +103,9 @@ impl Caller {
         }
         if let Some(why) = &self.problem {
             let which = if self.permissions.is_empty() {
-                "no rights here"
+                "no permissions here"
             } else {
-                "not the right for this call"
+                "no permission for this call"
             };
             return Forbidden(format!("{who} has {which}: {why}"));
         }
@@ -116,25 +116,25 @@ impl Caller {
                 let has = self.permissions.in_hub(hub);
                 let otherwise = match on_cluster.is_empty() {
                     true => String::new(),
-                    false => format!(", or {} on the cluster", one_of(on_cluster)),
+                    false => format!(", or \"{}\" on the cluster", one_of(on_cluster)),
                 };
                 format!(
-                    "{who} needs the right {} in task hub {hub}{otherwise}; it has: {has}",
+                    "permission denied: {who} needs the \"{}\" permission on task hub \"{hub}\"{otherwise} (granted: {has})",
                     one_of(in_hub)
                 )
             }
             Needs::AnyOf { on_cluster, .. } => format!(
-                "{who} needs the right {} on the cluster; it has: {}",
+                "permission denied: {who} needs the \"{}\" permission on the cluster (granted: {})",
                 one_of(on_cluster),
                 self.permissions.on_cluster()
             ),
-            Needs::Nothing | Needs::SignIn => format!("{who} has no rights here"),
+            Needs::Nothing | Needs::SignIn => format!("{who} has no permissions here"),
         })
     }
 }
 
 fn one_of(rights: Rights) -> String {
-    rights.to_string().replace(", ", " or ")
+    rights.to_string().replace(", ", "\" or \"")
 }
 
 /// Why a credential was not accepted.
@@ -202,7 +202,8 @@ mod tests {
         let refused = caller(Some(Role::Reader)).check(start, "orders");
         assert_eq!(
             refused.expect_err("refused").0,
-            "a caller without a credential needs the right start in task hub orders; it has: read"
+            "permission denied: a caller without a credential needs the \"start\" permission \
+             on task hub \"orders\" (granted: read)"
         );
         assert_eq!(caller(Some(Role::Client)).check(start, "orders"), Ok(()));
         let backup = calls::rpc("/longhaul.admin.v1.Admin/Backup")
@@ -211,7 +212,8 @@ mod tests {
         let refused = caller(Some(Role::Operator)).check(backup, "");
         assert_eq!(
             refused.expect_err("refused").0,
-            "a caller without a credential needs the right own on the cluster; it has: observe, operate"
+            "permission denied: a caller without a credential needs the \"own\" permission \
+             on the cluster (granted: observe, operate)"
         );
     }
 }

@@ -36,7 +36,7 @@ pub struct HubPattern(String);
 
 /// The text is no pattern for task hubs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is neither the name of a task hub nor the beginning of one with `*` at its end")]
+#[error("invalid task hub pattern `{0}`: use a task hub name, or a prefix followed by `*`")]
 pub struct InvalidHubPattern(pub String);
 
 impl HubPattern {
@@ -140,7 +140,7 @@ pub enum ClaimValue {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidGrant {
     /// `claim` and `has` are only useful together.
-    #[error("a grant with `claim` also needs `has`, and the other way round")]
+    #[error("a grant with `claim` also needs `has`, and vice versa")]
     HalfOfClaim,
     /// The role applies to some task hubs only, but none are given.
     #[error(

@@ -50,7 +50,8 @@ impl UnverifiedToken {
             .next()
             .and_then(|header| URL_SAFE_NO_PAD.decode(header).ok());
         let header = header.and_then(|header| serde_json::from_slice::<Value>(&header).ok());
-        let header = header.ok_or("it is neither a key of Longhaul nor a valid token")?;
+        let header =
+            header.ok_or("the credential is neither a Longhaul API key nor a valid token")?;
         let algorithm = header["alg"].as_str().unwrap_or_default();
         if !ALGORITHMS.contains(&algorithm) {
             return Err(format!(

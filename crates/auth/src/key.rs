@@ -35,7 +35,10 @@ pub struct KeyId(String);
 
 /// The text is not a key, or not the id of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it is not a key of Longhaul: these begin with {PREFIX} and have {len} characters", len = PREFIX.len() + ID_CHARS + 1 + SECRET_CHARS)]
+#[error(
+    "not a Longhaul API key: API keys begin with {PREFIX} and have {len} characters",
+    len = PREFIX.len() + ID_CHARS + 1 + SECRET_CHARS
+)]
 pub struct InvalidKey;
 
 impl KeyId {

@@ -62,7 +62,8 @@ pub struct Ended(pub String);
 /// Error: an access token or a session was presented to get another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "an access token or a session of this server cannot be exchanged for another one; use the key, or the token of the issuer"
+    "an access token or a session of this server cannot be exchanged for another one; use an API key or a token from \
+     the identity provider"
 )]
 pub struct NotRenewable;
 

@@ -18,8 +18,8 @@ const FILE_NAME: &str = "keys-and-settings";
 /// Beginnings of the releases whose backups lack the file.
 const RELEASES_WITHOUT: [&str; 2] = ["0.1.", "0.2."];
 
-const MISSING: &str = "it is missing, because it was not copied or a command line before 0.3 took the backup; to do without keys, \
-                       lock-outs and settings of task hubs, create an empty file of this name";
+const MISSING: &str = "it is missing, because it was not copied or a CLI before 0.3 took the backup; to do without \
+                       keys, lock-outs and settings of task hubs, create an empty file of this name";
 
 /// Writes the file into the backup in `dir`.
 pub fn write(dir: &Path, content: &[u8]) -> io::Result<()> {

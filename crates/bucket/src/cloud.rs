@@ -114,7 +114,7 @@ fn describe(error: &dyn std::error::Error) -> String {
     }
     if text.contains("UnknownIssuer") {
         text.push_str(
-            "; for a private authority, name its certificate in the variable SSL_CERT_FILE",
+            "; for a private certificate authority, set SSL_CERT_FILE to the CA certificate",
         );
     }
     Vec::from_iter(text.split_whitespace()).join(" ")

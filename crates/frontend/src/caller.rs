@@ -33,7 +33,7 @@ impl Rights {
         match self.has(right) {
             true => Ok(()),
             false => Err(Status::permission_denied(format!(
-                "{what} needs the right {}",
+                "{what} needs the \"{}\" permission",
                 right.name()
             ))),
         }

@@ -60,7 +60,7 @@ pub struct UnknownHub {
 pub enum ChangeRefused {
     /// Only the operator can create and delete task hubs on this server.
     #[error(
-        "task hubs are not made or deleted over RPC here; list them in {list}, or set {switch} = true"
+        "task hubs cannot be created or deleted over RPC here; list them in {list}, or set {switch} = true"
     )]
     NotAllowed {
         /// The setting that lists the hubs of the server.

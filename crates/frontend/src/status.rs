@@ -88,25 +88,25 @@ pub(crate) fn of_propose_error(error: &ProposeError, repeat: Repeat) -> Status {
         }
         (ProposeError::Full { pending, max }, _) => PENDING.full(*pending, *max).into(),
         (ProposeError::DiskFull { disk, waits: false }, _) => Status::resource_exhausted(format!(
-            "nothing was changed: {disk}; try again when there is room"
+            "nothing was changed: {disk}; try again when disk space is available"
         )),
         (ProposeError::DiskFull { disk, waits: true }, _) => Status::resource_exhausted(format!(
-            "{disk}; the call takes effect as soon as there is room"
+            "{disk}; the call takes effect as soon as disk space is available"
         )),
         (ProposeError::Lost, _) => lost(error),
         (ProposeError::Unknown(why), Repeat::Harmless) => {
             Status::unavailable(format!("the outcome is unknown, try again: {why}"))
         }
         (ProposeError::Unknown(why), Repeat::Doubles) => Status::unknown(format!(
-            "the outcome is unknown: {why}; look whether it took effect before trying again"
+            "the outcome is unknown: {why}; check whether it took effect before trying again"
         )),
     }
 }
 
 fn overloaded() -> Status {
     let mut status = Status::unavailable(
-        "nothing was changed: too much work is waiting for the log, try again in a moment; if this goes on, \
-         send fewer calls at a time, or use a faster disk",
+        "nothing was changed: too much work is waiting for the log, try again in a moment; if this persists, send \
+         fewer calls at a time, or use a faster disk",
     );
     status.metadata_mut().insert(
         "grpc-retry-pushback-ms",

@@ -65,7 +65,7 @@ fn authority(tls: Option<&ClientTls>) -> Response {
         Some(pem) => ([(header::CONTENT_TYPE, "application/x-pem-file")], pem).into_response(),
         None => (
             StatusCode::NOT_FOUND,
-            "the certificate file of this server does not contain its authority\n",
+            "the certificate file of this server does not contain a CA certificate\n",
         )
             .into_response(),
     }

@@ -25,9 +25,9 @@ pub const TASK_HUB: &str = "taskhubName";
 pub const KEY: &str = "keyFromEnv";
 
 /// The reason for the refusal of a caller without a credential, if the server needs one.
-pub(crate) const NO_CREDENTIAL: &str = "this server needs a credential: set keyFromEnv in the metadata of the trigger to the \
-     name of an environment variable of the workers that contains a key, or give KEDA a client certificate; see \
-     docs/operate/autoscaling.md";
+pub(crate) const NO_CREDENTIAL: &str = "this server requires authentication: set keyFromEnv in the trigger metadata \
+     to the name of an environment variable on the workers that contains an API key, or give KEDA a client \
+     certificate; see https://github.com/longhaul/longhaul/blob/main/docs/operate/autoscaling.md";
 
 /// Maximum size of a message, in bytes. It has the metadata of one trigger.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -114,7 +114,7 @@ fn add_headers(
         && !headers.contains_key(header::AUTHORIZATION)
     {
         let mut value = HeaderValue::from_str(&format!("Bearer {key}")).map_err(|_| {
-            Status::unauthenticated(format!("the variable in {KEY} does not contain a key"))
+            Status::unauthenticated(format!("the variable in {KEY} does not contain an API key"))
         })?;
         value.set_sensitive(true);
         headers.insert(header::AUTHORIZATION, value);

@@ -141,14 +141,16 @@ fn warn(client: IpAddr, kind: CallKind, timeout: Duration) {
     match kind {
         CallKind::Wait => tracing::warn!(
             %client,
-            "calls that wait for an instance keep ending after {seconds} s, but neither this node nor a deadline ends them: \
-             a proxy or load balancer in front of this node probably has a timeout of {seconds} s. Set it to a day (nginx: \
-             grpc_read_timeout), unless the programs cancel these calls themselves; see docs/operate/proxies.md"
+            "calls that wait for an instance keep ending after {seconds} s, but neither this node nor a deadline ends \
+             them: a proxy or load balancer in front of this node probably has a timeout of {seconds} s. Set it to a \
+             day (nginx: grpc_read_timeout), unless your applications cancel these calls themselves; see \
+             https://github.com/longhaul/longhaul/blob/main/docs/operate/proxies.md"
         ),
         CallKind::WorkerStream => tracing::warn!(
             %client,
-            "streams of workers keep ending after {seconds} s, and their activities run again: a proxy or load balancer in \
-             front of this node probably has a timeout of {seconds} s. Turn it off for gRPC; see docs/operate/proxies.md"
+            "worker streams keep ending after {seconds} s, and their activities run again: a proxy or load balancer \
+             in front of this node probably has a timeout of {seconds} s. Turn it off for gRPC; see \
+             https://github.com/longhaul/longhaul/blob/main/docs/operate/proxies.md"
         ),
     }
 }

@@ -70,7 +70,7 @@ pub struct ClientCertificate {
 impl ClientCertificate {
     /// The message for a client whose certificate is revoked.
     pub(crate) const REVOKED: &str =
-        "the certificate of this connection was revoked, or its authority was removed";
+        "the certificate of this connection was revoked, or its certificate authority was removed";
 
     /// Returns whether `auth.authorities` has changed since the handshake, and would refuse the certificate now.
     pub(crate) fn is_revoked(&self) -> bool {

@@ -82,7 +82,7 @@ impl AllowedHosts {
         if self.read_only && uri.path() != SESSION {
             return Err(Refusal::new(
                 ErrorCode::ReadOnly,
-                "this server is read-only: it refuses changes over HTTP",
+                "this server is read-only: it rejects changes over HTTP",
             )
             .hint("dashboard.read_only is true in the configuration"));
         }

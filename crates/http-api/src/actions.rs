@@ -66,7 +66,7 @@ impl Dashboard {
         match self.look_up(key).await {
             Ok(Some(view)) if view.status.is_terminal() => Err(Refusal::new(
                 ErrorCode::FailedPrecondition,
-                "it has ended before it could be suspended",
+                "the instance finished before it could be suspended",
             )),
             _ => Ok(()),
         }

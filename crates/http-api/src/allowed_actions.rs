@@ -41,13 +41,17 @@ pub(crate) async fn read_status(
 
 /// Returns the permits of all actions for an instance with this status.
 pub(crate) fn of(status: Status) -> Actions {
-    let live = match status.is_terminal() {
-        true => ActionPermit::no(format!("it has ended: {}", status.name().to_lowercase())),
-        false => ActionPermit::yes(),
+    let name = || status.name().to_lowercase();
+    let live = match status {
+        Status::Completed | Status::Failed => {
+            ActionPermit::no(format!("it has already {}", name()))
+        }
+        _ if status.is_terminal() => ActionPermit::no(format!("it has already been {}", name())),
+        _ => ActionPermit::yes(),
     };
     Actions {
         suspend: match status {
-            Status::Suspended => ActionPermit::no("it is suspended already"),
+            Status::Suspended => ActionPermit::no("it is already suspended"),
             _ => live.clone(),
         },
         resume: match status {
@@ -69,7 +73,7 @@ pub(crate) fn of(status: Status) -> Actions {
         raise_event: live,
         purge: match status.is_terminal() {
             true => ActionPermit::yes(),
-            false => ActionPermit::no("it has not ended; terminate it first"),
+            false => ActionPermit::no("it has not finished; terminate it first"),
         },
     }
 }
@@ -83,7 +87,7 @@ pub(crate) fn in_batch(action: BatchAction, status: Status) -> ActionPermit {
         BatchAction::Resume => all.resume,
         BatchAction::Terminate => all.terminate,
         BatchAction::Restart if status.is_terminal() => ActionPermit::yes(),
-        BatchAction::Restart => ActionPermit::no("it has not ended"),
+        BatchAction::Restart => ActionPermit::no("it has not finished"),
         BatchAction::Rewind => all.rewind,
         BatchAction::Purge => all.purge,
         BatchAction::Retry => all.retry,

@@ -59,7 +59,7 @@ impl Connecting {
         };
         if self.needs_sign_in {
             add(&format!(
-                "# A key: longhaul key create NAME --role contributor --hub {hub}"
+                "# Create an API key: longhaul key create NAME --role contributor --hub {hub}"
             ));
             match language {
                 "cli" | "go" => add("export LONGHAUL_KEY=lh_…"),
@@ -78,7 +78,7 @@ impl Connecting {
         }
         if self.tls.is_some_and(|tls| tls.is_private) {
             add(&format!(
-                "# Save {endpoint}/{AUTHORITY} as {AUTHORITY}, the authority of the certificate."
+                "# Save {endpoint}/{AUTHORITY} as {AUTHORITY}, the CA certificate."
             ));
             add(&trust(language, AUTHORITY));
         }
@@ -137,10 +137,10 @@ mod tests {
         );
         assert_eq!(
             connecting.environment("javascript", &endpoint, "orders"),
-            "# A key: longhaul key create NAME --role contributor --hub orders\n\
+            "# Create an API key: longhaul key create NAME --role contributor --hub orders\n\
              export IDENTITY_ENDPOINT=https://node:8080/identity/token\n\
              export IDENTITY_HEADER=lh_…\n\
-             # Save https://node:8080/ca.pem as ca.pem, the authority of the certificate.\n\
+             # Save https://node:8080/ca.pem as ca.pem, the CA certificate.\n\
              export NODE_EXTRA_CA_CERTS=ca.pem"
         );
         let cli = connecting.environment("cli", &endpoint, "orders");

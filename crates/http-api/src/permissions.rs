@@ -36,7 +36,7 @@ pub(crate) async fn check(
         // A test makes sure that there is no such route.
         let refusal = Refusal::new(
             ErrorCode::PermissionDenied,
-            "this route has no rule for its rights",
+            "this route has no permission rule",
         );
         return refusal.into_response();
     };
@@ -61,7 +61,7 @@ fn permit(admit: &Admit, request: &mut Request, route: &Route) -> Result<(), Ref
     let SignIn(caller) = caller.ok_or_else(|| {
         Refusal::new(
             ErrorCode::Unauthenticated,
-            "the request has passed no sign-in",
+            "the request has not been authenticated",
         )
     })?;
     let caller = caller.map_err(|error| refused(&error))?;
@@ -115,8 +115,8 @@ fn refused(error: &SignInError) -> Refusal {
 }
 
 fn sign_in_first() -> Refusal {
-    Refusal::new(ErrorCode::Unauthenticated, "this request needs a credential").hint(
-        "sign in to the dashboard; for the command line, set LONGHAUL_KEY_FILE, or save a key with `longhaul context add`",
+    Refusal::new(ErrorCode::Unauthenticated, "this request requires authentication").hint(
+        "sign in to the dashboard; for the CLI, set LONGHAUL_KEY_FILE, or save an API key with `longhaul context add`",
     )
 }
 
@@ -231,7 +231,7 @@ impl Permitted {
 
 fn missing(caller: &Caller, right: Right, hub: &str) -> String {
     format!(
-        "{} has not the right {} in task hub {hub}",
+        "{} needs the \"{}\" permission on task hub \"{hub}\"",
         caller.identity(),
         right.name()
     )

@@ -82,14 +82,14 @@ fn nothing_waits(uncertain: Option<Phrase>) -> Refusal {
     let refusal = |message| Refusal::new(ErrorCode::FailedPrecondition, message);
     match uncertain {
         Some(name) => refusal(
-            "its timer follows a failure, but is not known to be the pause before a retry",
+            "its timer follows a failure, but is not known to be the backoff before a retry",
         )
         .about("force")
         .hint(phrase!(
             "if the code retries {name}, repeat the request with --force, or with \"force\": true",
             name
         )),
-        None => refusal("it has no step that waits for its next attempt, and no parked work")
-            .hint("ask why it waits; if a sub-orchestration is the cause, retry that one"),
+        None => refusal("the instance has no step waiting for a retry, and no parked work")
+            .hint("check what the instance is waiting for; if a sub-orchestration is the cause, retry that one"),
     }
 }

@@ -362,7 +362,7 @@ impl Dashboard {
 
     fn no_hub(&self, name: &str) -> Refusal {
         let hint = match self.hubs().is_dynamic() {
-            true => "it is created when a program first uses it",
+            true => "it is created when an application first uses it",
             false => "create it with `longhaul hub create`, or add it to hubs.create",
         };
         Refusal::not_found(format!("there is no task hub named {name}"))

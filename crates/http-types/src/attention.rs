@@ -122,12 +122,12 @@ impl AttentionReason {
         match self {
             Self::Suspended => phrase!("{name} is suspended", name),
             Self::Parked => phrase!("{name} is parked", name),
-            Self::Refused => phrase!("workers return or lose {name}", name),
-            Self::Retrying => phrase!("{name} fails again and again", name),
-            Self::Hanging => phrase!("{name} does not return", name),
-            Self::IgnoredEvent => phrase!("event {name} led to no step", name),
+            Self::Refused => phrase!("workers abandon or lose {name}", name),
+            Self::Retrying => phrase!("{name} keeps failing", name),
+            Self::Hanging => phrase!("{name} has not returned", name),
+            Self::IgnoredEvent => phrase!("event {name} did not trigger a step", name),
             Self::NoWorker => phrase!("no worker accepts {name}", name),
-            Self::Deadlocked => phrase!("{name} waits for a place that never becomes free", name),
+            Self::Deadlocked => phrase!("{name} is deadlocked waiting for an instance slot", name),
         }
     }
 
@@ -138,24 +138,25 @@ impl AttentionReason {
         match self {
             Self::Suspended => "resume them".into(),
             Self::Parked => phrase!(
-                "correct {name}, and they continue within work_items.park_retry; if a history is too long, start a worker that streams it; or terminate them",
+                "fix {name}, and the instances continue within work_items.park_retry; if a history is too long, start \
+                 a worker that streams it; or terminate them",
                 name,
             ),
-            Self::Refused => "deploy corrected code or the previous version, and they continue; or terminate them".into(),
+            Self::Refused => "deploy corrected code or the previous version, and the instances continue; or terminate them".into(),
             Self::Retrying => phrase!(
-                "remove the cause of the error, and the next attempt of {name} succeeds; or terminate them",
+                "fix the error so that the next attempt of {name} succeeds, or terminate the instances",
                 name,
             ),
             Self::Hanging => phrase!(
-                "restart the worker, and {name} runs again; if it needs this long, raise attention.hanging_after",
+                "restart the worker to run {name} again; if it normally takes this long, raise attention.hanging_after",
                 name,
             ),
-            Self::IgnoredEvent => "if the name is misspelt, raise the event again with the name that the code waits for".into(),
+            Self::IgnoredEvent => "if the name is misspelled, raise the event again with the name that the code waits for".into(),
             Self::NoWorker => phrase!(
-                "start a worker that has registered {name}; if the name is misspelt, terminate them",
+                "start a worker that has registered {name}; if the name is misspelled, terminate them",
                 name,
             ),
-            Self::Deadlocked => "remove the limit for instances from their task queue, and they begin; `why` has the command".into(),
+            Self::Deadlocked => "remove the instance limit from their task queue; `why` shows the command".into(),
         }
     }
 }

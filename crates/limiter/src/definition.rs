@@ -258,7 +258,7 @@ impl Limits {
         match values.find(|(_, value)| *value == Some(0)) {
             Some((field, _)) => Err(Invalid::new(
                 field,
-                "a limit must be 1 or more; to hand out nothing, pause the task queue",
+                "a limit must be 1 or more; to stop dispatching, pause the task queue",
             )),
             None => Ok(()),
         }

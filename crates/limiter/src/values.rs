@@ -24,7 +24,7 @@ pub fn queue_name(text: &str) -> Result<QueueName, String> {
     match is_valid {
         true => Ok(text.to_ascii_lowercase().into()),
         false => Err(format!(
-            "{} is not the name of a task queue; use 3 to 64 letters, digits and hyphens",
+            "invalid task queue name {}: use 3 to 64 letters, digits or hyphens",
             quoted(text)
         )),
     }
@@ -109,7 +109,7 @@ impl FromStr for Rate {
         });
         parsed.ok_or_else(|| {
             format!(
-                "{} is not a rate; use a whole number above 0 and a unit, such as 100/s, 30/m or 500/h",
+                "invalid rate {}: use a whole number above 0 and a unit, such as 100/s, 30/m or 500/h",
                 quoted(text)
             )
         })
@@ -147,7 +147,7 @@ impl FromStr for TenantKey {
             }
             None if text == "instance" => Ok(Self::Instance),
             _ => Err(format!(
-                "{} does not say what a tenant is; use tag:NAME, id-prefix:SEPARATOR or instance",
+                "invalid tenant source {}: use tag:NAME, id-prefix:SEPARATOR or instance",
                 quoted(text)
             )),
         }

@@ -42,7 +42,7 @@ pub(crate) async fn repeat<T: Send + 'static>(
             is_logged = true;
             tracing::error!(
                 error = format!("{error:#}"),
-                "the disk is full; the start continues by itself once there is free space"
+                "the disk is full; the start continues automatically once there is free space"
             );
             if let Some(readiness) = readiness {
                 readiness.set(Some(NotReady::DiskFull)).await;

@@ -57,7 +57,7 @@ impl fmt::Display for NotReady {
                 "the replicas of this node are still catching up with their leaders"
             }
             Self::DiskFull => {
-                "the disk is full; the node continues by itself once there is free space"
+                "the disk is full; the node continues automatically once there is free space"
             }
             Self::Stopping => "the node is stopping",
             Self::Superseded => "another cluster has taken over from this one",

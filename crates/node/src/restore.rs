@@ -237,7 +237,8 @@ pub(crate) fn check_release(formats: Formats, config: &Config) -> anyhow::Result
     };
     ensure!(
         formats.level <= FeatureLevel::of_protocol(release.protocol()),
-        "release {release} cannot use the backup, because its cluster has finished the upgrade to a later release{or_paused}; remove node.compatible_with, or restore a single backup from before the upgrade"
+        "release {release} cannot use the backup, because its cluster has finished the upgrade to a later \
+         release{or_paused}; remove node.compatible_with, or restore an on-demand backup from before the upgrade"
     );
     Ok(())
 }

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The port for the worker cannot be opened.
-    #[error("cannot listen on loopback: {0}; free the port, or name another with --listen")]
+    #[error("cannot listen on loopback: {0}; free the port, or choose another with --listen")]
     Listen(io::Error),
     /// The program cannot be started.
-    #[error("{0}; write the command that runs your worker after `--`")]
+    #[error("{0}; put the command that runs your worker after `--`")]
     Start(io::Error),
     /// The program has not asked for work items.
     #[error("no worker has connected: {0}")]

@@ -134,7 +134,7 @@ impl Report {
         #[rustfmt::skip]
         let counts = [
             (self.omitted.not_begun(), "had no turn yet, and so no history to check"),
-            (self.omitted.not_sampled, "fell outside the sample of the oldest and random others; --all takes every one"),
+            (self.omitted.not_sampled, "fell outside the sample of oldest and random instances; use --all to check every instance"),
             (self.completed(), "that had completed helped to look for renamed events"),
             (self.ended, "had ended, and needed no check"),
         ];
@@ -143,8 +143,9 @@ impl Report {
         }
         if !self.held_calls.is_empty() {
             let calls = Vec::from_iter(self.held_calls.iter().cloned()).join(", ");
-            text +=
-                &format!("These calls of the program got no answer and had no effect: {calls}.\n");
+            text += &format!(
+                "These calls from the application got no response and had no effect: {calls}.\n"
+            );
         }
         text
     }

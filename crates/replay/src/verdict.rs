@@ -142,7 +142,7 @@ fn actions<'a>(history: &History, reply: &'a Reply) -> Result<&'a [OrchestratorA
         Reply::TooLarge => Finding::new(Kind::TooLarge),
         Reply::Lost(Loss::Silence) => Finding::new(Kind::Hangs),
         Reply::Lost(Loss::Crash { how, output }) => Finding::new(Kind::Crashes)
-            .with([format!("The program {how}.")])
+            .with([format!("The application {how}.")])
             .with(output.lines().map(|line| format!("| {line}"))),
     })
 }

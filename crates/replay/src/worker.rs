@@ -167,24 +167,25 @@ impl Worker {
                 });
             }
             if let Some(status) = program.ended() {
-                break format!("the program ended with {status}");
+                break format!("the application ended with {status}");
             }
             if began.elapsed() > limit {
                 break format!(
-                    "the program was ended after the --connect-timeout of {limit:?}, and may have worked for a real server until then"
+                    "the application was stopped after the --connect-timeout of {limit:?}, and may have processed \
+                     work from a real server until then"
                 );
             }
         };
         let held = Vec::from_iter(self.held_calls()).join(", ");
         reason += &if held.is_empty() {
-            "; let it connect without TLS to $DURABLE_TASK_SCHEDULER_CONNECTION_STRING or $ENDPOINT, or name its \
+            "; make it connect without TLS to $DURABLE_TASK_SCHEDULER_CONNECTION_STRING or $ENDPOINT, or name its \
              variable with --env, or its port with --listen".to_owned()
         } else if held.contains("BackendService") {
             "; Durable Functions and other hosts of the Durable Task Framework cannot be checked"
                 .to_owned()
         } else {
             format!(
-                "; let it start its worker before it calls {held}, which a replay does not answer"
+                "; make it start its worker before it calls {held}, which a replay does not answer"
             )
         };
         for line in program.kill().await.lines() {

@@ -92,7 +92,8 @@ fn write_node(
 ) -> anyhow::Result<()> {
     Loaded::of(config.clone()).validate()?;
     fs::create_dir(place)?;
-    let intro = "# All settings: docs/reference/configuration.md, or `longhaul config show`.\n";
+    let intro = "# All settings: https://github.com/longhaul/longhaul/blob/main/docs/reference/configuration.md, or \
+                 `longhaul config show`.\n";
     fs::write(place.join(CONFIG), format!("{intro}{}", changes(config)))?;
     if let Some(authority) = authority {
         let key = KeyPair::generate()?;
@@ -157,14 +158,14 @@ fn next_steps(args: &InitArgs) -> String {
     };
     let programs = match args.has_keys() {
         true => format!(
-            "and create a key for each program: `longhaul key create NAME --role contributor{key}`\n"
+            "and create an API key for each application: `longhaul key create NAME --role contributor{key}`\n"
         ),
         false => String::new(),
     };
     let metrics = config_of(&args.nodes[0], args).listen.metrics;
     let metrics = metrics.as_ref().map_or(String::new(), |address| {
         format!(
-            "port {} shows metrics without sign-in: let only your monitoring reach it\n",
+            "port {} shows metrics without authentication: let only your monitoring reach it\n",
             address.port
         )
     });

@@ -329,7 +329,7 @@ fn summary(
         Some(partitions) => format!("the new cluster has {partitions} partitions\n"),
     };
     let keys = match &contents.keys_and_settings {
-        None => "this backup has no keys: create those of your programs again with `longhaul key create`".to_owned(),
+        None => "this backup has no API keys: recreate your applications' keys with `longhaul key create`".to_owned(),
         Some(commands) => {
             let count = |is_counted: fn(&&Command) -> bool| commands.iter().filter(is_counted).count();
             format!(

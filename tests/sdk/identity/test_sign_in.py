@@ -115,7 +115,7 @@ def test_a_program_for_azure_signs_in(language: str, way: str, outcome: Outcome)
 @pytest.mark.parametrize("way", ["wrong key"])
 def test_a_program_learns_that_its_key_is_wrong(language: str, way: str, outcome: Outcome, server: SecureServer):
     assert outcome.returncode != 0
-    assert "this key is not known" in outcome.stderr, outcome.stderr
+    assert "unknown API key" in outcome.stderr, outcome.stderr
     assert hub(language, way) not in server.administer("hub", "list")
 
 

@@ -33,8 +33,8 @@ export function batches(now: number): Batch[] {
 
 export const FAILURES: BatchFailures = {
   items: [
-    { instanceId: "charge-48199", skipped: true, reason: "it has ended: failed" },
-    { instanceId: "ship-17", skipped: true, reason: "it has ended: completed" },
+    { instanceId: "charge-48199", skipped: true, reason: "it has already failed" },
+    { instanceId: "ship-17", skipped: true, reason: "it has already completed" },
   ],
 };
 

@@ -97,7 +97,7 @@ test("sign in with a key, see its rights, lose it, and sign in again", async () 
   await heading(page).waitFor();
   expect(complaints).toEqual([]);
   await signIn(page, "lh_wrong");
-  await page.getByRole("alert").getByText("It is not a key of Longhaul").waitFor();
+  await page.getByRole("alert").getByText("Not a Longhaul API key").waitFor();
   await signIn(page, key);
   const account = page.getByRole("group", { name: "Account" });
   await account.getByText("the key shop").waitFor();
@@ -129,7 +129,7 @@ test("sign in with an issuer, and return to the same page", async () => {
   await page.getByRole("group", { name: "Account" }).getByText("ann (corp)").waitFor();
   const terminate = page.getByRole("button", { name: "Terminate" });
   await terminate.focus();
-  await page.getByRole("tooltip").getByText("Ann (corp) has not the right manage in task hub default.").waitFor();
+  await page.getByRole("tooltip").getByText('Ann (corp) needs the "manage" permission on task hub "default"').waitFor();
   await close();
 });
 
@@ -261,7 +261,7 @@ for (const theme of ["light", "dark"] as const) {
     const link = page.getByRole("link", { name: "Sign in with corp" });
     expect(await link.getAttribute("href")).toBe(`/sign-in?back=${encodeURIComponent(`${LIST}?q=status:running`)}`);
     await signIn(page, keys.revoked!);
-    await page.getByRole("alert").getByText("This key is not known: it was revoked").waitFor();
+    await page.getByRole("alert").getByText("Unknown API key: it was revoked").waitFor();
     await signIn(page, keys.store!);
     await page.getByRole("link", { name: "order-1", exact: true }).waitFor();
     expect(page.url()).toMatch(/\?q=status:running$|\?q=status%3Arunning$/);
@@ -351,8 +351,8 @@ test("after another user has signed in, the page forgets the data of the first o
 
 const MISSING: [path: string, button: string, reason: string][] = [
   [LIST, "Start…", "This needs the right “start” in task hub default."],
-  [`${LIST}/order-1`, "Suspend…", "The key reader has not the right manage in task hub default."],
-  [`${LIST}/order-1`, "Raise event…", "The key reader has not the right start in task hub default."],
+  [`${LIST}/order-1`, "Suspend…", 'The key reader needs the "manage" permission on task hub "default"'],
+  [`${LIST}/order-1`, "Raise event…", 'The key reader needs the "start" permission on task hub "default"'],
   [
     "/hubs/default/entities?name=counter",
     "Delete all of this name…",
@@ -384,7 +384,7 @@ test("buttons are disabled without the right, with the reason", async () => {
   // Nothing asks for what this user may not see.
   expect(complaints).toEqual([]);
   await page.goto("/cluster");
-  await page.getByRole("alert").getByText("needs the right observe").waitFor();
+  await page.getByRole("alert").getByText('needs the "observe" permission').waitFor();
   await close();
 });
 
@@ -395,7 +395,7 @@ test("rights differ between task hubs", async () => {
   expect(await start.getAttribute("aria-disabled")).toBeNull();
   await follow(page, "/hubs/billing/orchestrations");
   await expect.poll(() => start.getAttribute("aria-disabled")).toBe("true");
-  await page.getByRole("alert").getByText("needs the right read").first().waitFor();
+  await page.getByRole("alert").getByText('needs the "read" permission').first().waitFor();
   await close();
 });
 

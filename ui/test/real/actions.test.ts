@@ -134,7 +134,7 @@ test("terminate, and disabled actions show the reason", async () => {
     .getByRole("menuitem", { name: "Rewind" })
     .getByText("Only a failed orchestration can be rewound")
     .waitFor();
-  await page.getByRole("menuitem", { name: "Suspend" }).getByText("It has ended: terminated.").waitFor();
+  await page.getByRole("menuitem", { name: "Suspend" }).getByText("Finished: terminated.").waitFor();
   await page.keyboard.press("Escape");
   calm();
 });
@@ -296,7 +296,7 @@ test("selected orchestrations in bulk, with the reason for each skipped one", as
   await submit(page.getByRole("dialog"), {}, "Suspend");
   await page.getByText("1 of 2 changed").waitFor();
   await page.getByRole("button", { name: /1 skipped/ }).click();
-  await page.getByText(/has ended: failed/i).waitFor();
+  await page.getByText(/has already failed/i).waitFor();
   await world.reaches("invoices-1", "Suspended");
   calm();
 });

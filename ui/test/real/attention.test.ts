@@ -49,7 +49,7 @@ test("eight orchestrations that are stuck for six reasons are found and repaired
 
   const problems = page.getByRole("region", { name: "Problems" });
   await problems.getByRole("button", { name: "Show all 7" }).click();
-  expect(await page.getByText("fail_with fails again and again").count()).toBe(1);
+  expect(await page.getByText("fail_with keeps failing").count()).toBe(1);
   await remaining(8);
   await expect.poll(() => reasons.locator("tbody tr").count()).toBe(6);
   const expected = {

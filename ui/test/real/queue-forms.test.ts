@@ -50,7 +50,7 @@ test("an edit sends only the changes, and a refusal is shown in the form", async
   await field(page, "Concurrency").fill("40");
   await field(page, "Rate").fill("fast");
   await submit(page);
-  await page.getByRole("dialog").getByRole("alert").getByText("is not a rate").waitFor();
+  await page.getByRole("dialog").getByRole("alert").getByText("invalid rate").waitFor();
   await page.locator(".field", { hasText: "The server has refused this" }).getByLabel("Rate").waitFor();
   expect(await findings(page)).toEqual([]);
   await field(page, "Rate").fill("100/s");

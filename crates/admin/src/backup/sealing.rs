@@ -54,7 +54,7 @@ impl Sealing<'_> {
     /// Seals with this number. Returns how many work items workers still had after `wait`.
     pub(crate) async fn seal(&self, number: u64, wait: Duration) -> Result<u64, Status> {
         let backup = self.backup.ok_or_else(|| {
-            Status::failed_precondition("sealing hands the data to a standby through the continuous backup; set backup.url first")
+            Status::failed_precondition("sealing transfers the data to a standby through the continuous backup; set backup.url first")
         })?;
         if !self.has_seals().await? {
             return Err(Status::failed_precondition(
@@ -73,7 +73,7 @@ impl Sealing<'_> {
             Ok(unfinished)
         };
         sealing.await.map_err(|status: Status| {
-            let advice = "the cluster hands out no work until you seal it again, or run `longhaul cluster unseal`";
+            let advice = "the cluster dispatches no work until you seal it again, or run `longhaul cluster unseal`";
             Status::new(status.code(), format!("{}; {advice}", status.message()))
         })
     }
@@ -131,7 +131,7 @@ impl Sealing<'_> {
                 sleep(LOOK_INTERVAL).await;
             } else {
                 return Err(unavailable(
-                    "a partition is being split; repeat this when that has ended",
+                    "a partition is being split; try again when the split has finished",
                 ));
             }
         }

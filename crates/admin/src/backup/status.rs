@@ -92,26 +92,27 @@ pub(crate) fn findings(reports: &[&wire::NodeReport], expects_backup: bool) -> V
         SealState::Superseded => (
             Severity::Critical,
             "superseded",
-            "another cluster has taken over, so this one refuses all changes for good",
+            "another cluster has taken over, so this one rejects all changes permanently",
             "point clients and workers to the new site; empty the data directories here before this site becomes its standby",
         ),
         SealState::Sealed => (
             Severity::Warning,
             "sealed",
-            "the cluster is sealed: it hands out no work, and refuses all changes",
+            "the cluster is sealed: it dispatches no work, and rejects all changes",
             "run `longhaul standby promote` at the new site, or `longhaul cluster unseal` here",
         ),
         SealState::Draining => (
             Severity::Warning,
             "sealed",
-            "the cluster is being sealed: it hands out no work",
+            "the cluster is being sealed: it dispatches no work",
             "if that command has ended, run `longhaul cluster seal` again, or `longhaul cluster unseal`",
         ),
         SealState::Open if expects_backup && reports.iter().all(|it| has_no_backup(it)) => (
             Severity::Note,
             "no-backup",
             "the cluster has no backup",
-            "set backup.url, or run `longhaul backup create DIR` regularly; see docs/operate/backups.md",
+            "set backup.url, or run `longhaul backup create DIR` regularly; see \
+             https://github.com/longhaul/longhaul/blob/main/docs/operate/backups.md",
         ),
         SealState::Open => return Vec::new(),
     };
@@ -137,7 +138,8 @@ pub(crate) fn other_urls(reports: &[(&str, &wire::NodeReport)]) -> Vec<wire::Fin
             Some(url) => phrase!("{node} uploads to {url}, and other nodes to {usual}", node, url, usual),
             None => phrase!("{node} has no backup.url, and other nodes upload to {usual}", node, usual),
         };
-        let advice = "give all nodes the same section [backup], and restart them one by one; until then, the safe time stands still";
+        let advice = "give all nodes the same [backup] section, and restart them one by one; until then, the latest \
+                      restorable time does not advance";
         finding(severity, "backup-url-differs", what, advice)
     });
     findings.collect()

@@ -60,7 +60,7 @@ impl Loads {
             }
             if Instant::now() >= latest {
                 return Err(Status::unavailable(
-                    "some partitions do not answer, so the load is not known; `longhaul cluster health` says why",
+                    "some partitions are not responding, so the load is unknown; `longhaul cluster health` says why",
                 ));
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -101,7 +101,7 @@ impl Scaler {
 /// Returns the status for a task hub that does not exist.
 pub(super) fn unknown_hub(name: &HubName) -> Status {
     Status::not_found(format!(
-        "there is no task hub named {name}: check taskhubName in the metadata of the trigger, or create the task hub with \
+        "there is no task hub named {name}: check taskhubName in the trigger metadata, or create the task hub with \
          `longhaul hub create {name}`"
     ))
 }

@@ -54,27 +54,27 @@ pub(super) struct Trigger {
 /// An error in the metadata of a trigger.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum InvalidTrigger {
-    #[error("the metadata of the trigger has no {key}: set it to {value}")]
+    #[error("the trigger metadata has no {key}: set it to {value}")]
     Missing {
         key: &'static str,
         value: &'static str,
     },
-    #[error("{key} in the metadata of the trigger is {found:?}: set it to {value}")]
+    #[error("{key} in the trigger metadata is {found:?}: set it to {value}")]
     Value {
         key: &'static str,
         found: String,
         value: &'static str,
     },
-    #[error("{TASK_HUB} in the metadata of the trigger is invalid: {0}")]
+    #[error("{TASK_HUB} in the trigger metadata is invalid: {0}")]
     TaskHub(InvalidHubName),
-    #[error("the metadata of the trigger has the unknown key {found}; did you mean {nearest}?")]
+    #[error("the trigger metadata has the unknown key {found}; did you mean {nearest}?")]
     Unknown {
         found: String,
         nearest: &'static str,
     },
     #[error(
-        "a key must not be in the metadata of the trigger, where others can read it: set {KEY} to the name of an environment \
-         variable of the workers that contains the key"
+        "an API key must not be in the trigger metadata, where others can read it: set {KEY} to the name of an \
+         environment variable on the workers that contains the key"
     )]
     PlainKey,
 }
@@ -147,8 +147,7 @@ fn kind(text: &str) -> Result<Option<WorkKind>, InvalidTrigger> {
 }
 
 fn per_worker(text: Option<&str>) -> Result<u32, InvalidTrigger> {
-    const VALUE: &str =
-        "the number of work items that one worker runs at the same time, such as 10";
+    const VALUE: &str = "the number of work items that one worker runs concurrently, such as 10";
     let text = text.ok_or(InvalidTrigger::Missing {
         key: PER_WORKER,
         value: VALUE,

@@ -23,11 +23,12 @@ impl Observed<'_> {
                     Severity::Warning,
                     "snapshots-repeat",
                     phrase!(
-                        "{name} needs another snapshot of {partitions}, because the log was purged while it got the last one",
+                        "{name} needs another snapshot of {partitions}, because the log was purged while it received \
+                         the previous one",
                         name,
                         partitions,
                     ),
-                    "raise cluster.snapshot_rate or wal.hold_max, or make room on the leader's disk",
+                    "raise cluster.snapshot_rate or wal.hold_max, or free up space on the leader's disk",
                 )
             });
             let catching_up = catching_up.map(|(partitions, _)| {
@@ -60,7 +61,7 @@ impl Observed<'_> {
             ),
             _ => (
                 Severity::Warning,
-                "replicas move to the other zones by themselves while the nodes there are up",
+                "replicas move to the other zones automatically while the nodes there are up",
             ),
         };
         let meta_voters = self
@@ -105,7 +106,7 @@ impl Observed<'_> {
             Severity::Note,
             "partition-splitting",
             what,
-            "it serves meanwhile; the split ends by itself while a majority of its replicas is up",
+            "the partition remains available; the split finishes automatically as long as a majority of its replicas is up",
         ))
     }
 
@@ -121,7 +122,7 @@ impl Observed<'_> {
         let (severity, effect) = if has_grown && nodes > partitions {
             (Severity::Warning, "some nodes lead none")
         } else if has_grown && nodes * 2 > partitions {
-            (Severity::Note, "further nodes add little")
+            (Severity::Note, "additional nodes add little capacity")
         } else {
             return None;
         };

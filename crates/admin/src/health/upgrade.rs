@@ -17,7 +17,8 @@ pub(crate) fn unfinished_upgrade(compatible_with: Release) -> Option<wire::Findi
             "node.compatible_with is {release}, so the cluster does not use the features of later releases",
             release = Phrase::value(compatible_with),
         );
-        let advice = "when all nodes run the new release and you are sure that you will not go back, remove the setting, and restart the nodes one by one";
+        let advice = "when all nodes run the new release and you are sure that you will not roll back, remove the \
+                      setting, and restart the nodes one by one";
         finding(Severity::Note, KIND, what, advice)
     })
 }

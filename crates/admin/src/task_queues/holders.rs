@@ -83,15 +83,15 @@ fn deadlocked(hub: &Hub, queue: &wire::QueueWork) -> Option<wire::Finding> {
         .as_ref()
         .map(|it| phrase!(" for tenant {tenant}", tenant = Phrase::name(it)));
     let what = phrase!(
-        "the places of task queue {name}{tenant} in task hub {hub} never become free, because their holders wait for \
-         sub-orchestrations that need places in {queues}",
+        "the instance slots of task queue {name}{tenant} in task hub {hub} are deadlocked: the instances holding them \
+         are waiting for sub-orchestrations that need slots in {queues}",
         name,
         tenant,
         hub,
         queues = Phrase::list(deadlock.queues.iter().map(Phrase::name)),
     );
     let advice = phrase!(
-        "`longhaul instance why {id} --hub {hub}` says how to end the deadlock",
+        "`longhaul instance why {id} --hub {hub}` explains how to resolve the deadlock",
         id = Phrase::name(&deadlock.instance),
         hub,
     );
@@ -116,8 +116,8 @@ fn orphaned(
     let age = Duration::from_secs(now_ms.saturating_sub(orphans.since_ms) / 1_000);
     let others = (orphans.count > 1).then(|| phrase!(" (one of {count})", count = orphans.count));
     let what = phrase!(
-        "activity {activity}{others} has held a place of task queue {name} in task hub {hub} for {age}, although its instance {id} \
-         has ended",
+        "activity {activity}{others} has held a concurrency slot in task queue {name} in task hub {hub} for {age}, \
+         although its instance {id} has ended",
         activity = Phrase::name(&orphans.name),
         others,
         name = Phrase::name(&queue.name),
@@ -136,7 +136,7 @@ fn orphaned(
         None => "its worker".into(),
     };
     let advice = phrase!(
-        "restart {worker} to free the place; a timeout of the task queue frees such places by itself",
+        "restart {worker} to free the slot; set a timeout on the task queue to free such slots automatically",
         worker
     );
     let severity = if queue.waiting > 0 {

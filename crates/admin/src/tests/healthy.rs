@@ -171,7 +171,7 @@ fn without_a_leader_nothing_is_served() {
     let mut made_up = of_nodes(3);
     made_up.goes_down(1);
     let expected = [
-        (Critical, "no-majority", "may be old"),
+        (Critical, "no-majority", "may be out of date"),
         (
             Critical,
             "partition-without-leader",
@@ -223,9 +223,9 @@ fn disks_clocks_and_releases_are_compared() {
         (
             Critical,
             "disk-nearly-full",
-            "the disk of n2 has 4 % (4096 MiB) left",
+            "the disk of n2 has 4% (4096 MiB) left",
         ),
-        (Warning, "disk-nearly-full", "the disk of n3 has 14 %"),
+        (Warning, "disk-nearly-full", "the disk of n3 has 14%"),
         (Warning, "clocks-apart", "n2 is 1s 500ms behind that of n1"),
         (Warning, "clocks-apart", "n3 is 1m 1s ahead of that of n1"),
         (Note, "several-releases", "1.0.0 on n2, n3; 2.0.0 on n1"),

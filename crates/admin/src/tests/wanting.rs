@@ -197,7 +197,7 @@ fn partitions_are_led_by_voters_that_may_and_can() {
         (1, 4, "no voting replica"),
         (1, 2, "only active nodes lead"),
         (1, 3, "n3 is down"),
-        (2, 1, "only 0 to 1"),
+        (2, 1, "partition 2 does not exist"),
     ] {
         let (Refused::Unknown(text) | Refused::NotNow(text)) =
             may_lead(partition, node).expect_err("refused");

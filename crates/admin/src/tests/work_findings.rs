@@ -66,7 +66,7 @@ fn work_that_no_worker_takes_is_reported_after_a_minute() {
     );
     assert_eq!(
         text,
-        "4 work items of task hub orders wait, the oldest for 19m, and no worker is connected to it; start a worker \
+        "4 work items waiting in task hub orders, the oldest for 19m, and no worker is connected to it; start a worker \
          for task hub orders"
     );
 }
@@ -161,7 +161,8 @@ fn activities_that_fail_more_often_than_not_are_reported() {
     ];
     let found = failing(&all, &BTreeMap::from([(1, "orders".to_owned())]));
     let texts: Vec<&str> = found.iter().map(|it| &*it.what).collect();
-    let expected = "activity Pay of task hub orders has failed 48 of 50 times in the last minutes";
+    let expected =
+        "activity Pay of task hub orders has failed 48 of 50 times in the last few minutes";
     assert_eq!(texts, [expected]);
 }
 

@@ -50,7 +50,7 @@ fn missed(work: &wire::MissedWork, workers: &[wire::WorkerStream], hub: &str) ->
         );
     }
     let advice =
-        "nothing has to be done, but please report this as a bug, with the logs of these nodes";
+        "no action is needed, but please report this as a bug, with the logs of these nodes";
     wire::Finding {
         severity: wire::Severity::Note.into(),
         ..warning(hub, "work-missed", what + "; it was offered again", advice)
@@ -73,7 +73,7 @@ fn unread(work: &wire::Work, hub_id: u32, hub: &str) -> Option<wire::Finding> {
     let longest = unread.iter().max_by_key(|it| it.unread_ms)?;
     let time = Duration::from_secs(longest.unread_ms? / 1_000);
     let mut what = phrase!(
-        "in task hub {hub}, worker {worker} on node {node} has not read its stream for {time}, while work waits for it",
+        "in task hub {hub}, worker {worker} on node {node} has not read its stream for {time}, while work is waiting for it",
         hub = Phrase::name(hub),
         worker = Phrase::name(streams::label(longest)),
         node = longest.node,
@@ -82,6 +82,6 @@ fn unread(work: &wire::Work, hub_id: u32, hub: &str) -> Option<wire::Finding> {
     if unread.len() > 1 {
         what += phrase!("; {count} workers do not read theirs", count = unread.len());
     }
-    let advice = "if its process is stuck, end it, and other workers get its items at once; if it is busy, add workers";
+    let advice = "if the worker process is stuck, kill it to redeliver its work items immediately; if it is busy, add workers";
     Some(warning(hub, "worker-not-reading", what, advice))
 }

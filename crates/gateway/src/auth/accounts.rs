@@ -92,7 +92,7 @@ impl NodeAccounts {
         let named: Vec<KeyRecord> = keys.filter(|key| key.name == name).cloned().collect();
         match named.is_empty() {
             true => Err(AccountError::NotFound(format!(
-                "there is no key named {name}; keys of auth.keys_file can only be changed there"
+                "there is no API key named {name}; keys in auth.keys_file can only be changed there"
             ))),
             false => Ok(named),
         }
@@ -129,7 +129,7 @@ fn record(new: &NewKey, creation: KeyCreation, now: u64) -> Result<KeyRecord, Ac
     let name = creation.name.trim();
     if name.is_empty() || name.chars().count() > NAME_CHARS_MAX || name.contains(char::is_control) {
         return Err(invalid(format!(
-            "a key needs a name of 1 to {NAME_CHARS_MAX} characters"
+            "an API key name must have 1 to {NAME_CHARS_MAX} characters"
         )));
     }
     let role: Role = creation
@@ -212,7 +212,7 @@ impl Accounts for NodeAccounts {
             return Ok(());
         }
         Err(format!(
-            "{identity} no longer has the right manage in task hub {hub}"
+            "{identity} no longer has the manage permission on task hub {hub}"
         ))
     }
 
@@ -286,7 +286,7 @@ impl Accounts for NodeAccounts {
                 .await
                 .and_then(|caller| {
                     if caller.credential.kind == CredentialKind::None {
-                        return Err(SignInError::Invalid("this key is not known".to_owned()));
+                        return Err(SignInError::Invalid("unknown API key".to_owned()));
                     }
                     notes.signed_in(caller.identity());
                     self.gate.issue(Derived::Session, &caller)
@@ -362,7 +362,7 @@ impl Accounts for NodeAccounts {
             if principal.issuer != CERTIFICATES && !issuers.contains_key(&principal.issuer) {
                 let known = Vec::from_iter(issuers.keys().map(String::as_str).chain([CERTIFICATES])).join(", ");
                 return Err(AccountError::Invalid(format!(
-                    "there is no issuer named {:?}; choose one of {known}, or end a key with `longhaul key revoke`",
+                    "there is no issuer named {:?}; choose one of {known}, or revoke an API key with `longhaul key revoke`",
                     principal.issuer
                 )));
             }
@@ -372,7 +372,7 @@ impl Accounts for NodeAccounts {
             // The audit log shows subjects with this ending, so it is easily copied along.
             let endings = [format!(" ({})", principal.issuer), " (certificate)".to_owned()];
             if let Some(subject) = endings.iter().find_map(|ending| principal.subject.strip_suffix(ending)) {
-                return Err(AccountError::Invalid(format!("the issuer is no part of a subject; lock out {subject:?}")));
+                return Err(AccountError::Invalid(format!("the issuer is not part of a subject; lock out {subject:?}")));
             }
             if let Err(refusal) = self.require(Feature::LockOuts).await {
                 return Err(AccountError::FailedPrecondition(format!(
@@ -423,7 +423,7 @@ impl Accounts for NodeAccounts {
                 .any(|key| key.name == record.name)
             {
                 return Err(AccountError::AlreadyExists(format!(
-                    "there is a key named {} already; `longhaul key rotate` replaces it",
+                    "an API key named {} already exists; use `longhaul key rotate` to replace it",
                     record.name
                 )));
             }

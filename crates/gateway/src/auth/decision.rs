@@ -23,7 +23,7 @@ pub(crate) fn decide(config: &Config, ports: &Ports, data: &DataDir) -> anyhow::
         decided => {
             if reached && config.listen.tls.0.is_none() {
                 tracing::warn!(
-                    "keys and tokens are sent without TLS: set listen.tls, unless the network encrypts connections"
+                    "API keys and tokens are sent without TLS: set listen.tls, unless the network encrypts connections"
                 );
             }
             return Ok(decided);
@@ -34,9 +34,10 @@ pub(crate) fn decide(config: &Config, ports: &Ports, data: &DataDir) -> anyhow::
             grpc = %ports.grpc,
             "{}",
             match is_open {
-                true => "everyone who reaches this node can start, read and change everything, because its data is from a \
-                         release without sign-in: set auth.anonymous, see docs/operate/security.md",
-                false => "auth.anonymous is admin: everyone who reaches this node can start, read and change everything",
+                true => "anyone who can reach this node can start, read and change everything, because its data is \
+                         from a release without authentication: set auth.anonymous, see \
+                         https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md",
+                false => "auth.anonymous is admin: anyone who can reach this node can start, read and change everything",
             }
         );
     }
@@ -45,14 +46,15 @@ pub(crate) fn decide(config: &Config, ports: &Ports, data: &DataDir) -> anyhow::
 
 fn undecided(ports: &Ports) -> String {
     let mut text = format!(
-        "other machines reach this node at {}, and auth.anonymous does not say what they may do\n",
+        "other machines can reach this node at {}, and auth.anonymous is not set\n",
         ports.grpc
     );
     let _ = write!(
         text,
-        "  to have them sign in:   LONGHAUL_AUTH__ANONYMOUS=none, and auth.admin_key_file with a key of `longhaul key create \
-         admin --role admin --offline`\n  to let everyone in:     LONGHAUL_AUTH__ANONYMOUS=admin\nor set auth.anonymous in \
-         the configuration file; see docs/operate/security.md"
+        "  to require API keys:    LONGHAUL_AUTH__ANONYMOUS=none, and auth.admin_key_file with a key from \
+         `longhaul key create admin --role admin --offline`\n  to let everyone in:     LONGHAUL_AUTH__ANONYMOUS=admin\n\
+         or set auth.anonymous in the configuration file; see \
+         https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md"
     );
     text
 }

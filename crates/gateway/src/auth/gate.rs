@@ -207,7 +207,7 @@ impl Gate {
             format!(" in task hub {hub}")
         };
         Err(format!(
-            "{who} makes more than {limit} calls per second{place}; wait a moment"
+            "{who} is making more than {limit} calls per second{place}; wait a moment"
         ))
     }
 
@@ -371,14 +371,14 @@ impl Gate {
         }
         Err(invalid(
             match (caller.identity(), caller.credential.issued) {
-                (Identity::Key { name, .. }, None) => format!(
-                    "the key {name} has expired; `longhaul key rotate` creates its successor"
-                ),
+                (Identity::Key { name, .. }, None) => {
+                    format!("the key {name} has expired; use `longhaul key rotate` to replace it")
+                }
                 (Identity::Certificate { .. }, _) => {
                     "the certificate of this connection has expired; connect with a new one"
                         .to_owned()
                 }
-                _ => "it has expired; sign in again".to_owned(),
+                _ => "the session or access token has expired; sign in again".to_owned(),
             },
         ))
     }
@@ -395,7 +395,7 @@ impl Gate {
             // Before the node knows its cluster, it does not know all keys.
             self.tokens()?;
             return Err(invalid(
-                "this key is not known: it was revoked, or belongs to another cluster",
+                "unknown API key: it was revoked, or belongs to another cluster",
             ));
         };
         Ok(of(Identity::Key {

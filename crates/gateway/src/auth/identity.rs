@@ -160,8 +160,8 @@ async fn issue(
 /// Checks the kind of a credential.
 fn check(caller: &Caller, accepted: Accepted, is_open: bool) -> Result<(), SignInError> {
     let (kind, expected) = match accepted {
-        Accepted::Keys => (CredentialKind::Key, "a key of Longhaul"),
-        Accepted::Tokens => (CredentialKind::Token, "a token of an issuer"),
+        Accepted::Keys => (CredentialKind::Key, "a Longhaul API key"),
+        Accepted::Tokens => (CredentialKind::Token, "a token from an identity provider"),
     };
     if caller.credential.kind == kind || is_open {
         return Ok(());

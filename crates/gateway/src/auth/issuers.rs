@@ -206,7 +206,7 @@ impl Issuer {
             let next = fetches.last.map_or(asked, |last| last + fetches.pause);
             if next > asked + 2 * shortest {
                 return Err(format!(
-                    "the token has a key that {issuer} did not have a moment ago; try again in some seconds"
+                    "the token has a key that {issuer} did not have a moment ago; try again in a few seconds"
                 ));
             }
             tokio::time::sleep_until(next).await;

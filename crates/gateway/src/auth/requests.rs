@@ -203,7 +203,7 @@ pub(crate) async fn require(route: MatchedPath, request: Request, next: Next) ->
         Some(SignIn(Err(error))) => refusal(StatusCode::UNAUTHORIZED, &error.to_string()),
         None => refusal(
             StatusCode::UNAUTHORIZED,
-            "the request has passed no sign-in",
+            "the request has not been authenticated",
         ),
     }
 }
@@ -211,9 +211,10 @@ pub(crate) async fn require(route: MatchedPath, request: Request, next: Next) ->
 /// Returns the error for a call without a credential that needs one.
 pub(super) fn missing(caller: &Caller, needs: Needs, hub: &str) -> SignInError {
     SignInError::Missing(match caller.permissions.is_empty() {
-        true => "this server needs a credential: set IDENTITY_ENDPOINT and IDENTITY_HEADER, and \
-                 Authentication=ManagedIdentity in the connection string, or --key-file for the command line; \
-                 with Longhaul's NuGet packages, add Key=… to the connection string instead; see docs/operate/security.md"
+        true => "this server requires authentication: set IDENTITY_ENDPOINT and IDENTITY_HEADER, and \
+                 Authentication=ManagedIdentity in the connection string, or --key-file for the CLI; with Longhaul's \
+                 NuGet packages, add Key=… to the connection string instead; see \
+                 https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md"
             .to_owned(),
         false => caller.forbidden(needs, hub).0,
     })

@@ -151,7 +151,7 @@ fn failed(error: &anyhow::Error) -> Response {
 impl Signing {
     fn settings(&self) -> anyhow::Result<&SignIn> {
         let settings = self.gate.settings().sign_in.0.as_ref();
-        settings.context("auth.sign_in is off; sign in with a key")
+        settings.context("auth.sign_in is off; sign in with an API key")
     }
 
     fn random(&self) -> String {

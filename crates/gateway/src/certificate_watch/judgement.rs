@@ -37,8 +37,8 @@ impl Purpose {
         match self {
             Self::Clients => "the certificate for clients",
             Self::Nodes => "the certificate for other nodes",
-            Self::ClientAuthorities => "the authority of clients",
-            Self::NodeAuthorities => "the authority of nodes",
+            Self::ClientAuthorities => "the client CA certificate",
+            Self::NodeAuthorities => "the node CA certificate",
         }
     }
 
@@ -105,7 +105,7 @@ impl CertificateFile {
                 next,
                 Severity::Critical,
                 "certificate-expired",
-                phrase!("has expired at {expiry}", expiry),
+                phrase!("expired at {expiry}", expiry),
             )
         } else if let Some(reason) = &self.unfit {
             let own = self.certificates.first()?;
@@ -113,7 +113,7 @@ impl CertificateFile {
                 own,
                 Severity::Critical,
                 "certificate-unusable",
-                Phrase::from("is refused: ") + Phrase::quote(reason),
+                Phrase::from("is rejected: ") + Phrase::quote(reason),
             )
         } else if let Some(early) = early {
             let problem = phrase!(
@@ -205,7 +205,7 @@ mod tests {
         );
         assert_eq!(
             chain.finding(366 * DAY).expect("expired").what,
-            "the certificate for clients (CN=issuer, in tls.crt) has expired at 1971-01-01T00:00:00Z"
+            "the certificate for clients (CN=issuer, in tls.crt) expired at 1971-01-01T00:00:00Z"
         );
     }
 

@@ -24,7 +24,7 @@ pub struct Formed {
 }
 
 const WITHOUT_DASHBOARD: &str = "<p>This binary was built without its dashboard. Build <code>ui/</code> first \
-     (<code>npm ci &amp;&amp; npm run build</code>), then the binary again; the command line and the HTTP API work either \
+     (<code>npm ci &amp;&amp; npm run build</code>), then the binary again; the CLI and the HTTP API work either \
      way.</p>\n";
 
 impl About {

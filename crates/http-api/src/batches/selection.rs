@@ -71,14 +71,14 @@ pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), Refusal>
     let (reason, hint) = if !plan.complete {
         (
             format!(
-                "there are too many matches to count, so the action might take more than {shown}"
+                "there are too many matches to count, so the action might affect more than {shown}"
             ),
             "narrow the filter, or look at the matches again and send no atMost",
         )
     } else if plan.eligible > shown {
         (
             format!(
-                "the action would now take {} instances instead of {shown}",
+                "the action would now affect {} instances instead of {shown}",
                 plan.eligible
             ),
             "look at the matches again",

@@ -89,7 +89,7 @@ pub(super) async fn take(
     check_rights().map_err(|reason| {
         Refusal::new(
             ErrorCode::PermissionDenied,
-            format!("the job has ended with the rights of its creator: {reason}"),
+            format!("the job stopped because its creator lost access: {reason}"),
         )
     })?;
     let until = Instant::now() + STEP_TIME;

@@ -35,7 +35,7 @@ impl Filter {
             Test::Id(id) => self.id = Some(id),
             Test::IdPrefix(_) if !self.id_prefix.is_empty() => {
                 let hint = "remove one of the words, or write name:… to filter by name";
-                return Err(bad(word, "a filter can have only one id prefix", hint));
+                return Err(bad(word, "a filter can have only one ID prefix", hint));
             }
             Test::IdPrefix(prefix) => self.id_prefix = prefix,
             Test::Statuses(statuses) => self.keep_statuses(|it| statuses.contains(it)),
@@ -68,7 +68,7 @@ impl Filter {
     fn exclude(&mut self, test: Test, word: &Word) -> Result<(), BadFilter> {
         // This happens with `-name:$NAME` in a script that has not set the variable.
         if word.value.is_empty() || word.bare.trim_matches(',').is_empty() {
-            let hint = "write what to leave out, such as -status:completed";
+            let hint = "write what to exclude, such as -status:completed";
             return Err(bad(word, "the value is missing", hint));
         }
         let excluded = match test {
@@ -92,7 +92,7 @@ impl Filter {
             Test::Root(false) => {
                 let hint =
                     "write root:true for no sub-orchestrations, or -root:true for only those";
-                return Err(bad(word, "this leaves out every instance", hint));
+                return Err(bad(word, "this excludes every instance", hint));
             }
             Test::Root(true) => {
                 self.root.get_or_insert(false);

@@ -6,10 +6,12 @@ use super::BadFilter;
 use super::terms::bad;
 use super::words::Word;
 
-const STARS: &str = "only ids, names and the values of tags have a wildcard, and only at their end, as in name:Order*; put a value that has a * in double quotes";
+const STARS: &str = "only IDs, names and the values of tags have a wildcard, and only at their end, as in \
+                     name:Order*; put a value that has a * in double quotes";
 const OPERATORS: &str =
-    "write field:value, or -field:value to leave out its matches, as in -tag:team=pay";
-const COMMAS: &str = "to leave out several values, repeat the term, as in -error:declined -error:timeout; put a value that has a comma in double quotes";
+    "write field:value, or -field:value to exclude its matches, as in -tag:team=pay";
+const COMMAS: &str = "to exclude several values, repeat the term, as in -error:declined -error:timeout; put a value \
+                      that has a comma in double quotes";
 
 /// Checks the value of a term. Returns a warning if it may be meant otherwise than it is read.
 ///
@@ -40,7 +42,7 @@ pub(super) fn check(field: Field, word: &Word) -> Result<Option<String>, BadFilt
     for value in word.bare.split(|it| is_list && it == ',') {
         let value = value.strip_suffix('*').unwrap_or(value);
         if value.contains('*') && !is_text && field != Field::Tag {
-            return Err(bad(word, "a * is no wildcard here", STARS));
+            return Err(bad(word, "a * is not a wildcard here", STARS));
         }
         if is_surely_a_list(field, value) {
             return Err(bad(word, "this field has no alternatives", COMMAS));
@@ -64,7 +66,7 @@ pub(super) fn check(field: Field, word: &Word) -> Result<Option<String>, BadFilt
 
 fn part_of_value(word: &Word, character: char) -> String {
     let or_else = match word.is_negated && ",;|".contains(character) {
-        true => "; to leave out several values, repeat the term",
+        true => "; to exclude several values, repeat the term",
         false => "",
     };
     format!(
@@ -82,7 +84,7 @@ fn check_in_other_quotes(
 ) -> Result<(), BadFilter> {
     if value.starts_with('*') || value.ends_with('*') {
         let hint = "write a wildcard after the closing quote, as in name:'My flow'*; error, custom and input need none; put a value that has a * in double quotes";
-        return Err(bad(word, "a * within quotes is no wildcard", hint));
+        return Err(bad(word, "a * within quotes is not a wildcard", hint));
     }
     if is_list && value.contains(',') {
         let hint = "quote each alternative, as in name:'My flow','Refund'; put a value that has a comma in double quotes";
@@ -166,7 +168,7 @@ fn other_doubt(field: Field, word: &Word, is_text: bool) -> Option<&'static str>
     {
         Some("it means an empty value; for any value, leave out the =")
     } else if field == Field::Name && word.bare.starts_with('-') {
-        Some("the - is read as part of the name; to leave out a name, write -name:Order")
+        Some("the - is read as part of the name; to exclude a name, write -name:Order")
     } else {
         None
     }

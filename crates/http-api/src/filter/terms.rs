@@ -9,7 +9,8 @@ use super::times::{self, Clock};
 use super::words::{Operator, Word};
 use super::{BadFilter, Filter};
 
-const FIELDS: &str = "fields are id, status, attention, name, version, tag, created, ended, duration, error, cause, custom, input, root and parent; quote ids that contain :=<>";
+const FIELDS: &str = "fields are id, status, attention, name, version, tag, created, ended, duration, error, cause, \
+                      custom, input, root and parent; quote IDs that contain :=<>";
 
 /// A term, apart from its negation.
 pub(super) struct Parsed {
@@ -113,13 +114,13 @@ impl Filter {
 
 fn id(word: &Word) -> Result<Parsed, BadFilter> {
     let (test, id) = (Test::Id(instance(word)?), &word.value);
-    Ok(Parsed::new(Field::Id, test, format!("id is {id}")).or_else(format!("id is not {id}")))
+    Ok(Parsed::new(Field::Id, test, format!("ID is {id}")).or_else(format!("ID is not {id}")))
 }
 
 fn id_prefix(word: &Word) -> Parsed {
     let (test, prefix) = (Test::IdPrefix(word.value.clone()), &word.value);
-    Parsed::new(Field::Id, test, format!("id begins with {prefix}"))
-        .or_else(format!("id does not begin with {prefix}"))
+    Parsed::new(Field::Id, test, format!("ID begins with {prefix}"))
+        .or_else(format!("ID does not begin with {prefix}"))
 }
 
 fn status(word: &Word) -> Result<Parsed, BadFilter> {
@@ -228,7 +229,7 @@ pub(super) fn bad(word: &Word, reason: &str, hint: &'static str) -> BadFilter {
 
 fn instance(word: &Word) -> Result<InstanceId, BadFilter> {
     InstanceId::parse(&word.value)
-        .map_err(|invalid| bad(word, &invalid.to_string(), "write the id of an instance"))
+        .map_err(|invalid| bad(word, &invalid.to_string(), "write the ID of an instance"))
 }
 
 fn text(value: &str, goes_on: bool) -> Text {

@@ -192,11 +192,11 @@ fn other_negations_are_conditions() {
     let cause = Condition::Cause("1f3a9c0e77b2-5".parse().expect("an id"));
     let names = [beginning("A"), exact("B")].map(Condition::Name);
     for (term, condition, label) in [
-        ("-id:a", Condition::Id(exact("a")), "id is not a"),
+        ("-id:a", Condition::Id(exact("a")), "ID is not a"),
         (
             "-id:a*",
             Condition::Id(beginning("a")),
-            "id does not begin with a",
+            "ID does not begin with a",
         ),
         (
             "-name:A*,B",
@@ -298,7 +298,7 @@ fn terms_have_labels_and_can_be_joined_to_the_same_filter() {
             "name My flow",
             "a begins with b",
             "created since 1h ago",
-            "id begins with x"
+            "ID begins with x"
         ]
     );
     let again: Vec<&str> = filter.terms.iter().map(|term| &*term.text).collect();
@@ -325,11 +325,11 @@ fn errors_name_the_term_and_the_correct_syntax() {
         ("error:", "text is missing", "error:timeout"),
         ("created>-1x", "not a valid time", "created>-1h"),
         ("name>x", "only `created`", "fields are"),
-        ("a b", "only one id prefix", "remove one"),
+        ("a b", "only one ID prefix", "remove one"),
         ("-state:running", "`-state:running`", "fields are"),
         ("--status:failed", "no such field", "fields are"),
-        ("-name:", "value is missing", "what to leave out"),
-        ("-status:,", "value is missing", "what to leave out"),
+        ("-name:", "value is missing", "what to exclude"),
+        ("-status:,", "value is missing", "what to exclude"),
         ("-root:false", "every instance", "-root:true"),
         ("cause:declined", "not the id of a cause", "instance causes"),
         ("cause:", "not the id of a cause", "instance causes"),
@@ -345,7 +345,7 @@ fn errors_name_the_term_and_the_correct_syntax() {
         ("name:\"x", "missing closing quote", "add a"),
         ("tag:=x", "name of the tag", "tag:key"),
         ("root:perhaps", "`true` or `false`", "fields"),
-        ("parent:@e@k", "reserved for entities", "id of an instance"),
+        ("parent:@e@k", "reserved for entities", "ID of an instance"),
     ] {
         let refusal = Filter::parse(text, &clock("UTC")).expect_err(text);
         assert!(refusal.reason.contains(says), "{text}: {refusal:?}");

@@ -188,14 +188,14 @@ fn check_without_field(
     if is_one_of(word, &["not", "!", "-"]) && next.is_some() {
         let hint = match is_one_of(word, &["not"]) {
             true => {
-                "write - directly before the field, such as -error:declined; for ids that begin with this word, write id:not*"
+                "write - directly before the field, such as -error:declined; for IDs that begin with this word, write id:not*"
             }
             false => "write - directly before the field, without a space, such as -error:declined",
         };
         return Err(bad(word, "this does not negate the next term", hint));
     }
     let advice = if word.written.starts_with('-') {
-        Some("to leave something out, name its field, as in -id:test* or -error:declined")
+        Some("to exclude something, name its field, as in -id:test* or -error:declined")
     } else if is_one_of(word, &["and", "or", "not"]) && before.or(next).is_some() {
         Some("an instance must match all terms")
     } else if looks_like_a_term(&word.value) {
@@ -204,7 +204,7 @@ fn check_without_field(
         before.and_then(|before| continuation(before, word))
     };
     Ok(advice.map(|advice| {
-        format!("this is read as the beginning of an id; {advice}; if it is one, write id: before it and * after it")
+        format!("this is read as an ID prefix; {advice}; if it is one, write id: before it and * after it")
     }))
 }
 

@@ -90,7 +90,7 @@ pub(crate) async fn change<D: Into<Decision>>(
     }
     Err(Refusal::new(
         ErrorCode::Unavailable,
-        "other changes of the task queues have kept coming first; nothing was changed",
+        "the update kept conflicting with other task queue changes; nothing was changed",
     )
     .hint("try again"))
 }

@@ -28,7 +28,7 @@ pub(super) fn of(hub: &str, before: &HubQueues, change: &Change) -> Vec<Phrase> 
         let resumes = after.pause.is_none() && earlier.is_some_and(|it| it.pause.is_some());
         if resumes && before.pause().is_some() {
             notes.push(phrase!(
-                "task hub {hub} is still paused; `longhaul hub resume {hub}` ends that",
+                "task hub {hub} is still paused; resume it with `longhaul hub resume {hub}`",
                 hub
             ));
         }
@@ -359,7 +359,7 @@ mod tests {
         let notes = of("shop", &both, &setting("bank", &settings, None));
         assert_eq!(
             notes,
-            ["task hub shop is still paused; `longhaul hub resume shop` ends that"]
+            ["task hub shop is still paused; resume it with `longhaul hub resume shop`"]
         );
     }
 }

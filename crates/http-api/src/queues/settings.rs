@@ -94,7 +94,7 @@ pub(crate) fn parse(settings: QueueSettings, pause: Option<Pause>) -> Result<Def
         Priority::new(number).ok_or_else(|| {
             Invalid::new(
                 "priority",
-                format!("{number} is not a priority; use 1, which goes first, to 5"),
+                format!("invalid priority {number}: use 1 (highest) to 5 (lowest)"),
             )
         })
     };
@@ -207,7 +207,7 @@ mod tests {
                 "concurrency: invalid value: integer `-1`, expected a whole number",
             ),
             (json!({"concurency": 1}), "unknown field `concurency`"),
-            (json!({"priority": 6}), "1, which goes first, to 5"),
+            (json!({"priority": 6}), "1 (highest) to 5 (lowest)"),
             (json!({"timeout": "30"}), "such as 30s"),
             (json!({"timeout": "5M"}), "such as 5m"),
             (json!({"timeout": "0s"}), "between 100ms and"),

@@ -24,12 +24,19 @@ async fn permitted(
     dashboard: &Dashboard,
     hub: &str,
     id: &str,
+    verb: &str,
     of: impl FnOnce(Actions) -> ActionPermit,
 ) -> Result<(Hub, InstanceKey), Refusal> {
     let (hub, key) = key(dashboard, hub, id)?;
     let view = view(dashboard, &hub, &key).await?;
     let status = allowed_actions::read_status(dashboard, &view).await?;
-    allowed_actions::check(&of(allowed_actions::of(status)))?;
+    allowed_actions::check(&of(allowed_actions::of(status))).map_err(|refusal| {
+        let reason = refusal.message();
+        Refusal::new(
+            refusal.code(),
+            format!("cannot {verb} instance {id:?}: {reason}"),
+        )
+    })?;
     Ok((hub, key))
 }
 
@@ -41,7 +48,7 @@ fn done(key: &InstanceKey) -> Answer<InstanceRef> {
 
 fn only_reason(request: ReasonRequest) -> Result<Option<String>, Refusal> {
     match request.from {
-        Some(_) => Err(Refusal::invalid("from goes with the action rewind").about("from")),
+        Some(_) => Err(Refusal::invalid("from is only valid with the rewind action").about("from")),
         None => Ok(request.reason),
     }
 }
@@ -55,7 +62,10 @@ pub(super) async fn raise_event(
     Path((hub, id)): Path<(String, String)>,
     Body(event): Body<RaiseEventRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.raise_event).await?;
+    let (hub, key) = permitted(&dashboard, &hub, &id, "send an event to", |it| {
+        it.raise_event
+    })
+    .await?;
     let input = input(event.input, event.input_text)?;
     let id = key.id.as_str().to_owned();
     dashboard
@@ -73,7 +83,7 @@ pub(super) async fn suspend(
     Path((hub, id)): Path<(String, String)>,
     Body(why): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.suspend).await?;
+    let (hub, key) = permitted(&dashboard, &hub, &id, "suspend", |it| it.suspend).await?;
     dashboard
         .suspend_live(&hub.name, &key, only_reason(why)?)
         .await?;
@@ -89,7 +99,7 @@ pub(super) async fn resume(
     Path((hub, id)): Path<(String, String)>,
     Body(why): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.resume).await?;
+    let (hub, key) = permitted(&dashboard, &hub, &id, "resume", |it| it.resume).await?;
     let id = key.id.as_str().to_owned();
     dashboard.resume(&hub.name, id, only_reason(why)?).await?;
     done(&key)
@@ -104,7 +114,7 @@ pub(super) async fn terminate(
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<TerminateRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.terminate).await?;
+    let (hub, key) = permitted(&dashboard, &hub, &id, "terminate", |it| it.terminate).await?;
     let output = how.reason.map(|reason| as_output(&reason));
     let recursive = how.recursive.unwrap_or(true);
     dashboard.end(&hub.name, &key, output, recursive).await?;
@@ -120,7 +130,7 @@ pub(super) async fn restart(
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<RestartRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.restart).await?;
+    let (hub, key) = permitted(&dashboard, &hub, &id, "restart", |it| it.restart).await?;
     let id = key.id.as_str().to_owned();
     let with_new_id = how.new_instance_id.unwrap_or(true);
     let instance_id = dashboard.restart(&hub.name, id, with_new_id).await?;
@@ -136,7 +146,7 @@ pub(super) async fn rewind(
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.rewind).await?;
+    let (hub, key) = permitted(&dashboard, &hub, &id, "rewind", |it| it.rewind).await?;
     let id = key.id.as_str().to_owned();
     dashboard
         .rewind(&hub.name, id, how.reason, how.from.as_deref())
@@ -153,7 +163,7 @@ pub(super) async fn retry(
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<RetryRequest>,
 ) -> Answer<Retried> {
-    let (_, key) = permitted(&dashboard, &hub, &id, |actions| actions.retry).await?;
+    let (_, key) = permitted(&dashboard, &hub, &id, "retry", |it| it.retry).await?;
     audit::notes().instance("retry", key.id.as_str());
     let timers = if how.force == Some(true) {
         Timers::AfterAnyFailure
@@ -172,7 +182,7 @@ pub(super) async fn purge(
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<PurgeRequest>,
 ) -> Answer<Purged> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, |actions| actions.purge).await?;
+    let (hub, key) = permitted(&dashboard, &hub, &id, "purge", |it| it.purge).await?;
     let instance_id = key.id.as_str().to_owned();
     let recursive = how.recursive.unwrap_or(false);
     let deleted = dashboard

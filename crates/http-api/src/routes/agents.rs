@@ -163,7 +163,7 @@ fn session_id(id: &str) -> Result<InstanceId, Refusal> {
             .is_some_and(|name| name.starts_with(AGENT_PREFIX))
     });
     id.ok_or_else(|| {
-        Refusal::invalid(format!("the id of a session is @{AGENT_PREFIX}-AGENT@KEY")).about("id")
+        Refusal::invalid(format!("the ID of a session is @{AGENT_PREFIX}-AGENT@KEY")).about("id")
     })
 }
 

@@ -51,7 +51,7 @@ pub(super) async fn create(
 ) -> Result<(StatusCode, Json<serde_json::Value>), Refusal> {
     let hub = dashboard.hub(&hub)?;
     if request.from.is_some() && request.action != BatchAction::Rewind {
-        return Err(Refusal::invalid("from goes with the action rewind").about("from"));
+        return Err(Refusal::invalid("from is only valid with the rewind action").about("from"));
     }
     if request.action == BatchAction::Retry {
         dashboard.router().require(Feature::RetryNow)?;

@@ -283,9 +283,7 @@ pub(super) async fn delete_all(
 ) -> Answer<EntitiesDeleted> {
     let hub = dashboard.hub(&hub)?;
     if name.is_empty() || name.contains('@') {
-        return Err(
-            Refusal::invalid("the name of an entity is not empty, and has no @").about("name"),
-        );
+        return Err(Refusal::invalid("an entity name cannot be empty or contain @").about("name"));
     }
     if confirm != name {
         return Err(Refusal::invalid("confirm must repeat the name").about("confirm"));

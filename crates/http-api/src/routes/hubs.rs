@@ -98,7 +98,7 @@ pub(super) async fn create(
     if dashboard.hubs().resolve(&name).is_some() {
         return Err(Refusal::new(
             longhaul_http_types::ErrorCode::AlreadyExists,
-            format!("a task hub named {name} exists already"),
+            format!("a task hub named {name} already exists"),
         ));
     }
     need_management(&dashboard, &caller)?;
@@ -144,9 +144,9 @@ fn need_management(dashboard: &Dashboard, caller: &Permitted) -> Result<(), Refu
     if manages(dashboard, caller) {
         return Ok(());
     }
-    let message = "only callers who have signed in create and delete task hubs here";
+    let message = "only authenticated callers can create and delete task hubs on this server";
     Err(Refusal::new(longhaul_http_types::ErrorCode::PermissionDenied, message)
-        .hint("sign in with a key, list the task hub in hubs.create, or set hubs.manage_over_rpc = true"))
+        .hint("authenticate with an API key, list the task hub in hubs.create, or set hubs.manage_over_rpc = true"))
 }
 
 /// Returns names of orchestrations, activities and entities in use, for completion in forms.
@@ -292,17 +292,17 @@ fn retention(ages: RetentionAges, origin: &str) -> Retention {
         .collect();
     let texts: BTreeSet<&str> = by_status.values().map(|age| age.text.as_str()).collect();
     let description = match (by_status.len(), texts.len()) {
-        (0, _) => "Ended instances are kept until they are purged.".to_owned(),
+        (0, _) => "Finished instances are kept until they are purged.".to_owned(),
         (4, 1) => {
             let age = texts.first().copied().unwrap_or_default();
-            format!("Ended instances are purged {age} after their end.")
+            format!("Finished instances are purged {age} after they finish.")
         }
         _ => {
             let each = by_status.iter();
             let each = each.map(|(status, age)| format!("{} {}", status.name(), age.text));
             let each: Vec<String> = each.collect();
             format!(
-                "Purged after their end: {}; others are kept.",
+                "Purged after they finish: {}; others are kept.",
                 each.join(", ")
             )
         }
@@ -333,7 +333,7 @@ mod tests {
         };
         assert_eq!(
             said(own),
-            "Purged after their end: Completed 30d, Failed 90d, Canceled 30d; others are kept."
+            "Purged after they finish: Completed 30d, Failed 90d, Canceled 30d; others are kept."
         );
     }
 }

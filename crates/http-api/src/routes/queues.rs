@@ -109,7 +109,7 @@ pub(super) async fn apply(
                 .is_some()
             {
                 return Err(Refusal::invalid(format!(
-                    "task queue {name} is there twice; names ignore case"
+                    "task queue {name} is listed twice; names are case-insensitive"
                 )));
             }
         }
@@ -398,10 +398,10 @@ fn find<'a>(queues: &'a HubQueues, hub: &Hub, name: &str) -> Result<&'a Arc<Queu
 fn new_pause(dashboard: &Dashboard, request: PauseRequest) -> Result<Pause, Refusal> {
     let reason = request.reason.unwrap_or_default();
     if reason.chars().count() > REASON_MAX {
-        return Err(
-            Refusal::invalid(format!("the reason has at most {REASON_MAX} characters"))
-                .about("reason"),
-        );
+        return Err(Refusal::invalid(format!(
+            "the reason can have at most {REASON_MAX} characters"
+        ))
+        .about("reason"));
     }
     Ok(Pause {
         since: u64::try_from(dashboard.now().milliseconds() / 1_000).unwrap_or(0),

@@ -148,7 +148,7 @@ fn running_again(
             Some("the rewind goes back to before its call")
         }
         ChildFate::StartsAgain(Restart::NeedsUpgrade) => {
-            Some("the upgrade of the cluster is not finished, so this rewind is refused")
+            Some("the upgrade of the cluster is not finished, so this rewind is rejected")
         }
         ChildFate::Blocked => {
             Some("another instance has its id, so the call fails unless that one ends first")

@@ -131,11 +131,11 @@ pub(super) async fn create(
         Ok(_) => {
             let refusal = Refusal::new(
                 ErrorCode::AlreadyExists,
-                format!("there is a schedule {id} already"),
+                format!("schedule {id} already exists"),
             );
             Err(refusal
                 .about("id")
-                .hint("change that one, or choose another id"))
+                .hint("update the existing schedule, or choose a different ID"))
         }
         Err(refusal) if refusal.code() == ErrorCode::NotFound => {
             signal(&dashboard, &hub, id, Change::Create(&request)).await

@@ -65,7 +65,7 @@ pub(super) async fn load(
     answer(load.ok_or_else(|| {
         Refusal::new(
             ErrorCode::Unavailable,
-            "some partitions do not answer, so the load is not known",
+            "some partitions are not responding, so the load is unknown",
         )
     })?)
 }

@@ -134,7 +134,7 @@ pub(crate) fn validate(
             }
         }
         Some(_) if request.id.is_some() => {
-            return refuse("id", "the id of a schedule cannot be changed");
+            return refuse("id", "the ID of a schedule cannot be changed");
         }
         Some(_) if *request == ScheduleRequest::default() => {
             return Err(Refusal::invalid("the request changes nothing"));
@@ -174,18 +174,18 @@ fn validate_ids(request: &ScheduleRequest) -> Result<(), Refusal> {
     {
         return refuse(
             "orchestrationInstanceId",
-            format!("the instance id is invalid: {error}"),
+            format!("the instance ID is invalid: {error}"),
         );
     }
     let Some(id) = &request.id else {
         return Ok(());
     };
     match InstanceId::parse(&format!("{id}{RUN_SUFFIX}")) {
-        _ if id.contains('@') => refuse("id", "the id of a schedule has no @".to_owned()),
+        _ if id.contains('@') => refuse("id", "a schedule ID cannot contain @".to_owned()),
         Err(error) => refuse(
             "id",
             format!(
-                "the ids of its runs, which add {} characters, would be invalid: {error}",
+                "the IDs of its runs, which add {} characters, would be invalid: {error}",
                 RUN_SUFFIX.len()
             ),
         ),
@@ -278,14 +278,14 @@ mod tests {
             ..nightly()
         };
         for (request, message) in [
-            (with_id(&"x".repeat(67)), "ids of its runs"),
-            (with_id("a@b"), "has no @"),
+            (with_id(&"x".repeat(67)), "IDs of its runs"),
+            (with_id("a@b"), "cannot contain @"),
             (
                 ScheduleRequest {
                     orchestration_instance_id: Some("@a@b".to_owned()),
                     ..nightly()
                 },
-                "instance id is invalid",
+                "instance ID is invalid",
             ),
             (
                 ScheduleRequest {

@@ -46,7 +46,7 @@ impl Facts<'_> {
         let count = format::count(dropped.count, "signal was", "signals were");
         let remedy = match is_too_large(dropped) {
             true => self.size_remedy(),
-            false => "remove the cause".into(),
+            false => "fix the error".into(),
         };
         let is_recent = self.inspection.at.since(dropped.at) < DROPPED_WINDOW;
         let reason = self.last_failure(phrase!("{count} dropped without effect", count), dropped);
@@ -91,7 +91,7 @@ impl Facts<'_> {
 
     fn near_limit(&self, size: StateSize) -> Reason {
         let text = phrase!(
-            "Its state has {percent} % of the limit of {limit} bytes. An operation that exceeds the limit fails.",
+            "Its state uses {percent}% of the limit of {limit} bytes. An operation that exceeds the limit fails.",
             percent = size.percent(),
             limit = size.limit,
         );

@@ -76,8 +76,8 @@ impl Facts<'_> {
             return explained;
         }
         let text =
-            waited + ", although a worker that accepts it has a free slot. The cause is not known.";
-        let advice = "if that lasts, `longhaul cluster health` shows whether the nodes reach each other and the worker";
+            waited + ", although a worker that accepts it has a free slot. The cause is unknown.";
+        let advice = "if this persists, `longhaul cluster health` shows whether the nodes reach each other and the worker";
         attention(reason(kind, text).with_advice(advice))
     }
 
@@ -104,9 +104,9 @@ impl Facts<'_> {
             .hold
             .and_then(|it| self.queues.figures(&it.account.queue));
         if let Some(figures) = figures.filter(|it| it.running > 0 || it.per_second > 0.0) {
-            let waiting = format::count(figures.waiting, "item waits", "items wait");
+            let waiting = format::count(figures.waiting, "item is waiting", "items are waiting");
             let text = phrase!(
-                "{waited}, which hands out its work in turn. {waiting}.",
+                "{waited}, which dispatches its work in order. {waiting}.",
                 waited,
                 waiting
             );
@@ -114,14 +114,13 @@ impl Facts<'_> {
         }
         if wait.setbacks >= SUSPECT_SETBACKS && ready.iter().all(|it| used(it, wait.kind) > 0) {
             let text = phrase!(
-                "{waited}. It has come back {times} times, and a worker gets only a few items at a time that were lost again and again.",
+                "{waited}. It has come back {times} times, and a worker gets only a few items at a time that were repeatedly lost.",
                 waited,
                 times = wait.setbacks
             );
             return Some(
-                reason(ReasonKind::Retrying, text).with_advice(
-                    "check the logs of the workers; a further worker would take it now",
-                ),
+                reason(ReasonKind::Retrying, text)
+                    .with_advice("check the worker logs; an additional worker would take it now"),
             );
         }
         let is_for_them = |row: &&WaitingWork| {
@@ -140,7 +139,7 @@ impl Facts<'_> {
         };
         (queued > sum(room, ready) && sum(used, ready) > 0).then(|| {
             let text = phrase!(
-                "{waited}: {queued} items wait for the same workers, which take them one after the other.",
+                "{waited}: {queued} items are waiting for the same workers, which take them in order.",
                 waited,
                 queued
             );
@@ -162,18 +161,18 @@ impl Obstacle {
         let (severity, problem, advice) = match self {
             Self::Unresponsive => (
                 Concern::Attention,
-                "answers no pings, and gets no work until it does",
-                "if its process is frozen, end it, or start another worker",
+                "is not responding to pings, and gets no work until it does",
+                "if the worker process is frozen, kill it, or start another worker",
             ),
             Self::Unread => (
                 Concern::Attention,
-                "does not read its stream",
-                "if its process is stuck, end it, or start another worker",
+                "is not reading its stream",
+                "if the worker process is stuck, kill it, or start another worker",
             ),
             Self::Stalled => (
                 Concern::Ok,
-                "was too slow with a turn, and gets no work until it answers, for at most 40 s",
-                "if this repeats, find out why the worker needs so long for a turn",
+                "was too slow with a turn, and gets no work until it responds, for at most 40 s",
+                "if this repeats, find out why the worker takes so long to process a turn",
             ),
         };
         let text = phrase!(
@@ -198,7 +197,7 @@ fn without_threads(wait: &Wait<'_>) -> Reason {
     let is_closed = |it: &&WorkerStream| it.windows.get(wait.kind as usize) == Some(&0);
     let text = if wait.takers.iter().all(is_closed) {
         phrase!(
-            "{waited} for a worker: those that accept it run activities on all their threads.",
+            "{waited} for a worker: those that accept it are running activities on all their threads.",
             waited = &wait.waited
         )
     } else {
@@ -210,7 +209,7 @@ fn without_threads(wait: &Wait<'_>) -> Reason {
         )
     };
     let advice =
-        "add workers, or give those in Python more threads with maximum_thread_pool_workers";
+        "add workers, or give Python workers more threads with maximum_thread_pool_workers";
     reason(ReasonKind::WorkersBusy, text).with_advice(advice)
 }
 

@@ -59,7 +59,7 @@ impl Facts<'_> {
                 waited,
                 queue
             );
-            let advice = "if that lasts, `longhaul cluster health` says why";
+            let advice = "if this persists, `longhaul cluster health` says why";
             return Some(reason(ReasonKind::Limited, text).with_advice(advice));
         }
         if *need == Need::Start
@@ -71,7 +71,7 @@ impl Facts<'_> {
             self.queues.figures(&account.queue)?,
             self.queues.limit_reached(&account.queue, *need)?,
         );
-        let waiting = format::count(figures.waiting, "item waits", "items wait");
+        let waiting = format::count(figures.waiting, "item is waiting", "items are waiting");
         let own = self.tenants.get(account).copied().unwrap_or_default();
         let limits = definition.limits_of(&account.tenant);
         let own_limit = of_tenant(limits, own, *need, limit);

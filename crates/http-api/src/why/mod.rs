@@ -104,8 +104,9 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
             .status
             .is_some_and(Status::is_terminal)
     {
-        let text = "The cluster is sealed for a change of sites, so it hands out no work.";
-        let advice = "it goes on at the new site, or here after `longhaul cluster unseal`";
+        let text = "The cluster is sealed for failover, so it dispatches no work.";
+        let advice =
+            "the instance continues at the new site, or here after `longhaul cluster unseal`";
         let sealed = Reason {
             severity: Concern::Attention,
             ..reason(ReasonKind::Sealed, text).with_advice(advice)
@@ -171,7 +172,7 @@ impl Facts<'_> {
         }
         if status.is_terminal() {
             let name = Phrase::value(render::status(status).name().to_lowercase());
-            let mut text = phrase!("It has ended: {name}.", name);
+            let mut text = phrase!("Finished: {name}.", name);
             if let Some(because) = self
                 .terminated_because
                 .as_deref()
@@ -198,7 +199,7 @@ impl Facts<'_> {
                 until: Some(render::time(start)),
                 ..reason(
                     ReasonKind::ScheduledStart,
-                    phrase!("It is scheduled to start {when}.", when = self.when(start)),
+                    phrase!("Scheduled to start {when}.", when = self.when(start)),
                 )
             });
             reasons.extend(crew.missing_version());
@@ -272,7 +273,7 @@ impl Facts<'_> {
                 ..reason(
                     ReasonKind::Timer,
                     phrase!(
-                        "It waits for a timer that is due {when}.",
+                        "Waiting for a timer that is due {when}.",
                         when = self.when(*fire_at)
                     ),
                 )
@@ -282,7 +283,7 @@ impl Facts<'_> {
                 ..reason(
                     ReasonKind::Child,
                     phrase!(
-                        "It waits for the sub-orchestration {id}.",
+                        "Waiting for the sub-orchestration {id}.",
                         id = Phrase::name(instance)
                     ),
                 )
@@ -310,12 +311,12 @@ impl Facts<'_> {
         let text = match holder.map(Phrase::name) {
             Some(holder) => {
                 phrase!(
-                    "It waits for the lock of {name}, held by {holder}.",
+                    "Waiting for the lock on {name}, held by {holder}.",
                     name,
                     holder
                 )
             }
-            None => phrase!("It waits for the lock of {name}.", name),
+            None => phrase!("Waiting for the lock on {name}.", name),
         };
         Reason {
             instance_id: Some(holder.unwrap_or(entity).as_str().to_owned()),
@@ -345,11 +346,15 @@ impl Facts<'_> {
 
     fn of_entity(&self) -> Vec<Reason> {
         let record = &self.inspection.record;
-        let operations = format::count(record.pending, "operation waits", "operations wait");
+        let operations = format::count(
+            record.pending,
+            "operation is waiting",
+            "operations are waiting",
+        );
         let locks = format::count(
             record.lock_requests,
-            "orchestration waits",
-            "orchestrations wait",
+            "orchestration is waiting",
+            "orchestrations are waiting",
         );
         let pending = match (record.pending, record.lock_requests) {
             (_, 0) => operations,
@@ -367,12 +372,12 @@ impl Facts<'_> {
         {
             let name = Phrase::name(owner);
             let text = phrase!(
-                "{pending}, because {name} holds the lock of the entity.",
+                "{pending}, because {name} holds the entity lock.",
                 pending,
                 name
             );
             let advice = phrase!(
-                "find out why {name} does not continue; it releases the lock when its critical section ends",
+                "find out why {name} is not making progress; it releases the lock when its critical section ends",
                 name
             );
             return vec![Reason {
@@ -392,7 +397,7 @@ impl Facts<'_> {
         let text = match record.locked_by.as_ref().map(Phrase::name) {
             Some(owner) => {
                 phrase!(
-                    "No operation is pending. {owner} holds the lock of the entity.",
+                    "No operation is pending. {owner} holds the entity lock.",
                     owner
                 )
             }

@@ -17,8 +17,8 @@ const SIGNS: [&str; 6] = [
 pub(super) const CHARS_MAX: usize = 2_000;
 
 /// The end of the advice for such an error.
-pub(super) const PREVENTION: &str =
-    "; `longhaul replay` checks new code before it is deployed, see docs/develop/changing-code.md";
+pub(super) const PREVENTION: &str = "; `longhaul replay` checks new code before it is deployed, see \
+     https://github.com/longhaul/longhaul/blob/main/docs/develop/changing-code.md";
 
 /// Returns whether an error, with or without its type, reports non-determinism.
 pub(super) fn is_reported_by(error: &str) -> bool {

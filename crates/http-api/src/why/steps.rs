@@ -22,16 +22,20 @@ impl Facts<'_> {
         let error = mismatch.or_else(|| self.failure.as_deref().and_then(error_text));
         let mut text = match &error {
             Some(error) if is_mismatch => {
-                Phrase::from("It has failed, because the code does not fit the history: ")
-                    + sentence(error)
+                Phrase::from(
+                    "Failed because the code does not match the history (nondeterminism): ",
+                ) + sentence(error)
             }
-            Some(error) => Phrase::from("It has failed: ") + sentence(error),
-            None => "It has ended: failed.".into(),
+            Some(error) => Phrase::from("Failed: ") + sentence(error),
+            None => "Finished: failed.".into(),
         };
         let step = self.progress.given_up.as_ref().filter(|_| !is_mismatch);
         let origin = self.origin.as_ref().map(|it| &it.step);
         if let Some(origin) = origin {
-            text += phrase!(" It began in {step}.", step = self.describe(origin));
+            text += phrase!(
+                " The failure originated in {step}.",
+                step = self.describe(origin)
+            );
         } else if let Some(step) = step {
             let attempts = format::count(step.failures.len() as u64, "attempt", "attempts");
             text += phrase!(
@@ -43,10 +47,10 @@ impl Facts<'_> {
         }
         let (remedy, effect) = match is_mismatch {
             true => (
-                "deploy the previous code, or remove what differs between runs, such as a clock",
+                "deploy the previous code, or remove nondeterministic calls, such as reading the clock",
                 "continues it",
             ),
-            false => ("remove the cause", "runs the failed steps again"),
+            false => ("fix the error", "runs the failed steps again"),
         };
         let mut advice = phrase!(
             "{remedy}, then `longhaul instance rewind {id} --hub {hub}` {effect}",
@@ -221,7 +225,7 @@ impl Facts<'_> {
     pub(super) fn ignored_event(&self) -> Option<Reason> {
         let (name, at) = self.progress.ignored_event.as_ref()?;
         let text = phrase!(
-            "The last external event, {name}, arrived {ago} ago and led to no step.",
+            "The last external event, {name}, arrived {ago} ago and did not trigger a step.",
             name = Phrase::name(name),
             ago = self.ago(*at)
         );
@@ -241,11 +245,11 @@ impl Facts<'_> {
         let (kinds, advice): (&[ReasonKind], _) = match flag.reason {
             Flagged::Retrying => (
                 &[ReasonKind::Failing],
-                "remove the cause of the error, and the next attempt succeeds; or terminate the instance",
+                "fix the error so that the next attempt succeeds, or terminate the instance",
             ),
             Flagged::Hanging => (
                 &[ReasonKind::AtWorker],
-                "restart the worker, and it runs again; if it needs this long, raise attention.hanging_after",
+                "restart the worker to run it again; if it normally takes this long, raise attention.hanging_after",
             ),
             Flagged::Refused => (
                 &[
@@ -257,11 +261,11 @@ impl Facts<'_> {
             ),
             Flagged::IgnoredEvent => (
                 &[ReasonKind::ExternalEvent],
-                "if the name is misspelt, raise the event again with the name that the code waits for",
+                "if the name is misspelled, raise the event again with the name that the code waits for",
             ),
             Flagged::Deadlocked => (
                 &[ReasonKind::Limited],
-                "remove the limit for instances from its task queue, and it begins",
+                "remove the instance limit from its task queue so that it can start",
             ),
             // The reasons for these need attention anyway.
             Flagged::Suspended | Flagged::Parked | Flagged::NoWorker => return,
@@ -276,7 +280,7 @@ impl Facts<'_> {
         // The history was too long to be read, or the step is not among those that are listed.
         let place = place.unwrap_or_else(|| {
             let problem = attention::reason(flag.reason).text(&flag.name);
-            let text = phrase!("It needs attention: {problem}.", problem);
+            let text = phrase!("Needs attention: {problem}.", problem);
             reasons.push(Reason {
                 name: Some(flag.name.to_string()),
                 since: Some(render::time(flag.since)),

@@ -289,7 +289,7 @@ fn each_state_has_its_reason() {
             Kind::Retrying,
             Fine,
             true,
-            "was given to workers 3 times without a result; the next attempt is in 8 s",
+            "was dispatched to workers 3 times without a result; the next attempt is in 8 s",
         ),
         (delayed(21), idle, Kind::Parked, Attention, true, "21 times"),
         (
@@ -434,9 +434,9 @@ fn only_locks_that_others_hold_are_waited_for() {
     };
     assert_eq!(
         waits(&[(&a, "order"), (&b, "other")]),
-        "It waits for the lock of @b@1, held by other."
+        "Waiting for the lock on @b@1, held by other."
     );
-    assert_eq!(waits(&[(&a, "order")]), "It waits for the lock of @b@1.");
+    assert_eq!(waits(&[(&a, "order")]), "Waiting for the lock on @b@1.");
 }
 
 #[test]

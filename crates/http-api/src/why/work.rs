@@ -15,8 +15,8 @@ use super::{Facts, format, non_determinism, reason};
 use crate::render;
 
 /// Advice for a work item that is refused or parked.
-pub(super) const CAME_BACK_ADVICE: &str = "check the logs of the workers: each one returned it or lost its connection; deploy \
-                                           corrected code or the previous version, or terminate the instance";
+pub(super) const CAME_BACK_ADVICE: &str = "check the worker logs: each one abandoned it or lost its connection; \
+                                           deploy corrected code or the previous version, or terminate the instance";
 
 /// Maximum number of the versions of workers that a reason names.
 const VERSIONS_MAX: usize = 10;
@@ -115,7 +115,7 @@ impl<'a> WorkerPool<'a> {
         let mut text = reason.text_parts.clone();
         let reason = match group.abandon_reason.as_ref().map(Phrase::quote) {
             Some(explanation) => {
-                text += phrase!(" A worker gave it back: {explanation}", explanation);
+                text += phrase!(" A worker abandoned it: {explanation}", explanation);
                 let advice = "deploy corrected code or the previous version, and the instance continues; or terminate it";
                 let is_mismatch = group
                     .abandon_reason
@@ -212,7 +212,7 @@ impl<'a> WorkerPool<'a> {
                 waited,
                 total
             );
-            let advice = "add workers, or raise their number of concurrent work items";
+            let advice = "add workers, or raise their concurrency limit";
             return Reason {
                 workers: Some(takers.len() as u64),
                 ..reason(ReasonKind::WorkersBusy, text).with_advice(advice)
@@ -342,11 +342,11 @@ impl<'a> WorkerPool<'a> {
             false => (
                 ReasonKind::Retrying,
                 Concern::Ok,
-                "if this repeats, check the logs of the workers",
+                "if this repeats, check the worker logs",
             ),
         };
         let text = phrase!(
-            "{called} was given to workers {times} without a result; the next attempt is {next}.",
+            "{called} was dispatched to workers {times} without a result; the next attempt is {next}.",
             called,
             times,
             next
@@ -386,10 +386,11 @@ impl<'a> WorkerPool<'a> {
         };
         let stream = holder.and_then(|it| stream_at(self.facts.streams, it));
         let running = if stream.is_some_and(|it| it.unresponsive) {
-            let advice = "if its process is frozen, end it, and the item counts as lost at once; otherwise it does after grpc.busy_timeout";
+            let advice = "if the worker process is frozen, kill it to release the work item immediately; otherwise it \
+                          is released after grpc.busy_timeout";
             reason(
                 ReasonKind::AtWorker,
-                text + " That worker answers no pings.",
+                text + " That worker is not responding to pings.",
             )
             .with_advice(advice)
         } else {
@@ -404,7 +405,7 @@ fn version_advice((name, version): Class<'_>) -> Phrase {
     let name = Phrase::name(name);
     match version.filter(|it| !it.is_empty()).map(Phrase::name) {
         Some(version) => phrase!(
-            "run a worker that has {name} in version {version} until its instances have ended",
+            "run a worker that has {name} in version {version} until its instances have finished",
             name,
             version
         ),

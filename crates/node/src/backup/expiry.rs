@@ -110,7 +110,7 @@ async fn delete_expired(shared: &Shared, expiry: &mut Expiry, node: NodeId) -> a
         Some(safe) => Millis::unless_zero(safe.0).filter(|_| known.is_some()),
         None => source.safe_time().await?.0,
     };
-    let safe = safe.context("there is no safe time")?;
+    let safe = safe.context("there is no restorable time")?;
     let timeline = source.timeline_after(&known.unwrap_or_default()).await?;
     // Only if the clocks of both the node and the store are ahead is anything deleted too early.
     let now = Millis::from(shared.clock.for_deletion()).min(probe(shared, node).await?);

@@ -102,7 +102,7 @@ fn damage(shared: &Shared) -> Vec<Finding> {
             Severity::Warning,
             "backup-damaged",
             phrase!("the backup in {url} is damaged: {damage}", url, damage),
-            "the nodes upload new bases by themselves; find out what deletes or changes objects, such as a lifecycle rule",
+            "the nodes upload new bases automatically; find out what deletes or changes objects, such as a lifecycle rule",
         ));
     }
     found
@@ -133,7 +133,8 @@ fn unreadable_uploads(shared: &Shared) -> Option<Finding> {
             url,
             damage
         ),
-        "let these nodes reach the same place: compare their mounts, backup.options and credentials; the one that reads may be the wrong one",
+        "make sure that these nodes use the same storage location: compare their mounts, backup.options and \
+         credentials; the one that reads may be the wrong one",
     ))
 }
 
@@ -216,7 +217,7 @@ impl ContinuousBackup {
         let shared = &*self.0;
         if shared.began.lock().is_none() {
             let what = Phrase::value(NeedsUpgrade(Feature::ContinuousBackup));
-            let advice = "keep taking single backups until then";
+            let advice = "keep taking on-demand backups until then";
             return vec![finding(
                 Severity::Note,
                 "backup-waits-for-upgrade",
@@ -231,7 +232,8 @@ impl ContinuousBackup {
                 Severity::Note,
                 "backup-not-expiring",
                 phrase!("{url} forbids deleting objects that are older than backup.keep: {error}", url, error),
-                "if that is intended, raise backup.keep to the bucket's retention, or let a lifecycle rule delete them; see docs/operate/buckets.md",
+                "if that is intended, raise backup.keep to the bucket's retention, or let a lifecycle rule delete \
+                 them; see https://github.com/longhaul/longhaul/blob/main/docs/operate/buckets.md",
             ));
         }
         let mut warn =
@@ -240,7 +242,7 @@ impl ContinuousBackup {
             warn(
                 "backup-failing",
                 phrase!("requests to {url} fail: {error}", url, error),
-                "check the store, backup.credentials and backup.options; the cluster goes on, and uploads later",
+                "check the object store, backup.credentials and backup.options; the cluster keeps running, and uploads later",
             );
         }
         if shared.owes_promotion.load(Ordering::Relaxed) {
@@ -263,9 +265,10 @@ impl ContinuousBackup {
                     failure
                 ),
                 (None, Some(safe)) => phrase!("changes since {safe} are not in {url}", safe, url),
-                (None, None) => phrase!("no time is known yet that {url} can restore", url),
+                (None, None) => phrase!("{url} has no known restorable time yet", url),
             };
-            let advice = "solve the other problems of the backup first; without any, wait for the bases, and check the speed of the store and the network";
+            let advice = "fix any other backup problems first; if there are none, wait for the bases, and check the \
+                          speed of the store and the network";
             warn("backup-behind", what, advice);
         }
         let gaps = shared.progress.lock();

@@ -8,9 +8,9 @@ use crate::findings::finding;
 
 const WARNING_PERCENT: usize = 80;
 
-const ADVICE: &str = "start workers for the work that waits, or terminate or purge instances. If workers hold thousands of items, \
-                      these take the memory, and from 90 % on a worker holds at most 16 of a kind. Otherwise give the node more memory, \
-                      raise memory.waiting, or add nodes";
+const ADVICE: &str = "start workers for the waiting work, or terminate or purge instances. If workers hold thousands \
+                      of items, these take the memory, and from 90% on a worker holds at most 16 of a kind. Otherwise \
+                      give the node more memory, raise memory.waiting, or add nodes";
 
 /// Returns the finding about the memory for the waiting work of a node, if there is one.
 #[must_use]
@@ -24,11 +24,11 @@ fn judge(used: usize, max: usize) -> Option<Finding> {
     let what = match percent {
         ..WARNING_PERCENT => return None,
         WARNING_PERCENT..100 => phrase!(
-            "work items and timers take {percent} % of memory.waiting; at 100 %, new instances and entities are refused",
+            "work items and timers use {percent}% of memory.waiting; at 100%, new instances and entities are rejected",
             percent
         ),
         100.. => phrase!(
-            "work items and timers take {percent} % of memory.waiting, so new instances and entities are refused",
+            "work items and timers use {percent}% of memory.waiting, so new instances and entities are rejected",
             percent
         ),
     };

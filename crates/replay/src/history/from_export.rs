@@ -14,7 +14,7 @@ use super::{EXECUTION_ID, History, Orchestration, State};
 /// The reason why a text cannot be replayed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unreadable {
-    #[error("it is no exported history: {0}")]
+    #[error("it is not an exported history: {0}")]
     Json(#[from] serde_json::Error),
     #[error("it lacks event {0}")]
     Gap(u64),
@@ -219,10 +219,10 @@ mod tests {
         let whole = export("act:A act:B");
         for (text, reason) in [
             (String::new(), "it has no start"),
-            ("{}".to_owned(), "it is no exported history"),
+            ("{}".to_owned(), "it is not an exported history"),
             (
                 whole[..whole.len() - 5].to_owned(),
-                "it is no exported history",
+                "it is not an exported history",
             ),
             (whole.replace("instanceId", "id"), "it has no start"),
             (

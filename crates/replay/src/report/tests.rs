@@ -57,8 +57,8 @@ fn instances_are_grouped_by_cause_with_errors_first() {
             "error|312 of 4,000 instances of Order would fail at step 3",
             "|The history has activity Reserve. The code now has activity Charge.",
             "|error 1",
-            "|For example order-1. Keep the old code as a version, or let these instances end first.",
-            "note|1 of 4,000 instances of Order would have given a timer another time",
+            "|For example order-1. Keep the old code as a version, or let these instances finish first.",
+            "note|1 of 4,000 instances of Order would have set a timer for a different time",
             "|For example order-1. The timer keeps its old time.",
         ]
     );

@@ -89,7 +89,7 @@ public sealed class Connections
         var (output, errors) = await Greet(secured.Server, secured.Key[..^8] + "AAAAAAAA");
 
         Assert.Equal("", output);
-        Assert.Contains("this key is not known", errors);
+        Assert.Contains("unknown API key", errors);
     }
 
     static Task<(string Output, string Errors)> Greet(Server server, string key)

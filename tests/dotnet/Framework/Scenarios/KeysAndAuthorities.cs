@@ -76,7 +76,7 @@ public sealed class KeysAndAuthorities(SecuredServer server) : IClassFixture<Sec
 
         var unknown = await Server.Run("key", "create", "unknown", "--role", "admin", "--offline");
         var error = await Assert.ThrowsAsync<RpcException>(() => Connect($"{Trusting};Key={unknown}"));
-        Assert.Contains("this key is not known", error.Message);
+        Assert.Contains("unknown API key", error.Message);
     }
 
     [Theory]

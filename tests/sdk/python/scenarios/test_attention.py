@@ -163,7 +163,7 @@ def test_stuck_instances_are_found_under_any_leader_and_repaired(nodes: list[Nod
         assert "hanging" in roots and "order-pay" not in roots
         assert listed(second, "-attention:any") == ["ended", "fine", "order"]
         assert [listed(second, f"id:{it} attention:hanging") for it in ("hanging", "fine")] == [["hanging"], []]
-        assert get(second, "orchestrations/order-pay")["attention"]["text"] == "charge fails again and again"
+        assert get(second, "orchestrations/order-pay")["attention"]["text"] == "charge keeps failing"
         for instance, words in [("order-pay", "gateway down"), ("unheard", "Aproval"), ("hanging", "export")]:
             why = get(second, f"orchestrations/{instance}/why")
             assert why["severity"] == "attention" and words in why["summary"], why

@@ -140,7 +140,7 @@ def test_retry_now_ends_the_pause_of_a_step_but_no_other_timer(nodes: list[Node]
     backs_off(api, "single", 2)
     assert api.post("orchestrations/single/retry") == {"instanceId": "single", "steps": 1, "parked": 0}
     eventually(lambda: hub.state("single").customStatus.value == '"paid"', what="the third attempt")
-    assert "no step that waits" in api.refused("orchestrations/single/retry", force=True)
+    assert "no step waiting" in api.refused("orchestrations/single/retry", force=True)
     assert calls["single"] == 3 and hub.status("single") == pb.ORCHESTRATION_STATUS_RUNNING
     nodes[2].audits("retry", "single")
 

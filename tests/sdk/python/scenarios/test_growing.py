@@ -74,7 +74,7 @@ def test_the_manual_splits_a_single_node_whose_backup_is_restored(tmp_path: Path
             for block in (block for block in blocks_of(section) if block.kind == "sh"):
                 subprocess.run(["bash", "-ec", block.body], env=environment, check=True, timeout=60)
         assert server.cli(f"longhaul partition split {before}").returncode == 0
-        assert "there is no partition 99" in server.cli("longhaul partition split 99").stderr
+        assert "partition 99 does not exist" in server.cli("longhaul partition split 99").stderr
         hub.close()
         server.kill()
         stored = stored_by(server.start())

@@ -183,7 +183,7 @@ def test_turns_and_batches_wait_in_the_server_while_all_threads_run_activities(o
         busy.begins(THREADS)
         empty = shop.start("order", input="0")
         shop.client.signal_entity(EntityInstanceId("account", "1"), "open", input="account")
-        assert "run activities on all their threads" in " ".join(run(own_server, f"instance why {empty}").split())
+        assert "are running activities on all their threads" in " ".join(run(own_server, f"instance why {empty}").split())
         idle = Worker(shop)
         idle.opened.set()
         shop.completed(empty)

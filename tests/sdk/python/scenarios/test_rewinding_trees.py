@@ -109,7 +109,7 @@ def test_during_the_upgrade_a_rewind_that_would_charge_twice_is_refused(tmp_path
         with failed_order(server.start()) as (hub, ran):
             run(server, "instance rewind fulfil")
             hub.completed("fulfil")
-            assert "this rewind is refused" in run(server, "instance rewind order --dry-run")
+            assert "this rewind is rejected" in run(server, "instance rewind order --dry-run")
             refused = server.cli("longhaul instance rewind order")
             assert refused.returncode == 5 and "'fulfil' would start again" in refused.stderr
             assert hub.status("order") == raw.FAILED

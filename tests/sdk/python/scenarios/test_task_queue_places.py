@@ -132,11 +132,11 @@ def test_a_circle_of_task_queues_is_reported_and_ends_by_the_advice(nodes: list[
         return sorted(row["instanceId"] for row in page["items"])
     eventually(lambda: listed() == ["a:exports", "b:imports"], what="both children in the list", every=0.2)
     for node in nodes:
-        reports(node, "places-deadlocked", "need places in exports and imports")
+        reports(node, "places-deadlocked", "need slots in exports and imports")
         eventually(lambda node=node: why(node, "a")["severity"] == "attention", what="the severity", every=0.2)
 
     def command() -> re.Match[str] | None:
-        return re.search("end the deadlock: `longhaul (.*?)`", why(nodes[0], "a:exports")["reasons"][0].get("advice", ""))
+        return re.search("resolve the deadlock: `longhaul (.*?)`", why(nodes[0], "a:exports")["reasons"][0].get("advice", ""))
     remedy = eventually(command, what="the advice", every=0.2)
     eventually(lambda: remedy[0] in " ".join(run(nodes[0], "instance why a").split()), what="the parent's advice", every=0.2)
     run(nodes[0], remedy[1])
@@ -152,7 +152,7 @@ def test_a_suspended_holder_is_named(nodes: list[Node], hub: Hub, limit: str):
     hub.start("imports", instance_id="a", input="[]")
     hub.reaches("a", pb.ORCHESTRATION_STATUS_RUNNING)
     hub.start("imports", instance_id="b", input="[]")
-    eventually(lambda: why(nodes[2], "b")["summary"].endswith("have begun: a."), what="the holder", every=0.2)
+    eventually(lambda: why(nodes[2], "b")["summary"].endswith("Instances in progress include: a."), what="the holder", every=0.2)
     hub.suspend("a")
     for node in nodes:
         eventually(lambda node=node: why(node, "b")["summary"].endswith("begun: a (suspended)."), what="the remark", every=0.2)

@@ -113,7 +113,7 @@ fn no_field_takes_a_pattern_or_a_list_in_other_quotes_for_a_value_without_a_word
                 |value: &str| Filter::parse(&format!("-{field}{open}{value}{close}"), &clock());
             for value in ["a*", "*a", "*a b*"] {
                 let reason = read(value).expect_err(field).reason;
-                let says = format!("{open}{value}{close}`: a * within quotes is no wildcard");
+                let says = format!("{open}{value}{close}`: a * within quotes is not a wildcard");
                 assert!(reason.ends_with(&says), "{reason}");
             }
             for value in ["a*b", "%a%", "a|b"] {
@@ -271,8 +271,8 @@ fn spellings_that_cannot_be_meant_as_they_would_be_read_are_refused() {
         ("-version:1.*", "cannot end with *", "name:Order*"),
         ("-parent:order*", "cannot end with *", "name:Order*"),
         ("-tag:team*", "cannot end with *", "name:Order*"),
-        ("-name:A,*Test", "no wildcard", "name:Order*"),
-        ("*order*", "no wildcard", "name:Order*"),
+        ("-name:A,*Test", "not a wildcard", "name:Order*"),
+        ("*order*", "not a wildcard", "name:Order*"),
         ("-name==A", "no such operator", "field:value"),
         ("tag:team!=pay", "no such operator", "-tag:team=pay"),
         (r#"-input:{"a":1}"#, "its quotes", "single quotes"),
@@ -317,7 +317,7 @@ fn spellings_that_scripts_may_rely_on_keep_their_meaning_with_a_warning() {
         ("error:card declined", "double quotes"),
         ("name:A, B", "without spaces"),
         ("status:failed -declined", "-error:declined"),
-        ("status:failed OR", "beginning of an id"),
+        ("status:failed OR", "an ID prefix"),
         ("\"status:failed -error:a\"", "without quotes"),
         (
             "status:failed status:terminated",

@@ -64,15 +64,15 @@ impl Facts<'_> {
             return limited;
         };
         let items = Phrase::join(running.iter().map(|it| self.running(it)), "; ");
-        let limited = limited.with_text(text + phrase!(" Among those that run: {items}.", items));
+        let limited = limited.with_text(text + phrase!(" Running work includes: {items}.", items));
         if !first.is_orphaned {
             return limited
-                .with_advice(raise + "; to free a place whose work hangs, restart its worker");
+                .with_advice(raise + "; to free a slot held by stuck work, restart its worker");
         }
         let is_hanging =
             figures.is_some_and(|it| it.orphans.as_ref().is_some_and(|it| it.is_hanging));
         let advice = phrase!(
-            "the server cannot stop the activity of an instance that has ended; to free its place, restart {worker}; {raise}",
+            "the server cannot stop the activity of an instance that has ended; to free its slot, restart {worker}; {raise}",
             worker = self.worker(first),
             raise
         );
@@ -99,7 +99,7 @@ impl Facts<'_> {
             Phrase::name(id) + remark
         });
         let names = Phrase::join(named, ", ");
-        phrase!(" Among those that have begun: {names}.", names)
+        phrase!(" Instances in progress include: {names}.", names)
     }
 
     /// Adds the instances that hold places to a reason, and points to one of them, if possible one that needs attention.
@@ -112,7 +112,7 @@ impl Facts<'_> {
             return limited;
         };
         let advice = phrase!(
-            "{raise}; `longhaul instance why {id} --hub {hub}` says why that instance keeps its place",
+            "{raise}; `longhaul instance why {id} --hub {hub}` explains why that instance still holds its slot",
             id = Phrase::name(id),
             hub = Phrase::name(self.hub),
             raise = &limited.advice_parts
@@ -148,7 +148,7 @@ impl Facts<'_> {
     fn worker(&self, item: &RunningItem) -> Phrase {
         match &item.stream {
             Some(stream) => Phrase::name(worker_ref(self.streams, stream).id),
-            None => "a worker that reconnects".into(),
+            None => "a reconnecting worker".into(),
         }
     }
 
@@ -193,8 +193,8 @@ impl Facts<'_> {
             ),
         };
         let text = phrase!(
-            "{waited} in task queue {queue}, whose places{of_tenant} never become free: their holders wait for sub-orchestrations that \
-             need places in {queues}.{holders}",
+            "{waited} in task queue {queue}, whose instance slots{of_tenant} are deadlocked: the instances holding \
+             them are waiting for sub-orchestrations that need slots in {queues}.{holders}",
             waited,
             queue,
             of_tenant = deadlock
@@ -205,8 +205,8 @@ impl Facts<'_> {
             holders = self.begun(&instances_in(&self.queues, &self.places, scope)),
         );
         let advice = phrase!(
-            "to end the deadlock: {command}; to prevent it, list all orchestrations that call \
-             each other in one task queue",
+            "to resolve the deadlock: {command}; to prevent it, list all orchestrations that call each other in one \
+             task queue",
             command,
         );
         Some(Reason {

@@ -70,7 +70,7 @@ fn a_state_is_a_warning_from_80_percent_of_its_limit() {
     assert_eq!(told.severity, Attention);
     assert!(
         told.summary
-            .starts_with("Its state has 80 % of the limit of 1000 bytes."),
+            .starts_with("Its state uses 80% of the limit of 1000 bytes."),
         "{told:?}"
     );
 }

@@ -56,8 +56,8 @@ fn only_a_brief_wait_beside_a_free_slot_is_fine() {
 fn missed_work_is_named_while_it_persists() {
     for (name, persists, says) in [
         ("Charge", true, "Offering it again has not helped."),
-        ("Charge", false, "The cause is not known."),
-        ("Refund", true, "The cause is not known."),
+        ("Charge", false, "The cause is unknown."),
+        ("Refund", true, "The cause is unknown."),
     ] {
         let missed = MissedWork {
             kind: 1,
@@ -82,7 +82,7 @@ fn a_backlog_explains_the_wait_only_if_its_workers_work() {
         &reason,
         Kind::WorkersBusy,
         Fine,
-        "500 items wait for the same workers",
+        "500 items are waiting for the same workers",
     );
     for (used, work) in [
         (0, with_queued("Charge", 500)),
@@ -124,9 +124,9 @@ fn a_worker_that_gets_no_work_is_named_with_the_cause() {
             unresponsive,
             &none,
             Attention,
-            "w-9 has a free slot for it, but answers no pings",
+            "w-9 has a free slot for it, but is not responding to pings",
         ),
-        (unread, &none, Attention, "but does not read its stream"),
+        (unread, &none, Attention, "but is not reading its stream"),
         (paced, &none, Fine, "as many items as they have threads for"),
     ] {
         let other = |used| WorkerStream {
@@ -149,7 +149,10 @@ fn the_worker_of_a_running_item_is_said_to_answer_no_pings() {
         };
         let reason = explained(out(), &[holder], &Work::default());
         check(&reason, Kind::AtWorker, Fine, "has been running on w-9");
-        assert_eq!(reason.text.ends_with("answers no pings."), unresponsive);
+        assert_eq!(
+            reason.text.ends_with("is not responding to pings."),
+            unresponsive
+        );
         assert_eq!(reason.advice.is_some(), unresponsive);
     }
 }

@@ -120,9 +120,9 @@ fn assert_says(reason: &Reason, severity: Concern, end: &str, advice: &str) {
 fn the_items_that_use_a_concurrency_are_named_with_their_workers() {
     let (ended, restart) = (
         "Export of monday, which has ended, on stream-99 for 3 min.",
-        "to free its place, restart stream-99; to raise",
+        "to free its slot, restart stream-99; to raise",
     );
-    let hangs = "--hub default`; to free a place whose work hangs, restart its worker";
+    let hangs = "--hub default`; to free a slot held by stuck work, restart its worker";
     for definition in [whole(), by_tenant()] {
         for (id, is_orphaned, is_hanging, severity, end, advice) in [
             (
@@ -193,8 +193,9 @@ fn a_holder_that_needs_attention_is_pointed_out() {
         let flagged = BTreeMap::from([(InstanceId::trusted(id), flagged)]);
         let figures = QueueWork::default();
         let reason = held_by_flagged(definition, Need::Start, figures, &holders, flagged);
-        let advice =
-            format!("instance why {id} --hub default` says why that instance keeps its place");
+        let advice = format!(
+            "instance why {id} --hub default` explains why that instance still holds its slot"
+        );
         assert_says(&reason, Concern::Ok, end, &advice);
     }
 }
@@ -216,14 +217,14 @@ fn a_deadlock_needs_attention_and_names_the_limit_that_has_to_go() {
             whole(),
             None,
             Concern::Attention,
-            "in exports and imports. Among those that have begun: any.",
+            "in exports and imports. Instances in progress include: any.",
             "queue set exports --instances none --hub default`",
         ),
         (
             by_tenant(),
             Some("acme"),
             Concern::Attention,
-            "in exports and imports. Among those that have begun: acme-1.",
+            "in exports and imports. Instances in progress include: acme-1.",
             "queue set exports --tenant-instances none",
         ),
         (
@@ -237,7 +238,7 @@ fn a_deadlock_needs_attention_and_names_the_limit_that_has_to_go() {
             by_tenant(),
             Some("globex"),
             Concern::Ok,
-            "1 item waits. Among those that have begun: acme-1.",
+            "1 item is waiting. Instances in progress include: acme-1.",
             "queue tenant exports acme --instances 2",
         ),
     ] {

@@ -96,14 +96,14 @@ fn held_work_names_the_limit_and_the_command_that_raises_it() {
             &twenty,
             Some("concurrency"),
             Kind::Limited,
-            "which allows 20 at a time. 1204 items wait.",
+            "which allows 20 at a time. 1204 items are waiting.",
             "queue set payments --concurrency 40 --hub default",
         ),
         (
             &by_tenant,
             Some("tenant-concurrency"),
             Kind::Limited,
-            "which allows tenant acme 2 at a time. 1204 items wait.",
+            "which allows tenant acme 2 at a time. 1204 items are waiting.",
             "queue tenant payments acme --concurrency 4 --hub default",
         ),
         (
@@ -117,7 +117,7 @@ fn held_work_names_the_limit_and_the_command_that_raises_it() {
             &twenty,
             Some(""),
             Kind::Limited,
-            "for a permit of task queue payments, which hands out its work in turn. 1204 items wait.",
+            "for a permit of task queue payments, which dispatches its work in order. 1204 items are waiting.",
             "",
         ),
         (

@@ -80,7 +80,7 @@ fn a_failure_has_its_cause_its_step_and_the_command_to_retry() {
     });
     assert_eq!(
         why.summary,
-        "It has failed: CardDeclined: card expired. The last step that failed is activity Charge, after 3 attempts."
+        "Failed: CardDeclined: card expired. The last step that failed is activity Charge, after 3 attempts."
     );
     assert!(
         why.reasons[0]
@@ -124,7 +124,7 @@ fn an_ignored_event_is_named_and_needs_attention_once_it_is_flagged() {
         });
         assert_eq!(
             why.summary,
-            "The last external event, Aproval, arrived 60 s ago and led to no step."
+            "The last external event, Aproval, arrived 60 s ago and did not trigger a step."
         );
         assert_eq!((why.severity, why.reasons.len()), (severity, 1));
     }
@@ -162,10 +162,7 @@ fn a_flag_is_shown_even_if_the_history_was_not_read() {
     });
     assert_eq!(
         (&*why.summary, why.severity),
-        (
-            "It needs attention: Charge fails again and again.",
-            Attention
-        )
+        ("Needs attention: Charge keeps failing.", Attention)
     );
 }
 
@@ -177,6 +174,6 @@ fn an_entity_counts_the_orchestrations_that_wait_for_its_lock() {
     inspection.record.locked_by = Some(InstanceId::trusted("transfer-1"));
     assert_eq!(
         why(&inspection, &[]).summary,
-        "1 orchestration waits for the lock, because transfer-1 holds the lock of the entity."
+        "1 orchestration is waiting for the lock, because transfer-1 holds the entity lock."
     );
 }

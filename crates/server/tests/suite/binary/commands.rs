@@ -64,7 +64,7 @@ fn ambiguous_flags_of_a_script_get_a_warning_and_long_ones_a_short_refusal() {
             &["key", "create", "app", "--hub"][..],
             format!("{long}!").as_str(),
             2,
-            "is neither the name",
+            "invalid task hub pattern",
         ),
         (
             &verify,

@@ -125,7 +125,7 @@ fn config_check_names_certificates_that_cannot_serve_their_purpose() {
             of_nodes,
             &ours,
             |it| it.not_after = (SystemTime::now() - DAY).into(),
-            "has expired at",
+            "expired at",
         ),
         (
             of_nodes,

@@ -314,6 +314,9 @@ async fn lines_have_an_action_and_an_outcome_in_words() {
     audit.has(&[("object", "999…")]).await;
     node.ask(None, Method::GET, "/api/v1/keys", None).await;
     audit
-        .has(&[("message", "refusal"), ("outcome", "needs a credential")])
+        .has(&[
+            ("message", "refusal"),
+            ("outcome", "requires authentication"),
+        ])
         .await;
 }
