@@ -186,7 +186,7 @@ stop_waits_for_activities() {
 
 # A program without a key is refused, and the installed key works.
 keys_are_required() {
-    follow "$guide" "The service" /root
+    follow "$guide" "Configure the service" /root
     ! on_machine longhaul hub list
 }
 
@@ -214,7 +214,7 @@ writes_outside_its_data() {
     # The configuration ends with the section [auth].
     grep '^audit_file = ' "$root/docs/operate/audit.md" | on_machine tee --append /etc/longhaul/longhaul.toml
     on_machine tee --append /etc/longhaul/longhaul.toml <<<$'[backup]\nurl = "file:///mnt/backups/longhaul"'
-    follow "$guide" "Further directories of the service" /root
+    follow "$guide" "Allow additional directories" /root
     on_machine longhaul cluster wait "${admin[@]}"
     on_machine longhaul key list "${admin[@]}"
     deadline=$((SECONDS + READY_WITHIN_S))
@@ -226,7 +226,7 @@ writes_outside_its_data() {
 
 node_joins_a_cluster() {
     on_machine longhaul cluster init n1=127.0.0.1 --dir /root/cluster
-    follow "$guide" "A node of a cluster" /root/cluster
+    follow "$guide" "Join a cluster" /root/cluster
 }
 
 # The service is the first of three nodes. Its data is lost, and it is restored onto a new volume.
