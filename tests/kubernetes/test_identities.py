@@ -40,7 +40,7 @@ def release(namespace: str) -> Release:
 @pytest.fixture(scope="module")
 def pod(release: Release) -> dict[str, Any]:
     """Starts the pod of the example, with an image that only waits."""
-    follow("Connect a program without a key")
+    follow("Connect with workload identity")
     manifest = (CHART / "examples" / "manifests" / "signed-in-program.yaml").read_text()
     # The tests run on the machine, which does not search for names in namespaces.
     manifest = manifest.replace("longhaul.default", release.host).replace("registry.example/packer:1.0", "localhost/pause:1")

@@ -68,7 +68,7 @@ def test_the_test_of_the_chart_passes_and_leaves_no_task_hub(release: Release):
 
 
 def test_a_key_is_stored_for_a_program(release: Release):
-    follow("Connect a program")
+    follow("Connect with an API key")
     assert "shop" in release.longhaul("key", "list")
 
 
@@ -97,7 +97,7 @@ def test_disks_are_enlarged_without_a_restart(release: Release):
 
 def test_an_installation_on_kept_claims_continues(release: Release):
     with Load(release, "reinstall"):
-        follow("Remove")
+        follow("Uninstall")
         follow("Install")
         release.wait_for_pods(3)
 

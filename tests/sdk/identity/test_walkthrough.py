@@ -140,7 +140,7 @@ def steps() -> list[list[Block]]:
 
 def trust() -> str:
     """Returns the variables with which programs in Python trust `ca.pem`."""
-    row = re.search(r"^\| Python \|.*$", PAGE["Programs"], re.MULTILINE)
+    row = re.search(r"^\| Python \|.*$", PAGE["Authenticating applications"], re.MULTILINE)
     assert row, "the page does not say how programs in Python trust a certificate"
     return f"export {' '.join(re.findall(r'`([A-Z_]+=ca.pem)`', row[0]))}\n"
 
@@ -209,7 +209,7 @@ def cluster() -> Iterator[Cluster]:
 def test_a_running_cluster_is_secured_without_a_failed_call(cluster: Cluster):
     first, accept, create_keys, sign_in, require = steps()
     secure = f"export ENDPOINT=https://{HOST}:8080\n{trust()}"
-    credential = "".join(block.body for block in blocks_of(PAGE["Programs"]))
+    credential = "".join(block.body for block in blocks_of(PAGE["Authenticating applications"]))
     old = cluster.start_program("old", f"export ENDPOINT=http://{HOST}:8080")
     old.wait_for_orders()
     cluster.follow(first + accept, old)
@@ -238,11 +238,11 @@ def test_a_running_cluster_is_secured_without_a_failed_call(cluster: Cluster):
     completed, shipped = (Counter(old.orders(event) + new.orders(event)) for event in ("completed", "shipped"))
     assert completed == shipped and set(completed.values()) == {1}
 
-    rotate, revoke = blocks_of(PAGE["Keys"])
+    rotate, revoke = blocks_of(PAGE["API keys"])
     cluster.follow([rotate], new)
     for file in "shop.key", "new.key":
         assert "the key shop" in cluster.shell.run(f"longhaul auth whoami --key-file {file}")
     cluster.follow([revoke], new)
     assert "shop" not in cluster.shell.run("longhaul key list --key-file admin.key")
-    commands = [block for block in blocks_of(PAGE["People"]) if block.kind == "sh"]
+    commands = [block for block in blocks_of(PAGE["Authenticating users"]) if block.kind == "sh"]
     assert "the admin key" in cluster.follow(commands, new)
