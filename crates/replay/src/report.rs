@@ -158,7 +158,11 @@ impl Report {
                 let Finding { cause, details } = &group.finding;
                 lines.push((severity.label(), self.headline(group)));
                 lines.extend(cause.difference.iter().map(|it| ("", it.sentences())));
-                lines.extend(details.iter().map(|it| ("", it.clone())));
+                // The SDK's error only repeats the difference at length. The JSON report still has it.
+                let details = details
+                    .iter()
+                    .filter(|it| cause.difference.is_none() || !is_nondeterminism_error(it));
+                lines.extend(details.map(|it| ("", it.clone())));
                 let (example, remedy) = (&group.examples[0], cause.kind.remedy());
                 lines.push(("", format!("For example {example}. {remedy}")));
             }
@@ -327,6 +331,14 @@ impl Report {
     fn completed(&self) -> u64 {
         self.totals.values().map(|it| it.completed).sum()
     }
+}
+
+/// Returns whether a text is an SDK's error for code that does not match the history.
+fn is_nondeterminism_error(text: &str) -> bool {
+    let text = text.to_lowercase();
+    ["nondetermin", "non-determin", "a previous execution called"]
+        .iter()
+        .any(|phrase| text.contains(phrase))
 }
 
 /// Returns a number with commas between its thousands.

@@ -69,6 +69,26 @@ fn instances_are_grouped_by_cause_with_errors_first() {
 }
 
 #[test]
+fn the_sdks_nondeterminism_error_is_printed_only_if_no_difference_explains_it() {
+    const ERROR: &str = "NonDeterminismError: Failed to restore orchestration state";
+    let fails = || Finding::new(Kind::Fails).with([ERROR.to_owned()]);
+    let difference = Difference {
+        step: 1,
+        recorded: "activity Reserve".to_owned(),
+        asked: None,
+    };
+    for (finding, is_printed) in [(fails(), true), (fails().at(difference), false)] {
+        let mut report = Report::default();
+        report.add(&history(""), vec![finding]);
+        assert_eq!(
+            report.lines().iter().any(|(_, line)| line == ERROR),
+            is_printed
+        );
+        assert_eq!(report.json()["items"][0]["details"], json!([ERROR]));
+    }
+}
+
+#[test]
 fn a_build_passes_only_if_every_history_was_checked_and_one_was_open() {
     const COMPLETED: &str = "end:Completed";
     #[rustfmt::skip]
