@@ -60,7 +60,7 @@ pub fn matrix() -> String {
 #[must_use]
 pub fn reference_page() -> String {
     let mut page = String::from(INTRODUCTION);
-    page.push_str("\n## Roles\n\n| right | allows to |");
+    page.push_str("\n## Roles\n\n| Permission | Allows you to |");
     for role in Role::ALL {
         let _ = write!(page, " {role} |");
     }
@@ -82,13 +82,13 @@ pub fn reference_page() -> String {
         if service != last {
             let _ = write!(
                 page,
-                "\n### {service}\n\n| call | needs | audited |\n|---|---|---|\n"
+                "\n### {service}\n\n| Call | Requires | Audited |\n|---|---|---|\n"
             );
             last = service;
         }
         let audit = match audit {
-            Audited::IfRefused => "if refused",
-            Audited::IfItChanges => "if it changes",
+            Audited::IfRefused => "if denied",
+            Audited::IfItChanges => "on change",
             Audited::Always(_) => "always",
         };
         let _ = writeln!(page, "| `{call}` | {} | {audit} |", described(needs));
@@ -113,37 +113,40 @@ fn described(needs: Needs) -> String {
     let names: Vec<String> = names.map(|right| format!("`{}`", right.name())).collect();
     let names = names.join(" or ");
     match by_content {
-        true => format!("{names}, depending on the content"),
+        true => format!("{names}, depending on the request"),
         false => names,
     }
 }
 
 const INTRODUCTION: &str = "\
-# Rights
+# Roles and permissions
 
-The rights that each call needs, and the roles that have them. [security.md](../operate/security.md) explains how callers get a role.
+Longhaul uses role-based access control (RBAC). This page lists the permissions that each role grants and each API call
+requires. To assign roles to applications and users, see [Security](../operate/security.md).
 ";
 
 const ROLES: &str = "
 
-The first five rights apply to task hubs, and are given for some of them: a role for `orders*` has no rights in other task
-hubs. The other three apply to the cluster. `reader`, `worker` and `contributor` correspond to the roles *Durable Task Data
-Reader*, *Durable Task Worker* and *Durable Task Data Contributor* of Azure. Most programs need `contributor`, as on Azure.
-`maintainer` is for a team that sets the limits in its own task hubs, and for its deployments.
+The first five permissions are scoped to task hubs. For example, a role granted on `orders*` gives no access to other task hubs.
+The last three apply to the whole cluster.
 
-For some calls, the content decides:
+`reader`, `worker` and `contributor` correspond to Azure's *Durable Task Data Reader*, *Durable Task Worker* and *Durable Task
+Data Contributor* roles. As on Azure, most applications need `contributor`. Use `maintainer` for teams and deployment pipelines
+that manage the limits in their own task hubs.
 
-- Starting an instance needs `manage`, too, if it replaces a running one.
-- Adding events needs `start` for events that are raised, and `manage` for those that suspend, resume or terminate. The end of a
-  sub-orchestration, a lock and its release need `work` or `manage`, too.
-- A worker without `read` gets the history of an instance only for a work item, and only while that is leased.
-- Creating a task hub needs `own`, too, if it replaces an existing one.
+For some calls, the required permission depends on the request:
 
-No role has rights in `longhaul-jobs`, the internal task hub of batch jobs. A role learns nothing from `Hello` or `Ping` about a task
-hub in which it has no rights.
+- Starting an instance also requires `manage` if it replaces a running instance.
+- Adding events requires `start` for external events, and `manage` for suspend, resume and terminate events. Sub-orchestration
+  results, lock requests and lock releases also require `work` or `manage`.
+- A worker without `read` can fetch an instance's history only for a work item, and only while that item is leased.
+- Creating a task hub also requires `own` if it replaces an existing task hub.
 
-Every refusal is written to the audit log. A call that is audited *if it changes* also has a line if it replaces, suspends, resumes or
-terminates an instance, or if a person makes it in the dashboard.
+No role can access `longhaul-jobs`, the internal task hub for batch jobs. `Hello` and `Ping` reveal nothing about task hubs that
+the caller has no permissions on.
+
+The audit log records every denied request. Calls marked *on change* below are also recorded when they replace, suspend, resume
+or terminate an instance, or when a user makes them from the dashboard.
 ";
 
 #[cfg(test)]

@@ -59,19 +59,19 @@ impl Right {
     #[must_use]
     pub fn allows(self) -> &'static str {
         match self {
-            Self::Read => "see instances and entities with their payloads",
-            Self::Start => "start instances, raise events, signal entities",
+            Self::Read => "view instances and entities, including payloads",
+            Self::Start => "start instances, raise events and signal entities",
             Self::Manage => {
-                "suspend, resume, terminate, restart, rewind, retry, purge, batch jobs, schedules"
+                "suspend, resume, terminate, restart, rewind, retry and purge instances; manage batch jobs and schedules"
             }
-            Self::Work => "take work items and complete them",
-            Self::Configure => "create, change and delete task queues, with their limits",
-            Self::Observe => "see nodes, health, metrics and numbers of work items, no payloads",
+            Self::Work => "receive and complete work items",
+            Self::Configure => "create, change and delete task queues and their limits",
+            Self::Observe => "view nodes, health, metrics and work item counts, but not payloads",
             Self::Operate => {
-                "drain nodes, move leaderships, set log levels, create task hubs, change and pause all task queues"
+                "drain nodes, transfer leadership, set log levels, create task hubs, and change or pause any task queue"
             }
             Self::Own => {
-                "manage keys, change and delete task hubs, take backups, which contain all data"
+                "manage API keys, change and delete task hubs, and take backups, which contain all data"
             }
         }
     }

@@ -35,7 +35,7 @@ impl Key {
     /// Returns its text, followed by its limit.
     pub(super) fn description(&self) -> String {
         match (self.limit)() {
-            Some(limit) => format!("{} It must be {}.", self.doc, limit.text),
+            Some(limit) => format!("{} Must be {}.", self.doc, limit.text),
             None => self.doc.to_owned(),
         }
     }

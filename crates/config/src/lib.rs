@@ -37,7 +37,7 @@ pub use backup::{BucketOptions, OptionalUrl};
 pub use cluster::{Label, OptionalPlace, OptionalTls, Peer, Tls, partitions_for};
 pub use dashboard::{HostNames, TraceUrl};
 pub use document::changes;
-pub use document::{default_file, reference_page, schema};
+pub use document::{MANUAL_URL, default_file, reference_page, schema, with_relative_links};
 pub use longhaul_types::Release;
 pub use problem::{ConfigError, Problem};
 pub use retention::AGE_MAX;

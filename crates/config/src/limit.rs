@@ -1,4 +1,4 @@
-//! Limits of single values. Each has a text, which ends the sentence "It must be …".
+//! Limits of single values. Each has a text, which ends the sentence "Must be …".
 
 use std::cmp::Ordering;
 use std::fmt::Display;

@@ -34,313 +34,321 @@ fn is_segment_size(size: &ByteCount) -> bool {
 }
 
 settings! {
-    /// The process and its data.
+    /// Process lifecycle and data directory.
     node: Node {
-        /// Directory for all durable data: the node's identity, the write-ahead log and the state. Only one process can
-        /// use it at a time. Never move it between nodes.
+        /// Directory for all durable data: the node's identity, write-ahead log and state. Only one process can use it
+        /// at a time. Never move it between nodes.
         data_dir: PathBuf = "longhaul-data";
-        /// How long workers may take to complete the work items that they hold when the node stops, and in a cluster
-        /// also how long it waits for instances whose clients wait through this node. The node ends 2 s later at most.
-        /// Service managers kill it earlier unless you tell them: Docker after 10 s, Kubernetes after 30 s, systemd
-        /// after 90 s. Services of systemd with `Type=notify`, such as that of the packages, are given the time that
-        /// they need.
+        /// How long a graceful shutdown waits for workers to finish their work items. In a cluster, the node also waits
+        /// this long for instances that its clients are waiting on. The process exits at most 2 seconds later. Make
+        /// sure that your service manager allows enough time: by default, Docker kills the process after 10 seconds,
+        /// Kubernetes after 30 and systemd after 90. With `Type=notify`, which the packaged service uses, the systemd
+        /// timeout is extended automatically.
         shutdown_grace: Duration = "5s", at_most(humantime::format_duration(SHUTDOWN_GRACE_MAX));
-        /// Whether a node that was removed from its cluster joins it as a new one when it starts. Its old data is kept
-        /// for a day, in the directory `gone-…` of the data directory. Otherwise, it does not start again.
+        /// Whether a node that was removed from its cluster rejoins as a new node at startup. The old data is kept for
+        /// a day in a `gone-…` subdirectory of the data directory. If `false`, a removed node fails to start.
         rejoin: bool = false;
-        /// The earliest release that must be able to continue with this node's data and to be in its cluster: 0.1, 0.2,
-        /// 0.3, or current for this one. Set it when you upgrade from that release, and remove it once you are sure that
-        /// you will not go back; see docs/operate/upgrades.md. Until then, features that the earlier release does not know
-        /// are not used.
+        /// Oldest release that must be able to read this node's data and run in the same cluster: `0.1`, `0.2`, `0.3`
+        /// or `current`. Set this before a rolling upgrade, and remove it when you no longer need to roll back. While
+        /// it is set, features that the older release does not support are disabled. See
+        /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/upgrades.md>.
         compatible_with: Release = "current";
     }
 
-    /// This node as a member of a cluster; see docs/operate/cluster.md. A node without peers forms a cluster of its
-    /// own.
+    /// Cluster membership and replication. A node without peers runs as a single-node cluster. See
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/cluster.md>.
     cluster: Cluster {
-        /// Number of partitions with which the cluster is formed. Splits add more; leave it as it is then.
+        /// Number of partitions that the cluster is created with. Do not change it afterward, even when splits add
+        /// partitions, or the node will fail to start.
         partitions: u32 = 8, that_is("a power of two from 1 to 1024", is_partition_count);
-        /// Number of partitions of a new cluster, if `cluster.partitions` is not set; 0 for its default. A cluster or a backup with
-        /// another number keeps that. `longhaul cluster init` and the chart set it.
+        /// Number of partitions for a new cluster when `cluster.partitions` is not set; 0 uses that setting's default.
+        /// Existing clusters and restored backups keep their partition count. `longhaul cluster init` and the Helm
+        /// chart set this for you.
         initial_partitions: u32 = 0, that_is("0 or a power of two up to 1024", |count| *count == 0 || is_partition_count(count));
-        /// Number of replicas of each partition, each on another node. Fixed when the cluster is formed.
+        /// Replication factor: the number of nodes that store each partition. You cannot change it after creating the
+        /// cluster.
         replicas: u32 = 3, that_is("1, 3 or 5", |count| matches!(count, 1 | 3 | 5));
-        /// Name of this node, unique in the cluster. Defaults to the host name.
+        /// Node name, which must be unique in the cluster. Defaults to the hostname.
         name: Label = "";
-        /// The nodes that form the cluster, this one included, each as `name=host:port` with its port for other nodes.
-        /// The list is the same on all of them. The cluster is formed once all of them are running; a node that is
-        /// added later joins through any of them. In the environment, separated by commas.
+        /// Initial cluster members, including this node, each as `name=host:port` with the peer port. Use the same list
+        /// on every node. The cluster forms once all of them are running, and nodes that you add later can join through
+        /// any of them. In an environment variable, separate entries with commas.
         peers: Vec<Peer> = "";
-        /// Failure domain of this node, such as a rack. Replicas of a partition are placed in different zones if
-        /// possible. A node without a zone counts as a zone of its own.
+        /// This node's failure domain, such as an availability zone or rack. A partition's replicas are spread across
+        /// zones where possible. A node without a zone counts as a separate zone.
         zone: Label = "";
-        /// Address under which other nodes reach this one. Defaults to its address in `cluster.peers`, or else to
-        /// `listen.peers`.
+        /// Address that other nodes use to reach this node. Defaults to the node's address in `cluster.peers`, or
+        /// otherwise to `listen.peers`.
         advertise: OptionalPlace = "";
-        /// Whether nodes may connect over a network without TLS. Every program that reaches the port for other nodes
-        /// can then become a member. Over loopback, connections without TLS are always allowed.
+        /// Whether nodes may connect to each other over the network without TLS. If `true`, anyone who can reach the
+        /// peer port can join the cluster. Loopback connections never require TLS.
         plaintext: bool = false;
-        /// How long a leader may be silent before its partitions elect another one; the same on all nodes. Nodes send
-        /// heartbeats five times as often. A short timeout therefore costs idle nodes some CPU, and it replaces leaders
-        /// on machines that only stall for that long.
+        /// How long a leader can be unresponsive before its partitions elect a new one. Use the same value on all
+        /// nodes. Nodes send five heartbeats per timeout, so a shorter timeout uses more CPU when idle, and brief
+        /// stalls are more likely to trigger an election.
         election_timeout: Duration = "1s", within("300ms", "30s");
-        /// How long a node may be down before its replicas are created again on other nodes, if there are enough of
-        /// them.
+        /// How long a node can be down before its replicas are rebuilt on other nodes, if enough nodes are available.
         replace_after: Duration = "10m";
-        /// Whether the cluster splits partitions by itself: when its nodes need more, and when one exceeds `cluster.split_size`. Set
-        /// it alike on all nodes. `longhaul partition split` works in any case.
+        /// Whether to split partitions automatically when the cluster has too few for its nodes, or when one exceeds
+        /// `cluster.split_size`. Use the same value on all nodes. You can always split manually with `longhaul
+        /// partition split`.
         auto_split: bool = true;
-        /// Size of a partition's files above which it is split.
+        /// On-disk size above which a partition is split.
         split_size: ByteCount = "32GiB", at_least("1MiB");
-        /// How long a node must have been busier than the others before it leads fewer or other partitions; `0s` for never.
+        /// How long a node must be busier than the others before partition leadership is rebalanced. `0s` disables
+        /// load-based rebalancing.
         balance_after: Duration = "5m";
-        /// Bytes per second at which this node sends snapshots to replicas that are new or far behind, to all of them together. It
-        /// has to be above the rate at which a partition's log grows.
+        /// Total bytes per second that this node can use to send snapshots to new or lagging replicas. Keep it above
+        /// the rate at which a partition's log grows.
         snapshot_rate: ByteCount = "64MiB", at_least("64KiB");
-        /// TLS between nodes, `{ certificate = "…", key = "…", authorities = "…", name = "…" }`: three PEM files, and
-        /// the DNS name in the certificates, in which `{node}` stands for the id of the node. `off` for connections
-        /// without TLS. In the environment: `certificate=…,key=…,authorities=…,name=…`.
+        /// Mutual TLS between nodes, or `off`. Use `{ certificate = "…", key = "…", authorities = "…", name = "…" }`.
+        /// The first three fields are PEM files. `name` is the DNS name in the certificates, where `{node}` stands for
+        /// the node ID. In an environment variable, use `certificate=…,key=…,authorities=…,name=…`.
         tls: OptionalTls = "off";
     }
 
-    /// Addresses to listen on. Port 0 takes any free port.
+    /// Addresses to listen on. Port 0 picks a free port.
     listen: Listen {
-        /// Address of gRPC for SDKs, of its health service, and of the HTTP API that the command line uses.
+        /// Address for SDK connections (gRPC), the gRPC health service and the HTTP API that the CLI uses.
         grpc: ListenAddress = "localhost:8080";
-        /// Address of the dashboard, the HTTP API, `/healthz`, `/readyz` and `/metrics`; `off` for none.
+        /// Address for the dashboard, the HTTP API, `/healthz`, `/readyz` and `/metrics`, or `off`.
         dashboard: OptionalAddress = "localhost:8082";
-        /// Address of a separate port for `/healthz`, `/readyz` and `/metrics`; `off` for none.
+        /// Separate address for `/healthz`, `/readyz` and `/metrics`, or `off`.
         metrics: OptionalAddress = "localhost:9090";
-        /// Address for connections from other nodes. With `off`, it is the node's address in `cluster.peers`; a node
-        /// that is not in that list either runs alone.
+        /// Address for connections from other nodes. With `off`, the node uses its address in `cluster.peers`, or runs
+        /// alone if it is not listed there.
         peers: OptionalAddress = "off";
-        /// TLS for SDKs, the command line and the dashboard, `{ certificate = "…", key = "…" }`: two PEM files, which
-        /// are read again when they change. With `plaintext = true`, the same ports also accept connections without
-        /// TLS, while clients move to TLS. `off` for connections without TLS.
+        /// TLS for SDKs, the CLI and the dashboard, or `off`. Use `{ certificate = "…", key = "…" }`. Both PEM files
+        /// are reloaded when they change. Add `plaintext = true` to also accept unencrypted connections on the same
+        /// ports while you migrate clients.
         tls: OptionalTable<ClientTls> = "off";
     }
 
-    /// Who may do what, and how callers sign in; see docs/operate/security.md and docs/reference/rights.md. Files with
-    /// keys are read again when they change.
+    /// Authentication and role-based access control (RBAC). Key files are reloaded when they change. See
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md> and
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/reference/rights.md>.
     auth: Auth {
-        /// The rights of callers without a credential: `none`, or those of a role in all task hubs, such as
-        /// `reader`. With `admin`, everyone may do everything. With `auto`, this is so if only this machine reaches the
-        /// ports; otherwise the node refuses to start until another value is set.
+        /// Role that every caller has on all task hubs, whether authenticated or not. Use `none` to require
+        /// authentication, or a role such as `reader`. `admin` gives everyone full access. `auto` means `admin` if the
+        /// node is reachable only from this machine; otherwise, the node does not start until you choose a value.
         anonymous: Anonymous = "auto";
-        /// File with a key that has all rights. `longhaul cluster init` creates one.
+        /// File containing an API key with all permissions. `longhaul cluster init` creates one.
         admin_key_file: OptionalFile = "";
-        /// TOML file with further keys, each as `longhaul key create --offline` prints it. Only hashes of keys are in
-        /// it.
+        /// TOML file of additional API keys, in the format that `longhaul key create --offline` prints. The file
+        /// contains only key hashes.
         keys_file: OptionalFile = "";
-        /// PEM file with the authorities that issue certificates of clients, and their revocation lists, if any. Needs
-        /// `listen.tls`.
+        /// PEM file of the certificate authorities (CAs) that issue client certificates, and any revocation lists.
+        /// Requires `listen.tls`.
         authorities: OptionalFile = "";
-        /// Issuers whose tokens (JWTs) are accepted, by name: `{ corp = { issuer = "https://id.example", audience =
-        /// ["longhaul"] } }`. `issuer` is the exact claim `iss`; `audience` has the accepted values of `aud`. The
-        /// public keys are fetched from the URL that the issuer announces, or from `keys`, a URL or a file.
-        /// `authorities` is a PEM file for the HTTPS server of the issuer, and `token_file` has the token with which
-        /// the keys are fetched.
+        /// OIDC identity providers whose tokens (JWTs) are accepted, by name: `{ corp = { issuer =
+        /// "https://id.example", audience = ["longhaul"] } }`. `issuer` must match the `iss` claim exactly, and
+        /// `audience` lists the accepted `aud` values. Signing keys are found through OIDC discovery unless you set
+        /// `keys` to a URL or file. To fetch them, you can also set `authorities` to a PEM file of CAs to trust, and
+        /// `token_file` to a file containing a bearer token.
         issuers: Issuers = "";
-        /// Roles of those who sign in with tokens and certificates: `[{ role = "worker", hubs = ["orders*"], issuer =
-        /// "k8s", subject = "system:serviceaccount:shop:*" }]`. `issuer` is a name in `auth.issuers`, or
-        /// `certificates`. All further conditions must hold: `subject`; `claim` with the value `has`; and `claims`,
-        /// such as `{ email_verified = true }`. Dots in the name of a claim select nested ones. With `separator`, a
-        /// claim that is a text is a list of values; `scope` and `scp` always are.
+        /// Role assignments for callers who authenticate with a token or certificate: `[{ role = "worker", hubs =
+        /// ["orders*"], issuer = "k8s", subject = "system:serviceaccount:shop:*" }]`. `issuer` is a name from
+        /// `auth.issuers`, or `certificates`. A caller must match every condition that you set: `subject`, a `claim`
+        /// that contains the value in `has`, and `claims` such as `{ email_verified = true }`. Use dots to select
+        /// nested claims. Set `separator` to split a string claim into a list; `scope` and `scp` are always split.
         grants: Grants = "";
-        /// How people sign in to the dashboard with an issuer: `{ issuer = "corp", client_id = "longhaul",
-        /// client_secret_file = "…", scopes = ["groups"] }`. The address to register there is `/sign-in/callback` of
-        /// the dashboard. With `off`, they sign in with a key.
+        /// Single sign-on (SSO) for the dashboard: `{ issuer = "corp", client_id = "longhaul", client_secret_file =
+        /// "…", scopes = ["groups"] }`. Register the dashboard's `/sign-in/callback` URL as the redirect URI with your
+        /// identity provider. With `off`, users sign in with an API key.
         sign_in: OptionalTable<SignIn> = "off";
-        /// The events that are written to the audit log, at every log level: `changes` for sign-ins, refusals, calls that end,
-        /// replace or manage something, and all changes in the dashboard; `all` for every call; or `off`.
+        /// What to record in the audit log, regardless of the log level. `changes` records sign-ins, denied requests,
+        /// calls that end, replace or manage a resource, and all changes made in the dashboard. `all` records every
+        /// call. `off` disables the audit log.
         audit: Audit = "changes";
-        /// File to which the audit log is appended, as lines of JSON. It can be rotated at any time. Without it, the
-        /// lines are in the node's log, with the target `longhaul::audit`.
+        /// File to append the audit log to, as JSON Lines. You can rotate it at any time. If unset, audit events go to
+        /// the node's log with the target `longhaul::audit`.
         audit_file: OptionalFile = "";
-        /// Maximum number of calls per second that one caller makes in one task hub on this node; 0 for no limit.
-        /// Further calls are refused with RESOURCE_EXHAUSTED, or status 429. Answers of workers are always accepted.
+        /// Rate limit per caller and task hub on this node; 0 means unlimited. Additional calls are rejected with
+        /// RESOURCE_EXHAUSTED or HTTP 429. Results from workers are always accepted.
         calls_per_second: u32 = 0;
-        /// How long a worker whose token has expired may take to complete its work items. It gets no new ones until it
-        /// connects again, and connects again once it has completed them. A call that waits for an instance ends after
-        /// this time, too.
+        /// How long a worker has to finish its work items after its token expires. The worker receives no new work
+        /// until it reconnects, which happens once those items are done. Calls that are waiting for an instance also
+        /// end after this time.
         expired_stream_max: Duration = "1day";
     }
 
-    /// The dashboard, and the HTTP API behind it; see docs/reference/http-api.md.
+    /// The dashboard and its HTTP API. See <https://github.com/longhaul/longhaul/blob/main/docs/reference/http-api.md>.
     dashboard: Dashboard {
-        /// Whether the HTTP API refuses all changes. Calls of SDKs over gRPC are not affected.
+        /// Whether the HTTP API rejects all changes. SDK calls over gRPC are not affected.
         read_only: bool = false;
-        /// Host names under which browsers reach this node, such as `longhaul.example`. A port on `localhost` accepts
-        /// requests only for these names, `localhost` and IP addresses, so that a page of another site cannot send
-        /// requests here through its reader's browser (DNS rebinding). A port that other machines reach accepts any
-        /// name, unless some are listed. Behind a proxy, changes are accepted from pages of any host, unless some are
-        /// listed. In the environment, separated by commas.
+        /// Hostnames that browsers use to reach this node, such as `longhaul.example`. To prevent DNS rebinding
+        /// attacks, a port bound to `localhost` accepts only these names, `localhost` and IP addresses. If the list is
+        /// empty, a port that other machines can reach accepts any hostname, and a node behind a proxy accepts changes
+        /// from pages on any host. In an environment variable, separate names with commas.
         hosts: HostNames = "";
-        /// URL of a page that shows a trace, such as `http://localhost:16686/trace/{traceId}`, for links in the
-        /// dashboard; empty for no links.
+        /// URL template for links from the dashboard to your trace viewer, such as
+        /// `http://localhost:16686/trace/{traceId}`. Leave it empty to hide the links.
         trace_url: TraceUrl = "";
-        /// Maximum number of searches per second that this node runs for all users of the dashboard and the HTTP API
-        /// together. Further searches are refused and can be repeated a second later, so that searches do not slow down
-        /// workers.
+        /// Maximum searches per second on this node, across all dashboard and HTTP API users. The limit keeps searches
+        /// from slowing down workers. Additional searches are rejected and can be retried a second later.
         searches_per_second: u32 = 50, at_least(1);
     }
 
-    /// Task hubs.
+    /// How task hubs are created and deleted.
     hubs: Hubs {
-        /// Task hubs that the node creates at its start, unless they exist. Calls that name no task hub use `default`,
-        /// or the first one of this list if it does not contain `default` and `hubs.dynamic` is off. In the
-        /// environment, separated by commas; `DTS_TASK_HUB_NAMES` is read too.
+        /// Task hubs to create at startup if they do not exist. Calls that do not specify a task hub use `default`. If
+        /// `default` is not listed and `hubs.dynamic` is off, they use the first task hub in the list. In an
+        /// environment variable, separate names with commas. You can also set `DTS_TASK_HUB_NAMES`.
         create: Vec<HubName> = "default";
-        /// Whether a task hub with any other valid name is created on its first use, unless it was deleted since the
-        /// node started. `DTS_USE_DYNAMIC_TASK_HUBS` is read too.
+        /// Whether to create task hubs automatically on first use. A task hub that was deleted since the node started
+        /// is not recreated. You can also set `DTS_USE_DYNAMIC_TASK_HUBS`.
         dynamic: bool = false;
-        /// Whether clients may create task hubs with CreateTaskHub, and delete them with their content with
-        /// DeleteTaskHub. If not, these calls get PERMISSION_DENIED, and so does `longhaul hub` for callers who have
-        /// not signed in.
+        /// Whether clients may call CreateTaskHub and DeleteTaskHub, which also deletes the task hub's data. If
+        /// `false`, these calls fail with PERMISSION_DENIED, as do the corresponding `longhaul hub` commands for
+        /// unauthenticated callers.
         manage_over_rpc: bool = false;
     }
 
-    /// When ended instances are deleted with their history: after a duration, counted from their end, `0s` for as soon
-    /// as possible, or `never`.
+    /// How long to keep finished instances and their histories before purging them automatically. The period starts
+    /// when the instance finishes. Use `0s` to purge as soon as possible, or `never` to keep instances forever.
     retention: Retention {
-        /// When ended instances are deleted whose final status has no value of its own below.
+        /// Retention period for finished instances, unless overridden below.
         default_after: Age = "30days";
-        /// The same for completed instances; `default` stands for `retention.default_after`.
+        /// Retention period for completed instances. `default` uses `retention.default_after`.
         completed_after: OwnAge = "default";
-        /// The same for failed instances; `default` stands for `retention.default_after`.
+        /// Retention period for failed instances. `default` uses `retention.default_after`.
         failed_after: OwnAge = "default";
-        /// The same for terminated instances; `default` stands for `retention.default_after`.
+        /// Retention period for terminated instances. `default` uses `retention.default_after`.
         terminated_after: OwnAge = "default";
-        /// The same for canceled instances; `default` stands for `retention.default_after`.
+        /// Retention period for canceled instances. `default` uses `retention.default_after`.
         canceled_after: OwnAge = "default";
-        /// Values for single task hubs, such as `{ orders = "7days", audit = { default_after = "never", failed_after =
-        /// "90days" } }`. Where a task hub has no value of its own, the keys above apply. A value from `longhaul hub
-        /// set` takes precedence. In the environment: `orders=7days,audit=never,audit:failed_after=90days`.
+        /// Overrides for individual task hubs, such as `{ orders = "7days", audit = { default_after = "never",
+        /// failed_after = "90days" } }`. The settings above apply to anything that you do not override. A value set
+        /// with `longhaul hub set` takes precedence. In an environment variable, use
+        /// `orders=7days,audit=never,audit:failed_after=90days`.
         hubs: HubAges = "";
     }
 
-    /// Limits for the content of calls, and of the completions that workers send. Unless a key says otherwise, a call
-    /// over a limit is refused with INVALID_ARGUMENT. A completion over a limit fails the orchestration, task or entity
-    /// operation, with failure details that name the limit.
+    /// Limits on client requests and worker results. Unless noted otherwise, a request that exceeds a limit is rejected
+    /// with INVALID_ARGUMENT. A worker result that exceeds a limit fails the orchestration, activity or entity
+    /// operation, and the failure details name the limit.
     limits: Limits {
-        /// Maximum size of one input, output, event, reason or custom status. `longhaul hub set` gives a task hub a
-        /// limit of its own.
+        /// Maximum size of an input, output, event, reason or custom status. Use `longhaul hub set` to override it for
+        /// a task hub.
         payload: ByteCount = "1MiB", at_least("1B");
-        /// Maximum size of one received message, above `limits.payload`. A longer one is refused with
-        /// RESOURCE_EXHAUSTED.
+        /// Maximum size of an incoming message. Larger messages are rejected with RESOURCE_EXHAUSTED. Must be greater
+        /// than `limits.payload`.
         message: ByteCount = "64MiB";
-        /// Maximum size of the name of an orchestration, activity, event or operation.
+        /// Maximum size of an orchestration, activity, event or operation name.
         name: ByteCount = "1KiB", at_least("1B");
-        /// Maximum size of a version.
+        /// Maximum size of a version string.
         version: ByteCount = "1KiB", at_least("1B");
-        /// Maximum number of tags of one instance or activity. Tags that a child inherits from its parent do not count.
+        /// Maximum number of tags per instance or activity, not counting tags inherited from a parent.
         tags: u32 = 64, at_least(1);
-        /// Maximum size of the key of a tag.
+        /// Maximum size of a tag key.
         tag_key: ByteCount = "1KiB", at_least("1B");
-        /// Maximum size of the value of a tag.
+        /// Maximum size of a tag value.
         tag_value: ByteCount = "16KiB", at_least("1B");
-        /// Maximum size of all tags of one instance or activity together.
+        /// Maximum total size of the tags on an instance or activity.
         tags_bytes: ByteCount = "64KiB", at_least("1B");
-        /// Maximum number of actions in one completion of a worker, with all its parts. An orchestration or entity
-        /// batch that returns more fails.
+        /// Maximum number of actions in one worker result, across all of its chunks. An orchestration or entity batch
+        /// that returns more actions fails.
         actions: u32 = 10000, at_least(1);
-        /// Maximum number of events that wait for one orchestration, or of operations that wait for one entity. When it
-        /// is reached, RaiseEvent and SignalEntity are refused with RESOURCE_EXHAUSTED until workers have processed
-        /// some. Events and operations that orchestrations and entities send are always accepted.
+        /// Maximum number of pending events per orchestration, or pending operations per entity. At the limit,
+        /// RaiseEvent and SignalEntity are rejected with RESOURCE_EXHAUSTED until workers catch up. Events and
+        /// operations sent by orchestrations and entities are always accepted.
         pending_events: u32 = 10000, at_least(1);
-        /// Maximum number of events in one history. An orchestration whose history would become longer fails.
+        /// Maximum number of events in a history. An orchestration fails if it would exceed this limit.
         history_events: u32 = 100000, at_least(1);
-        /// Maximum size of one history. An orchestration whose history would become larger fails.
+        /// Maximum size of a history. An orchestration fails if it would exceed this limit.
         history_bytes: ByteCount = "256MiB", at_least("1B");
-        /// Maximum number of work items of each kind that one worker stream holds at a time, if the worker asks for 0,
-        /// which leaves the number to the server.
+        /// Maximum concurrent work items of each kind per worker stream, for workers that leave the choice to the
+        /// server by requesting 0.
         work_items_per_stream: u32 = 100, at_least(1);
     }
 
-    /// Work items that workers hold for too long, or fail to complete.
+    /// Work item delivery, leases and redelivery.
     work_items: WorkItems {
-        /// How long a worker may hold a turn of an orchestration before the turn is offered to the workers again,
-        /// because some workers lose a turn without reporting it. `0s` for no limit.
+        /// How long a worker can hold an orchestration turn before the turn is redelivered. This protects against
+        /// workers that silently lose a turn. `0s` means no limit.
         orchestration_lease_max: Duration = "10m", zero_or_at_least(LEASE_MIN);
-        /// The same for an activity, which then runs twice if its worker is still running it. With `0s`, the activity
-        /// stays leased for as long as its worker's stream is open.
+        /// How long a worker can hold an activity before the activity is redelivered. If the original worker is still
+        /// running it, the activity runs twice. With `0s`, the lease lasts as long as the worker's stream is open.
         activity_lease_max: Duration = "0s", zero_or_at_least(LEASE_MIN);
-        /// The same for a batch of an entity's operations; `0s` for no limit.
+        /// How long a worker can hold a batch of entity operations before the batch is redelivered. `0s` means no
+        /// limit.
         entity_lease_max: Duration = "0s", zero_or_at_least(LEASE_MIN);
-        /// How long a worker may hold a turn before other workers may take it over, because a turn has no effects and
-        /// the worker may be frozen. It doubles each time for the same turn. With `0s`, only `orchestration_lease_max`
-        /// applies.
+        /// How long to wait for a possibly frozen worker before another worker can take over its orchestration turn.
+        /// This is safe because turns have no side effects. The wait doubles each time the same turn is taken over.
+        /// With `0s`, only `orchestration_lease_max` applies.
         orchestration_patience: Duration = "10s";
-        /// How long a worker that has closed its stream but not its connection keeps its activities and operations.
-        /// SDKs do that when they stop, and then finish what they have. Behind a proxy that keeps its own connections
-        /// open, a killed worker looks the same, so its items wait for this time.
+        /// How long a worker keeps its activities and entity operations after closing its stream while staying
+        /// connected. SDKs do this during a graceful shutdown. Behind a proxy that keeps upstream connections open, a
+        /// crashed worker looks the same, so its work is redelivered only after this delay.
         closed_stream_grace: Duration = "30s";
-        /// Whether a worker gets the next turn of an orchestration before the result or event that the turn begins with is
-        /// stored. Both then share one sync, for which the result waits at most 20 ms. What the worker decides has no
-        /// effect before the result is committed.
+        /// Whether to dispatch an orchestration's next turn before the result or event that triggered it is stored.
+        /// Both writes then share one disk sync, which delays the result by at most 20 ms. The worker's decisions never
+        /// take effect before the result is committed.
         early_turns: bool = true;
-        /// Whether workers in Python and Java get no more activities than their threads can begin. Without it, they get as
-        /// many as they ask for, and timeouts, pauses and priorities do not reach those that wait inside the SDK.
+        /// Whether to send Python and Java workers only as many activities as they have threads to start. If `false`,
+        /// they receive as many as they request, and timeouts, pauses and priorities cannot control the activities
+        /// queued inside the SDK.
         pacing: bool = true;
-        /// How many times in a row a work item may be returned by its worker, or be lost with it, before it is parked.
-        /// Parking logs a warning and counts in `longhaul_work_items_parked`. 0 for no limit.
+        /// Number of consecutive abandoned or lost deliveries after which a work item is parked. Parking logs a warning
+        /// and increases `longhaul_work_items_parked`. 0 disables parking.
         park_after: u32 = 20;
-        /// How often a parked work item is offered to the workers again. Once it is completed, it is no longer parked.
+        /// How often to redeliver a parked work item until a worker completes it.
         park_retry: Duration = "15m", at_least(PARK_RETRY_MIN);
-        /// Maximum size of a message that workers in .NET, Python, Java and Go receive. Set it higher only if all of
-        /// these workers accept longer messages. An orchestration with a longer history waits for a worker that streams
-        /// histories, or for one in Node.js, which receives messages of any size.
+        /// Maximum size of a message sent to .NET, Python, Java and Go workers. Increase it only if all of these
+        /// workers accept larger messages. An orchestration with a larger history waits for a worker that supports
+        /// history streaming, or for a Node.js worker, which accepts messages of any size.
         message_max: ByteCount = "4MiB", at_least("4MiB").because("which every worker receives");
     }
 
-    /// From when on an instance counts as one that needs attention.
+    /// Thresholds for reporting that an instance needs attention.
     attention: Attention {
-        /// How long its work may wait while no worker accepts it, and how long it may wait after an external event that
-        /// led to no step.
+        /// How long an instance can wait with no worker that accepts its work, or after an external event that
+        /// triggered no new step.
         waiting_after: Duration = "60s", at_least("1s");
-        /// How long a worker may have one of its work items. Raise it above the time of your longest activities.
+        /// How long a worker can hold one of the instance's work items. Set this higher than the duration of your
+        /// longest activity.
         hanging_after: Duration = "10m", at_least("1s");
-        /// Number of failures in a row at which an activity or sub-orchestration that is tried again counts.
+        /// Number of consecutive failures at which a retrying activity or sub-orchestration is reported.
         attempts: u32 = 5, at_least(1);
     }
 
-    /// Limits of the gRPC port.
+    /// Connection limits and keepalives for the gRPC port.
     grpc: Grpc {
-        /// Maximum number of open connections, and at most half of the process's limit of open files. Further
-        /// connections wait until others are closed.
+        /// Maximum number of open connections, capped at half of the process's open file limit. Additional connections
+        /// wait until others close.
         connections_max: u32 = 10000, at_least(1);
-        /// Maximum number of concurrent calls on one connection. Clients hold further calls back.
+        /// Maximum number of concurrent calls per connection. Clients queue additional calls.
         calls_per_connection_max: u32 = 10000, at_least(1);
-        /// HTTP/2 flow-control window of one call: the bytes that a client may send before the server has read them.
+        /// HTTP/2 flow control window per call: how many bytes a client can send before the server reads them.
         stream_window: ByteCount = "1MiB";
-        /// HTTP/2 flow-control window of one connection, shared by all its calls; at least `grpc.stream_window`.
+        /// HTTP/2 flow control window shared by all calls on a connection. Cannot be smaller than `grpc.stream_window`.
         connection_window: ByteCount = "4MiB", that_is("below 2GiB", |size| *size < ByteCount::mib(2048));
-        /// Maximum size of the headers of one call.
+        /// Maximum size of a call's headers.
         headers_max: ByteCount = "16KiB", at_least("4KiB");
-        /// How long a connection may be silent before the server checks it with an HTTP/2 ping.
+        /// How long a connection can be idle before the server sends an HTTP/2 ping.
         keepalive_interval: Duration = "20s", at_least("1s");
-        /// How long a client may take to answer a ping. After that, a worker gets no new work until it answers. If the
-        /// client's machine does not acknowledge TCP segments either, the connection is closed.
+        /// How long to wait for a ping response. After this time, a worker receives no new work until it responds. If
+        /// the client's machine has also stopped acknowledging TCP segments, the connection is closed.
         keepalive_timeout: Duration = "20s", at_least("1s");
-        /// How long a client may leave pings unanswered while its machine still acknowledges TCP segments, as a Node.js
-        /// program does while it computes. Then the connection is closed, and the work items of a worker are offered to
-        /// others.
+        /// How long a client can ignore pings while its machine still acknowledges TCP segments, as happens when a
+        /// Node.js event loop is blocked. After this time, the connection is closed and the worker's items are
+        /// redelivered.
         busy_timeout: Duration = "10m", at_least("1s");
     }
 
-    /// How much memory the node uses; see docs/operate/production.md. `auto` in other sections stands for a part of
-    /// `memory.limit`.
+    /// Memory budgets. In other sections, a memory size of `auto` is a fraction of `memory.limit`. See
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/production.md>.
     memory: Memory {
-        /// Memory that the node divides between its parts. `auto` for the memory of the machine, or the limit of the
-        /// container or process if that is lower.
+        /// Total memory budget for the node. `auto` uses the machine's memory, or the container or process limit if
+        /// that is lower.
         limit: MemorySize = "auto", at_least(MEMORY_LIMIT_MIN);
-        /// Memory for messages that are being received and processed; `auto` for an eighth of `memory.limit`, at most
-        /// 512MiB. Starts, events and signals beyond the share of their task hub are refused with RESOURCE_EXHAUSTED;
-        /// other calls wait.
+        /// Memory for receiving and processing messages. `auto` is 1/8 of `memory.limit`, up to 512MiB. When a task hub
+        /// has used up its share, starts, events and signals are rejected with RESOURCE_EXHAUSTED, and other calls
+        /// wait.
         messages: MemorySize = "auto";
-        /// Memory for the work items and timers that wait in the partitions which the node leads; `auto` for a quarter of
-        /// `memory.limit`. Most of a larger backlog waits on disk. If the rest does not fit, calls that would create an instance
-        /// or entity are refused with RESOURCE_EXHAUSTED.
+        /// Memory for pending work items and timers in the partitions that this node leads. `auto` is 1/4 of
+        /// `memory.limit`. Most of a larger backlog stays on disk. If the remainder does not fit, calls that would
+        /// create an instance or entity are rejected with RESOURCE_EXHAUSTED.
         waiting: MemorySize = "auto", at_least("1MiB");
     }
 
@@ -348,87 +356,87 @@ settings! {
     wal: Wal {
         /// Size of each log file.
         segment_size: ByteCount = "64MiB", that_is("a multiple of 512B from 8KiB to 1GiB", is_segment_size);
-        /// Size at which a batch of records is closed and written, instead of taking further waiting records; at most
+        /// Size at which a batch of log records is written without adding more records. Cannot exceed
         /// `wal.segment_size`.
         batch_size: ByteCount = "8MiB", at_least("512B");
-        /// Memory for the newest records, which then need not be read back from disk; `auto` for 1/32 of
-        /// `memory.limit`, at most 64MiB.
+        /// Memory for caching recent log records. `auto` is 1/32 of `memory.limit`, up to 64MiB.
         cache_size: MemorySize = "auto";
-        /// Size of the log of one partition up to which its leader keeps entries for a replica that is away or gets a snapshot;
-        /// `auto` for the size of the partition, at least 1GiB. Entries are never kept once the log takes more than a quarter of
-        /// the free disk space.
+        /// How much of a partition's log the leader retains for a replica that is offline or receiving a snapshot.
+        /// `auto` is the size of the partition, but at least 1GiB. Entries are never retained once the log exceeds a
+        /// quarter of the free disk space.
         hold_max: MemorySize = "auto";
-        /// Whether new log files are filled with zeros, for disks on which the first write to a block is slow.
+        /// Whether to fill new log files with zeros. This helps on disks where the first write to a block is slow.
         prewrite: bool = false;
-        /// Time that is added to every sync, to try out a slower disk. Not for production.
+        /// Extra latency for each disk sync, to simulate a slower disk. Do not use it in production.
         sync_delay: Duration = "0s", at_most("1s");
     }
 
-    /// The state of instances, in memory and on disk.
+    /// Instance state in memory and on disk.
     storage: Storage {
-        /// The time after which purged data is gone from all files of a running node, including the log. The node
-        /// rewrites its files twice in this time, and has to be able to do that in a quarter of it. `0s` leaves it to
-        /// chance.
+        /// Deadline for erasing purged data from all files on a running node, including the log. The node rewrites its
+        /// files twice per period, and each rewrite must fit in a quarter of the period. With `0s`, there is no
+        /// deadline.
         erase_within: Duration = "7days", zero_or_at_least("20s");
-        /// How often changed instances are written to disk; `0s` writes them after every log entry. Changes that are
-        /// not written yet are in the write-ahead log.
+        /// How often to write changed instances to disk. `0s` writes them after every log entry. Between checkpoints,
+        /// the write-ahead log keeps changes durable.
         checkpoint_interval: Duration = "1s", at_most("10s");
-        /// Memory for instances, of all partitions together. The least recently used ones leave it and are read from
-        /// disk when needed. `auto` for 1/8 of `memory.limit`.
+        /// Memory for caching instances, across all partitions. The least recently used instances are evicted and
+        /// reloaded from disk when needed. `auto` is 1/8 of `memory.limit`.
         instance_memory: MemorySize = "auto";
-        /// Memory for blocks that were read from disk; `auto` for 1/32 of `memory.limit`.
+        /// Memory for caching blocks read from disk. `auto` is 1/32 of `memory.limit`.
         block_cache: MemorySize = "auto";
-        /// Memory for rows that RocksDB has not written to its files yet (memtables), of all partitions together;
-        /// `auto` for 1/32 of `memory.limit`, at most 512MiB.
+        /// Memory for RocksDB write buffers (memtables), across all partitions. `auto` is 1/32 of `memory.limit`, up to
+        /// 512MiB.
         write_buffers: MemorySize = "auto", at_least("64KiB");
-        /// The same for one partition, at most `storage.write_buffers`; `auto` for a quarter of that, at most 16MiB.
+        /// Write buffer size per partition, which cannot exceed `storage.write_buffers`. `auto` is 1/4 of that setting,
+        /// up to 16MiB.
         partition_write_buffer: MemorySize = "auto", at_least("64KiB");
-        /// Number of threads that write and compact RocksDB's files.
+        /// Number of RocksDB flush and compaction threads.
         background_jobs: u32 = 2, within(1, 64);
     }
 
-    /// The continuous backup; see docs/operate/backups.md. Set it alike on all nodes.
+    /// Continuous backup to object storage, for point-in-time recovery. Use the same settings on all nodes. See
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/backups.md>.
     backup: Backup {
-        /// The bucket to which the cluster copies its log: `s3://BUCKET/PATH`, `az://CONTAINER/PATH`, `gs://BUCKET/PATH` or
-        /// `file:///DIRECTORY`. Empty for no continuous backup.
+        /// Backup destination: `s3://BUCKET/PATH`, `az://CONTAINER/PATH`, `gs://BUCKET/PATH` or `file:///DIRECTORY`.
+        /// Leave it empty to disable continuous backup.
         url: OptionalUrl = "";
-        /// Where the key of the bucket is: `environment` for variables such as `AWS_ACCESS_KEY_ID`; the path of a file with such
-        /// variables, which is read again when it changes; or `platform`, which also allows the cloud's metadata address and
-        /// workload identity.
+        /// Source of object storage credentials. `environment` reads variables such as `AWS_ACCESS_KEY_ID`. A file path
+        /// reads the same variables from that file, which is reloaded when it changes. `platform` also allows the
+        /// cloud's instance metadata service and workload identity.
         credentials: Credentials = "environment";
-        /// Options of the store, such as `{ endpoint = "https://s3.example.org", region = "eu-1" }`. In the environment, they are
-        /// written in the same way.
+        /// Object storage options, such as `{ endpoint = "https://s3.example.org", region = "eu-1" }`. Use the same
+        /// syntax in an environment variable.
         options: BucketOptions = "";
-        /// How far back times can be restored. Older objects are deleted, but never those of the newest restorable time.
+        /// How far back you can restore. Older objects are deleted, except those needed for the latest restorable time.
         keep: Duration = "7days", at_least("1m");
-        /// Time between two uploads of a node. Changes of about the last two intervals are not in the bucket yet.
+        /// How often each node uploads its log. The backup lags behind the cluster by about two intervals.
         interval: Duration = "5s", within("1s", "5m");
-        /// Size of the log that a node keeps while the bucket cannot be written, and never more than a quarter of its free disk
-        /// space. Beyond that, the backup has a gap.
+        /// How much log a node retains while it cannot write to the bucket, capped at a quarter of the free disk space.
+        /// Exceeding this limit leaves a gap in the backup.
         log_max: ByteCount = "4GiB", at_least("1MiB");
     }
 
-    /// Logs, on standard error, and traces, sent to an OpenTelemetry collector.
+    /// Logs, metrics and traces. Logs go to standard error, and traces go to an OpenTelemetry collector.
     telemetry: Telemetry {
-        /// Format of log lines: `text`, `json`, or `auto` for text on a terminal and JSON elsewhere.
+        /// Log format: `text`, `json` or `auto`, which uses text in a terminal and JSON elsewhere.
         log_format: LogFormat = "auto";
-        /// Level of log lines: `error`, `warn`, `info`, `debug`, `trace` or `off`. Levels by module apply on top of
-        /// `info`, such as `longhaul_wal=debug`; `warn,longhaul_wal=debug` sets another level for all other modules.
-        /// The consensus library logs only errors, unless `openraft` is named. `RUST_LOG` is read too.
+        /// Log level: `error`, `warn`, `info`, `debug`, `trace` or `off`. A per-module level such as
+        /// `longhaul_wal=debug` leaves other modules at `info`; use `warn,longhaul_wal=debug` to change them too. The
+        /// Raft library logs only errors unless you set a level for `openraft`. You can also set `RUST_LOG`.
         log_level: LogLevel = "info";
-        /// URL of the OpenTelemetry collector that receives spans of calls and of work items, such as
-        /// `http://localhost:4317`; `off` for none. The spans are linked to the traces of SDKs, whose trace contexts
-        /// pass through unchanged in any case. Over HTTP, `/v1/traces` is added to a URL without a path.
-        /// OpenTelemetry's own variables are read too; see docs/reference/configuration.md.
+        /// OpenTelemetry collector URL for request and work item spans, such as `http://localhost:4317`, or `off`. The
+        /// spans are linked to your SDK's traces. SDK trace contexts always pass through unchanged. For HTTP,
+        /// `/v1/traces` is appended if the URL has no path. The standard `OTEL_*` environment variables also work.
         otlp_endpoint: OtlpEndpoint = "off";
-        /// Protocol for the collector: `grpc`, `http/protobuf`, or `auto` for HTTP if the URL has port 4318 or a path,
+        /// Collector protocol: `grpc`, `http/protobuf` or `auto`, which uses HTTP if the URL has port 4318 or a path,
         /// and gRPC otherwise.
         otlp_protocol: OtlpProtocol = "auto";
-        /// Percentage of the calls and work items without a trace context that are traced. Those with a trace context
-        /// are traced if the trace of their SDK is sampled.
+        /// Sampling percentage for calls and work items that have no trace context. Those with a trace context follow
+        /// the SDK's sampling decision.
         trace_percent: u32 = 100, at_most(100);
-        /// Number of orchestration names, in all task hubs together, that have metrics and a row in the overview of their own.
-        /// Further names are counted together as `_other`. A name has up to 26 series on each node.
+        /// Maximum number of orchestration names, across all task hubs, that are tracked separately in metrics and the
+        /// dashboard overview. Additional names are grouped as `_other`. Each name adds up to 26 series per node.
         orchestration_names_max: u32 = 200, at_most(2_000);
     }
 }
