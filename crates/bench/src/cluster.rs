@@ -44,15 +44,15 @@ pub struct ClusterArgs {
     #[arg(value_enum, ignore_case = true, value_name = "PART")]
     parts: Vec<Part>,
 
-    /// Length of each measurement; there is one for each side of a ratio
+    /// Duration of each measurement; a comparison takes one measurement per side
     #[arg(short, long, default_value = "20s", value_parser = longhaul_cli::typed::duration)]
     duration: Duration,
 
-    /// Number of times that each part is measured
+    /// Number of times to measure each part
     #[arg(long, default_value = "3")]
     rounds: NonZeroUsize,
 
-    /// Time before each measurement, under load or idle as during the measurement
+    /// Warm-up time before each measurement
     #[arg(short, long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     warmup: Duration,
 
@@ -68,23 +68,23 @@ pub struct ClusterArgs {
     #[arg(long, default_value = "1")]
     workers: NonZeroUsize,
 
-    /// Time that every message between two nodes takes longer, in each direction
+    /// Extra network latency between nodes, in each direction
     #[arg(long, default_value = "0s", value_parser = longhaul_cli::typed::duration)]
     link_delay: Duration,
 
-    /// Interval between transfers of leadership in the part `moves`
+    /// Interval between leadership transfers in the `moves` part
     #[arg(long, default_value = "1s", value_parser = longhaul_cli::typed::duration)]
     move_every: Duration,
 
-    /// Number of log entries that are written while a node is down, in the part `catch-up`
+    /// Number of log entries to write while a node is down in the `catch-up` part
     #[arg(long, default_value = "100000", value_name = "N")]
     entries: NonZeroU64,
 
-    /// Maximum time for one orchestration; a longer one counts as an error
+    /// Count an orchestration as an error if it takes longer than this
     #[arg(long, default_value = "60s", value_parser = longhaul_cli::typed::duration)]
     timeout: Duration,
 
-    /// Number of threads of this process [default: one per two cores, because the servers need the others]
+    /// Number of load generator threads [default: half of the CPU cores, leaving the rest for the server]
     #[arg(long)]
     threads: Option<NonZeroUsize>,
 
@@ -107,7 +107,7 @@ enum Part {
     Moves,
     /// CPU time of the busiest node while one, two or three nodes lead partitions
     Capacity,
-    /// How long a node needs to catch up after a downtime, and the latency meanwhile
+    /// Time for a node to catch up after an outage, and the latency during that time
     CatchUp,
 }
 

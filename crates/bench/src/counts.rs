@@ -36,15 +36,15 @@ pub struct CountsArgs {
     #[arg(value_enum, ignore_case = true, value_name = "PART")]
     parts: Vec<Part>,
 
-    /// Time that every message between two nodes takes longer in the part `round-trips`, in each direction
+    /// Extra network latency between nodes in the `round-trips` part, in each direction
     #[arg(long, default_value = "20ms", value_parser = positive_duration)]
     link_delay: Duration,
 
-    /// Number of workers in the part `workers`; they are compared with a hundredth of them
+    /// Number of workers in the `workers` part; the baseline uses 1% of this number
     #[arg(long, default_value = "100")]
     workers: NonZeroUsize,
 
-    /// Number of instances that wait in the part `backlog`
+    /// Number of waiting instances in the `backlog` part
     #[arg(long, default_value = "100000", value_name = "N")]
     backlog: NonZeroUsize,
 
@@ -59,11 +59,11 @@ pub struct CountsArgs {
 /// A part of the report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
-    /// Syncs in a row and log entries of a lone hello5, with a --sync-delay of 50ms by default
+    /// Sequential disk syncs and log entries for a single hello5; --sync-delay defaults to 50ms
     Syncs,
-    /// Round trips in a row of a lone hello5 on three nodes
+    /// Sequential round trips for a single hello5 on three nodes
     RoundTrips,
-    /// CPU time of a lone hello5 with many workers, compared with few
+    /// CPU time for a single hello5 with many workers, compared with few workers
     Workers,
     /// Activities of the least served instance, with a busy worker on one of three nodes
     Fairness,

@@ -15,7 +15,7 @@ use super::{
 /// Arguments of `longhaul bench idle`.
 #[derive(Debug, Args)]
 pub struct IdleArgs {
-    /// Length of the measurement
+    /// Duration of the measurement
     #[arg(short, long, default_value = "10s", value_parser = longhaul_cli::typed::duration)]
     duration: Duration,
 

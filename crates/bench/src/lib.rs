@@ -75,7 +75,7 @@ pub struct BenchArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Put load on a server and report throughput, latency and CPU time
+    /// Run a load test and report throughput, latency and CPU time
     Run(Box<load::RunArgs>),
     /// Measure CPU and memory of an idle server
     #[command(hide = true)]

@@ -48,12 +48,11 @@ const TURNS_WITH_HISTORY_MAX: u64 = 2;
 /// Arguments of `longhaul bench sequence`.
 #[derive(Debug, Args)]
 pub struct SequenceArgs {
-    /// Number of activities in a long orchestration, which run one after the other
+    /// Number of sequential activities in the long orchestration
     #[arg(long, default_value = "5000", value_name = "N")]
     steps: NonZeroUsize,
 
-    /// Number of activities in each short orchestration; there are as many short orchestrations as give --steps
-    /// activities in total
+    /// Number of activities in each short orchestration; together, the short orchestrations run --steps activities
     #[arg(long, default_value = "50", value_name = "N")]
     base_steps: NonZeroUsize,
 
@@ -65,11 +64,11 @@ pub struct SequenceArgs {
     #[arg(long, default_value = "1s", value_parser = longhaul_cli::typed::duration)]
     settle: Duration,
 
-    /// Maximum time for one orchestration; a longer one is an error
+    /// Count an orchestration as an error if it takes longer than this
     #[arg(long, default_value = "10m", value_parser = longhaul_cli::typed::duration)]
     timeout: Duration,
 
-    /// Time for measuring an empty gRPC call, the unit in which CPU time is reported; 0s skips it
+    /// How long to measure an empty gRPC call, which is the unit for reporting CPU time; 0s skips this step
     #[arg(long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     unit_duration: Duration,
 

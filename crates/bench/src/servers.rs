@@ -26,22 +26,22 @@ const HELLO_MAX: Duration = Duration::from_secs(10);
 /// Arguments that select the server to measure.
 #[derive(Debug, Args)]
 pub(super) struct TargetArgs {
-    /// URL or connection string of a running server [default: http://localhost:8080 or, if nothing listens there, a
-    /// scratch server: a temporary `longhaul dev` that the command starts and stops]
+    /// URL or connection string of a running server [default: http://localhost:8080, or a temporary scratch server if
+    /// nothing is listening there]
     #[arg(short, long, conflicts_with_all = ["spawn", "sync_delay"])]
     endpoint: Option<Endpoint>,
 
-    /// Task hub [default: the one in the connection string, or one that is deleted at the end; with --no-worker and
-    /// --worker-only `default`]
-    #[arg(long)]
+    /// Task hub to use [default: from the connection string, or a temporary task hub; `default` with --no-worker or
+    /// --worker-only]
+    #[arg(short = 'H', long, visible_alias = "hub", value_name = "NAME")]
     task_hub: Option<String>,
 
     /// Start a scratch server even if a server is running at the default endpoint
     #[arg(long)]
     spawn: bool,
 
-    /// Id of the server process, whose CPU and memory are measured [default: the local process that listens on the
-    /// endpoint's port]
+    /// ID of the server process whose CPU and memory to measure [default: the local process listening on the endpoint's
+    /// port]
     #[arg(long, value_name = "PID")]
     server_pid: Option<u32>,
 

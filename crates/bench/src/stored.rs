@@ -91,7 +91,7 @@ pub struct StoredArgs {
     #[arg(long, default_value = "3")]
     rounds: NonZeroUsize,
 
-    /// Time under load before each measurement
+    /// Warm-up time under load before measuring
     #[arg(short, long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     warmup: Duration,
 
@@ -119,13 +119,12 @@ pub struct StoredArgs {
     #[arg(long, default_value = "20", value_name = "N")]
     dashboards: NonZeroUsize,
 
-    /// Time for measuring an empty gRPC call, the unit in which CPU time is reported, with each measurement; 0s skips
-    /// it
+    /// How long to measure an empty gRPC call, which is the unit for reporting CPU time; 0s skips this step
     #[arg(long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     unit_duration: Duration,
 
-    /// Number of threads of this process, in addition to two for queries [default: one per two cores, because the
-    /// server needs the others]
+    /// Number of load generator threads, plus two for queries [default: half of the CPU cores, leaving the rest for the
+    /// server]
     #[arg(long)]
     threads: Option<NonZeroUsize>,
 

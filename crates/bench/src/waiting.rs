@@ -47,7 +47,7 @@ const STALL_MAX: Duration = Duration::from_secs(600);
 /// Arguments of `longhaul bench waiting`.
 #[derive(Debug, Args)]
 pub struct WaitingArgs {
-    /// The kind of work that waits
+    /// Kind of work in the backlog
     #[arg(value_enum, ignore_case = true)]
     kind: Kind,
 
@@ -59,7 +59,7 @@ pub struct WaitingArgs {
     #[arg(long, default_value = "512MiB", value_name = "SIZE")]
     memory_limit: String,
 
-    /// Number of the items that a worker completes after the restart, in thousands; timers stay
+    /// Number of items to complete after the restart, in thousands; does not apply to timers
     #[arg(long, default_value = "100", value_name = "N")]
     drain_thousands: NonZeroUsize,
 

@@ -23,13 +23,13 @@ const IDENTITY_HEADER: &str = "IDENTITY_HEADER";
 /// Selects the credential and the trusted authorities.
 #[derive(Debug, Clone, Default, Args)]
 pub struct SignInArgs {
-    /// File with the key or token to sign in with; `-` reads it from standard input [default: the one of the context,
-    /// $LONGHAUL_KEY, or the file $LONGHAUL_KEY_FILE]
-    #[arg(long, value_name = "FILE", help_heading = crate::target::CONNECTION)]
+    /// File containing your API key or token, or `-` for standard input [default: from the context, $LONGHAUL_KEY or
+    /// $LONGHAUL_KEY_FILE]
+    #[arg(long, visible_alias = "token-file", value_name = "FILE", help_heading = crate::COMMON_OPTIONS)]
     key_file: Option<PathBuf>,
 
-    /// PEM file with the authorities to trust [default: the one of the context, $LONGHAUL_CA, or those of this machine]
-    #[arg(long, value_name = "FILE", help_heading = crate::target::CONNECTION)]
+    /// PEM file of CA certificates to trust [default: from the context, $LONGHAUL_CA or the system trust store]
+    #[arg(long, value_name = "FILE", help_heading = crate::COMMON_OPTIONS)]
     ca: Option<PathBuf>,
 }
 

@@ -32,4 +32,4 @@ pub mod typed;
 
 pub use credentials::SignInArgs;
 pub use output::Output;
-pub use target::{InHub, Server, Target, WatchedHub, WatchedTarget};
+pub use target::{COMMON_OPTIONS, InHub, Server, Target, WatchedHub, WatchedTarget};

@@ -22,11 +22,11 @@ const REASON_CHARS_MAX: usize = 200;
 /// Arguments of `longhaul probe`.
 #[derive(Debug, Args)]
 pub struct ProbeArgs {
-    /// URL of any HTTP port of the node, with https its certificate is not checked [default: $LONGHAUL_ENDPOINT, the
-    /// current context, or http://localhost:8080]
+    /// URL of any HTTP port on the node; HTTPS certificates are not verified [default: $LONGHAUL_ENDPOINT, the current
+    /// context, or http://localhost:8080]
     url: Option<Endpoint>,
 
-    /// How long the node may take to answer
+    /// Maximum time to wait for a response
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "2s")]
     timeout: Duration,
 }

@@ -8,8 +8,8 @@ use crate::credentials::SignInArgs;
 use crate::exit_code::Failure;
 use crate::output::Output;
 
-/// Heading in the help of the options that all commands share, so that a command's own come first.
-pub(crate) const CONNECTION: &str = "Connection";
+/// Help heading of the options that client commands share. The binary describes them only in its top-level help.
+pub const COMMON_OPTIONS: &str = "Common options";
 
 /// The server's address if no argument, variable or context gives another one.
 const DEFAULT_ENDPOINT: &str = "http://localhost:8080";
@@ -32,13 +32,13 @@ const OTHERS_VARIABLES: [&str; 2] = [
 /// The cluster.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Server {
-    /// URL or connection string of any node of the cluster [default: $LONGHAUL_ENDPOINT, the current context, or
+    /// URL or connection string of any node [default: $LONGHAUL_ENDPOINT, the current context, or
     /// http://localhost:8080]
-    #[arg(long, value_name = "URL", conflicts_with = "context", help_heading = CONNECTION)]
+    #[arg(long, value_name = "URL", conflicts_with = "context", help_heading = COMMON_OPTIONS)]
     endpoint: Option<Endpoint>,
 
-    /// Name of a saved server, see `longhaul context` [default: $LONGHAUL_CONTEXT, or the current context]
-    #[arg(long, value_name = "NAME", help_heading = CONNECTION)]
+    /// Saved context to connect with [default: $LONGHAUL_CONTEXT, or the current context]
+    #[arg(long, value_name = "NAME", help_heading = COMMON_OPTIONS)]
     context: Option<String>,
 
     #[command(flatten)]
@@ -92,7 +92,7 @@ pub struct Target {
     server: Server,
 
     /// Output format
-    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table, help_heading = COMMON_OPTIONS)]
     pub(crate) output: Output,
 }
 
@@ -106,8 +106,8 @@ impl Target {
 /// A task hub of a cluster.
 #[derive(Debug, Clone, Args)]
 pub struct InHub {
-    /// Task hub [default: $LONGHAUL_HUB, the one in the connection string or context, or `default`]
-    #[arg(short = 'H', long, value_name = "NAME")]
+    /// Task hub [default: from $LONGHAUL_HUB, the connection string or the context, otherwise `default`]
+    #[arg(short = 'H', long, visible_alias = "task-hub", value_name = "NAME", help_heading = COMMON_OPTIONS)]
     pub(crate) hub: Option<String>,
 
     #[command(flatten)]
@@ -138,7 +138,7 @@ impl InHub {
 /// A cluster, and whether to watch it.
 #[derive(Debug, Clone, Args)]
 pub struct WatchedTarget {
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long)]
     pub(crate) watch: bool,
 
@@ -149,7 +149,7 @@ pub struct WatchedTarget {
 /// A task hub, and whether to watch it.
 #[derive(Debug, Clone, Args)]
 pub struct WatchedHub {
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long)]
     pub(crate) watch: bool,
 

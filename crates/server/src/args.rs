@@ -1,5 +1,7 @@
 //! The command line.
 
+mod examples;
+mod help;
 #[cfg(test)]
 mod mentions;
 mod recovery;
@@ -33,6 +35,7 @@ use longhaul_types::HubName;
 
 use crate::kubernetes_credentials::CredentialsArgs;
 
+pub use help::command;
 pub use recovery::{RecoverArgs, RestoreArgs, StandbyCommand, StandbyPlace, StandbyRunArgs};
 pub use reference::reference_page;
 
@@ -44,7 +47,7 @@ pub const VERSION: &str = concat!(
     ")"
 );
 
-/// Durable orchestrations for the Durable Task SDKs
+/// A self-hosted workflow engine for the Durable Task SDKs
 #[derive(Debug, Parser)]
 #[command(name = "longhaul", version = VERSION, arg_required_else_help = true)]
 pub struct Cli {
@@ -56,108 +59,116 @@ pub struct Cli {
 /// The commands of `longhaul`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a node for development: it creates task hubs on first use and prints its connection string
+    /// Start a local development server
+    ///
+    /// Prints a connection string for your application and creates task hubs on first use.
     Dev(DevArgs),
-    /// Run a node
+    /// Start a production node
     Server(NodeArgs),
-    /// Find, start and change orchestration instances, and explain why they wait
+    /// Start, inspect and manage orchestration instances
     #[command(subcommand)]
     Instance(InstanceCommand),
-    /// Show entities, and signal them
+    /// Inspect, signal and delete durable entities
     #[command(subcommand)]
     Entity(EntityCommand),
-    /// Read the sessions of AI agents, and send messages to them
+    /// Inspect AI agent sessions and send them messages
     #[command(subcommand)]
     Agent(AgentCommand),
-    /// Create, change, run and pause schedules
+    /// Run orchestrations on a recurring schedule
     #[command(subcommand)]
     Schedule(ScheduleCommand),
-    /// Limit, order, pause and time out work with task queues
+    /// Manage task queues: rate limits, concurrency and priorities
     #[command(subcommand)]
     Queue(QueueCommand),
-    /// Run one operation on many instances, as a batch job
+    /// Terminate, rewind or otherwise change instances in bulk
     #[command(subcommand)]
     Batch(BatchCommand),
-    /// List connected workers
+    /// Inspect connected workers
     #[command(subcommand)]
     Worker(WorkerCommand),
-    /// Show the work items that wait for workers, by name and version
+    /// Show pending work items by name and version
     Backlog(WatchedHub),
-    /// Print the starts and ends of instances as they come, until Ctrl-C
+    /// Follow instances as they start and finish
     Tail(TailArgs),
-    /// Check changed code against the histories of open instances, before it is deployed
+    /// Test new code against running instances before you deploy
     ///
-    /// The command starts the worker program with a local port as its server, and changes nothing in the task hub. See
-    /// docs/develop/replay.md.
+    /// Starts your worker against a local endpoint and replays the histories of unfinished instances to detect
+    /// nondeterminism. Nothing in the task hub changes.
     Replay(ReplayArgs),
-    /// List, create and delete task hubs
+    /// Manage task hubs
     #[command(subcommand)]
     Hub(HubCommand),
-    /// Prepare a cluster, show its state, and check its health
+    /// Set up a cluster and check its status and health
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Drain, resume, decommission or replace a node
+    /// List, drain, decommission and replace nodes
     #[command(subcommand)]
     Node(NodeCommand),
-    /// List and split partitions, or move their leadership
+    /// List and split partitions, or transfer leadership
     #[command(subcommand)]
     Partition(PartitionCommand),
-    /// Take, list and verify backups, and show how far the continuous one has got
+    /// Create, list, verify and monitor backups
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Create a new cluster from a backup, with its keys; `longhaul server` then runs it, and the other nodes join
+    /// Restore a cluster from a backup or to a point in time
+    ///
+    /// Creates the first node of a new cluster, including the API keys in the backup. Start the node with `longhaul
+    /// server`, then start the other nodes so that they join it.
     Restore(RestoreArgs),
-    /// Follow the continuous backup of a cluster at another site, and take over from it
+    /// Run a standby at another site and fail over to it
     #[command(subcommand)]
     Standby(StandbyCommand),
-    /// Create a new cluster from the data of the last nodes, after a majority has lost its data
+    /// Rebuild a cluster from surviving nodes after quorum loss
     ///
-    /// Stop all nodes first. The command says what may be missing, and asks before it changes anything.
+    /// Use this command when a majority of nodes have lost their data. Stop all nodes first. The command reports what
+    /// may be missing and asks for confirmation before changing anything.
     Recover(RecoverArgs),
-    /// Run the hooks of pods in Kubernetes
+    /// Run Kubernetes lifecycle hooks for the Helm chart
     #[command(subcommand)]
     Kubernetes(KubernetesCommand),
-    /// Check whether a node is ready, for health checks of containers; exits with 0 if it is, else 1
+    /// Check whether a node is ready, for container health checks
+    ///
+    /// Exits with 0 if the node is ready, or 1 if it is not.
     Probe(ProbeArgs),
-    /// Measure the throughput and latency of a server
+    /// Measure a server's throughput and latency
     Bench(BenchArgs),
-    /// Check or show the configuration
+    /// Validate or print the server configuration
     Config {
         /// Command to run
         #[command(subcommand)]
         command: ConfigCommand,
     },
-    /// Save servers under names, for use with --context
+    /// Save connection settings and switch between servers
     #[command(subcommand)]
     Context(ContextCommand),
-    /// List, create, rotate and revoke the keys with which programs and people sign in
+    /// Manage API keys
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Show who you are signed in as, and what that allows
+    /// Check permissions and block users
     #[command(subcommand)]
     Auth(AuthCommand),
-    /// Collect diagnostics, and change log levels
+    /// Collect diagnostics and change log levels
     #[command(subcommand)]
     Debug(DebugCommand),
-    /// Print the completion script for a shell
+    /// Generate a shell completion script
     Completions {
         /// Shell to print the script for
         shell: Shell,
     },
-    /// Write the manual pages into a directory, for packages
+    /// Write man pages to a directory, for packaging
     #[command(hide = true)]
     Man {
         /// An existing directory
         dir: PathBuf,
     },
-    /// Print the version, and the commit that the binary was built from
+    /// Print the version and build commit
     Version,
 }
 
 /// The commands of `longhaul cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Write the configuration and certificates for each node of a new cluster, and print the next steps
+    /// Generate configuration files and certificates for a new cluster
     Init(InitArgs),
     /// Commands for a running cluster
     #[command(flatten)]
@@ -167,10 +178,10 @@ pub enum ClusterCommand {
 /// The commands of `longhaul kubernetes`.
 #[derive(Debug, Subcommand)]
 pub enum KubernetesCommand {
-    /// Create the Secret with the certificate of a cluster's nodes and its first admin key, or renew the certificate
+    /// Create or renew the Secret that holds the node certificate and initial admin key
     ///
-    /// An existing Secret stays as it is, unless its certificate has to be renewed. The Secret contains `ca.crt`,
-    /// `ca.key`, `tls.crt`, `tls.key` and `admin.key`; nodes need all except `ca.key`.
+    /// An existing Secret is changed only if its certificate is due for renewal. The Secret contains `ca.crt`,
+    /// `ca.key`, `tls.crt`, `tls.key` and `admin.key`. Nodes need all of these except `ca.key`.
     Credentials(CredentialsArgs),
     /// Commands for a running node
     #[command(flatten)]
@@ -180,25 +191,24 @@ pub enum KubernetesCommand {
 /// Arguments of `longhaul cluster init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Nodes of the cluster, each with the host under which the others reach it; append :PORT if its port for other
-    /// nodes is not 8081
+    /// Name of each node and the host where other nodes can reach it; append :PORT if the peer port is not 8081
     #[arg(value_name = "NAME=HOST", required = true, value_parser = Peer::with_usual_port)]
     pub nodes: Vec<Peer>,
 
-    /// Directory to create; it must not exist yet
+    /// Output directory, which must not exist yet
     #[arg(long, value_name = "DIR", default_value = "longhaul-cluster")]
     pub dir: PathBuf,
 
-    /// Use no TLS between nodes; every program that reaches the port for other nodes can then become a member
-    #[arg(long)]
+    /// Disable TLS between nodes. Anyone who can reach the peer port can then join the cluster
+    #[arg(long, visible_alias = "plaintext")]
     pub plain_text: bool,
 
-    /// Role of callers without a credential, or none; with admin, callers need not sign in
+    /// Role for unauthenticated callers, or `none` to require authentication; `admin` gives everyone full access
     #[arg(long, value_name = "ROLE", default_value = "none", value_parser = Anonymous::parse)]
     pub anonymous: Anonymous,
 
-    /// First number of partitions, a power of two up to 1024; the cluster splits them as it grows
-    /// [default: 32, or 4 for each node if that is more]
+    /// Initial number of partitions, a power of two up to 1024; the cluster splits them as it grows [default: 32, or 4
+    /// per node if that is more]
     #[arg(long, value_name = "N", value_parser = partition_count)]
     pub partitions: Option<u32>,
 }
@@ -223,11 +233,13 @@ impl InitArgs {
 /// The commands of `longhaul config`.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Check the configuration without starting a node; exit with 1 if it is invalid
+    /// Validate the configuration without starting a node
+    ///
+    /// Exits with 1 if the configuration is invalid.
     Check(ConfigArgs),
-    /// Print the value of every setting, as a configuration file
+    /// Print the effective configuration as TOML
     Show {
-        /// Add where each value was set
+        /// Show where each value was set
         #[arg(long)]
         origin: bool,
 
@@ -235,18 +247,18 @@ pub enum ConfigCommand {
         #[command(flatten)]
         config: ConfigArgs,
     },
-    /// Print a JSON Schema of the file, with which editors complete and check it
+    /// Print a JSON Schema for editor completion and validation
     Schema,
 }
 
 /// Selects a configuration.
 #[derive(Debug, Args)]
 pub struct ConfigArgs {
-    /// Configuration file, in TOML
+    /// TOML configuration file
     #[arg(long, value_name = "FILE", env = "LONGHAUL_CONFIG")]
     config: Option<PathBuf>,
 
-    /// Use the defaults of `longhaul dev` instead of those of `longhaul server`
+    /// Use the `longhaul dev` defaults instead of the `longhaul server` defaults
     #[arg(long)]
     dev: bool,
 }
@@ -254,7 +266,7 @@ pub struct ConfigArgs {
 /// Arguments of `longhaul dev`.
 #[derive(Debug, Args)]
 pub struct DevArgs {
-    /// Keep the data in a temporary directory, which is deleted when the node stops
+    /// Store data in a temporary directory and delete it on exit
     #[arg(long, conflicts_with = "data")]
     pub ephemeral: bool,
 
@@ -263,11 +275,11 @@ pub struct DevArgs {
           value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes: u16,
 
-    /// Accept TLS, too, with a certificate that is created in the data directory, and print how clients trust it
+    /// Also accept TLS connections. Generates a certificate in the data directory and prints how to trust it
     #[arg(long, conflicts_with = "ephemeral")]
     pub tls: bool,
 
-    /// Run a sample shop in the task hub `demo`, whose orders wait, fail and are retried, and print what to try
+    /// Run a sample shop in the `demo` task hub, with waiting, failing and retrying orders to explore
     #[arg(long)]
     pub demo: bool,
 
@@ -279,39 +291,40 @@ pub struct DevArgs {
 /// Arguments of every node.
 #[derive(Debug, Args)]
 pub struct NodeArgs {
-    /// Configuration file, in TOML; see docs/reference/configuration.md
+    /// TOML configuration file. See <https://github.com/longhaul/longhaul/blob/main/docs/reference/configuration.md>
     #[arg(long, value_name = "FILE", env = "LONGHAUL_CONFIG")]
     config: Option<PathBuf>,
 
-    /// Directory for all durable data [default: ./longhaul-data]
-    #[arg(long, value_name = "DIR")]
+    /// Data directory [default: ./longhaul-data]
+    #[arg(long, visible_alias = "data-dir", value_name = "DIR")]
     data: Option<PathBuf>,
 
-    /// Host to listen on; with 0.0.0.0, other machines reach the node, see docs/operate/security.md [default: localhost]
+    /// Host to listen on. Before using 0.0.0.0 to accept remote connections, read
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md> [default: localhost]
     #[arg(long)]
     host: Option<String>,
 
-    /// gRPC port for SDKs; 0 takes any free port [default: 8080]
+    /// gRPC port for SDKs; 0 picks a free port [default: 8080]
     #[arg(long)]
     port: Option<u16>,
 
-    /// Port of the dashboard; 0 takes any free port [default: 8082]
+    /// Dashboard port; 0 picks a free port [default: 8082]
     #[arg(long)]
     dashboard_port: Option<u16>,
 
-    /// Separate port for probes and metrics; 0 takes any free port [default: 9090, in dev none]
+    /// Separate port for health checks and metrics; 0 picks a free port [default: 9090, or off for `dev`]
     #[arg(long)]
     metrics_port: Option<u16>,
 
     /// Task hub to create; can be repeated [default: default]
-    #[arg(long = "hub", value_name = "NAME", value_parser = HubName::parse)]
+    #[arg(short = 'H', long = "hub", visible_alias = "task-hub", value_name = "NAME", value_parser = HubName::parse)]
     hubs: Vec<HubName>,
 
-    /// Format of log lines [default: auto, in dev text]
+    /// Log format [default: auto, or text for `dev`]
     #[arg(long, value_enum, ignore_case = true)]
     log_format: Option<LogFormat>,
 
-    /// Level of log lines, or levels by module [default: info]
+    /// Log level, or per-module levels [default: info]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
 
@@ -477,6 +490,7 @@ mod tests {
     #[test]
     fn command_line_is_well_formed() {
         Cli::command().debug_assert();
+        command().debug_assert();
     }
 
     #[test]

@@ -31,16 +31,16 @@ const TRIES_MAX: u32 = 5;
 /// Arguments of `longhaul kubernetes credentials`.
 #[derive(Debug, clap::Args)]
 pub struct CredentialsArgs {
-    /// The Secret; the pod's service account needs the rights to `get`, `create` and `patch` it
+    /// Secret name; the pod's service account needs permission to `get`, `create` and `patch` it
     #[arg(long, value_name = "NAME")]
     secret: String,
 
-    /// Further DNS name in the certificate, for clients that connect with TLS; can be repeated
+    /// Additional DNS name for the certificate, for clients that connect over TLS; can be repeated
     #[arg(long = "dns", value_name = "NAME")]
     names: Vec<String>,
 
-    /// Days after which the certificate expires; run the command again before, as it renews the certificate in the last
-    /// third of this time [default: never]
+    /// Certificate lifetime in days. To renew the certificate, run the command again during the last third of its
+    /// lifetime [default: no expiration]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     days: Option<u32>,
 

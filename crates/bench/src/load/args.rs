@@ -19,7 +19,7 @@ const WORKER_SLOTS_MIN: u32 = 100;
 /// Arguments of `longhaul bench run`.
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// Scenario: the work of one orchestration
+    /// Workload to run
     #[arg(value_enum, ignore_case = true)]
     pub(super) scenario: Scenario,
 
@@ -40,12 +40,12 @@ pub struct RunArgs {
     #[command(flatten)]
     pub(super) target: TargetArgs,
 
-    /// gRPC service that client and worker use
+    /// gRPC service for the client and worker to use
     #[arg(long, value_enum, ignore_case = true, default_value_t = Service::Sidecar)]
     pub(super) service: Service,
 
-    /// With --service backend: keep an instance in the worker's memory until it has received no message for this time,
-    /// such as `10s` [default: do not keep it]
+    /// With --service backend, keep each instance in the worker's memory until it has been idle this long, such as
+    /// `10s` [default: off]
     #[arg(long, value_name = "IDLE", value_parser = longhaul_cli::typed::duration)]
     pub(super) extended_sessions: Option<Duration>,
 
@@ -66,21 +66,20 @@ pub struct RunArgs {
     )]
     pub(super) orchestrations: Option<NonZeroUsize>,
 
-    /// Number of entities that receive the signals or calls [default: 1 for signals, the number of orchestrations in
-    /// flight for calls]
+    /// Number of entities that receive the signals or calls [default: 1 for signals, --concurrency for calls]
     #[arg(long, value_name = "COUNT")]
     entities: Option<NonZeroUsize>,
 
-    /// Length of the measurement
+    /// Duration of the measurement
     #[arg(short, long, default_value = "30s", value_parser = longhaul_cli::typed::duration)]
     pub(super) duration: Duration,
 
-    /// Time under load before the measurement
+    /// Warm-up time under load before measuring
     #[arg(short, long, default_value = "3s", value_parser = longhaul_cli::typed::duration)]
     pub(super) warmup: Duration,
 
-    /// Maximum time for one orchestration; a longer one counts as an error. Entities have the same time at the end to
-    /// apply their queued operations
+    /// Count an orchestration as an error if it takes longer than this. Also limits how long entities may take to
+    /// finish their queued operations at the end
     #[arg(long, default_value = "60s", value_parser = longhaul_cli::typed::duration)]
     pub(super) timeout: Duration,
 
@@ -88,7 +87,7 @@ pub struct RunArgs {
     #[arg(long, default_value_t = 0, value_name = "BYTES")]
     pub(super) payload_bytes: usize,
 
-    /// Duration of each timer in the scenario `timers`
+    /// Duration of each timer in the `timers` scenario
     #[arg(long, default_value = "10ms", value_parser = longhaul_cli::typed::duration)]
     pub(super) timer_delay: Duration,
 
@@ -100,7 +99,7 @@ pub struct RunArgs {
     #[arg(long)]
     pub(super) worker_only: bool,
 
-    /// Number of the client's connections [default: one per 128 orchestrations in flight]
+    /// Number of client connections [default: one per 128 orchestrations in flight]
     #[arg(long)]
     pub(super) connections: Option<NonZeroUsize>,
 
@@ -108,19 +107,19 @@ pub struct RunArgs {
     #[arg(long, default_value = "1", conflicts_with = "no_worker")]
     pub(super) workers: NonZeroUsize,
 
-    /// Number of each worker's connections
+    /// Number of connections per worker
     #[arg(long, default_value = "1")]
     pub(super) worker_connections: NonZeroUsize,
 
-    /// Number of work items of each kind that a worker processes at a time [default: --concurrency, but at least 100]
+    /// Maximum concurrent work items of each kind per worker [default: --concurrency, but at least 100]
     #[arg(long)]
     pub(super) worker_slots: Option<NonZeroU32>,
 
-    /// Number of threads of this process [default: one per two cores, because the server needs the others]
+    /// Number of load generator threads [default: half of the CPU cores, leaving the rest for the server]
     #[arg(long)]
     threads: Option<NonZeroUsize>,
 
-    /// Time for measuring an empty gRPC call, the unit in which CPU time is reported; 0s skips it
+    /// How long to measure an empty gRPC call, which is the unit for reporting CPU time; 0s skips this step
     #[arg(long, default_value = "5s", value_parser = longhaul_cli::typed::duration)]
     pub(super) unit_duration: Duration,
 

@@ -30,23 +30,23 @@ const COUNT_DEFAULT: usize = 5;
 /// The work that is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
-    /// Only calls of `Hello`, no orchestrations
+    /// `Hello` calls only, with no orchestrations
     Hello,
-    /// Five activities, one after the other
+    /// Five activities in sequence
     Hello5,
-    /// N activities, one after the other
+    /// N activities in sequence
     Sequence,
-    /// N activities at once
+    /// N activities in parallel
     Fanout,
-    /// N sub-orchestrations at once, each with one activity
+    /// N sub-orchestrations in parallel, each with one activity
     Suborch,
-    /// N timers, one after the other
+    /// N timers in sequence
     Timers,
     /// N external events, raised by the client
     Events,
-    /// Only calls of `SignalEntity`, no orchestrations; checks at the end that each signal was applied once
+    /// `SignalEntity` calls only; verifies that each signal was applied exactly once
     EntitySignals,
-    /// N calls of an entity, one after the other; checks at the end that each call was applied once
+    /// N entity calls in sequence; verifies that each call was applied exactly once
     EntityCalls,
 }
 

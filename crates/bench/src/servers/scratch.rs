@@ -40,16 +40,16 @@ const ISOLATION: [(&str, &str); 6] = [
 /// Arguments for scratch servers.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ScratchArgs {
-    /// Directory in which the scratch server's data directory is created; use a disk like the one in production
-    /// [default: the system's temporary directory]
+    /// Where to put the scratch server's data; use the same kind of disk as in production [default: the system's
+    /// temporary directory]
     #[arg(long, value_name = "DIR")]
     scratch_dir: Option<PathBuf>,
 
-    /// Additional argument for the scratch server; may be repeated
+    /// Additional argument for the scratch server; can be repeated
     #[arg(long = "server-arg", value_name = "ARG", allow_hyphen_values = true)]
     server_args: Vec<String>,
 
-    /// Time that every sync of a scratch server's log takes longer, such as `1ms`
+    /// Extra latency for each disk sync on the scratch server, such as `1ms`
     #[arg(long, value_parser = sync_delay)]
     pub(crate) sync_delay: Option<Duration>,
 }

@@ -31,15 +31,15 @@ const POD_VARIABLE: &str = "POD_NAME";
 /// Arguments of `longhaul kubernetes leave`.
 #[derive(Debug, Args)]
 pub struct LeaveArgs {
-    /// The StatefulSet of this pod; the pod's service account needs the right to `get` it
+    /// StatefulSet that owns this pod; the pod's service account needs permission to `get` it
     #[arg(long, value_name = "NAME")]
     stateful_set: String,
 
-    /// Stop waiting for the other nodes after this time; the pod's `terminationGracePeriodSeconds` has to be longer
+    /// Maximum time to wait for the other nodes; must be shorter than the pod's `terminationGracePeriodSeconds`
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "10m")]
     timeout: Duration,
 
-    /// Name of the pod, which is that of its node, too [default: $POD_NAME, or the name of the host]
+    /// Pod name, which is also the node name [default: $POD_NAME, or the hostname]
     #[arg(long, value_name = "NAME")]
     pod: Option<String>,
 

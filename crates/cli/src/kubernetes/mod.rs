@@ -25,11 +25,10 @@ use crate::session::Session;
 /// Subcommands of `longhaul kubernetes` that are clients of a node.
 #[derive(Debug, Subcommand)]
 pub enum KubernetesCommand {
-    /// Move the data of this pod's node to other nodes if the pod will not return; for the `preStop` hook of a
-    /// StatefulSet
+    /// Move this node's data to other nodes when its pod is removed permanently
     ///
-    /// A pod that is restarted only waits until its Service sends no more calls. The exit code is 0 in all cases, so
-    /// that the pod stops.
+    /// Use this command as the StatefulSet's `preStop` hook. If the pod is only restarting, the command just waits for
+    /// the Service to stop routing requests to it. It always exits with 0 so that the pod can stop.
     Leave(Box<LeaveArgs>),
 }
 

@@ -19,7 +19,7 @@ const TOOL_CHARS_MAX: usize = 120;
 /// Subcommands of `longhaul agent`. A session's id is that of its entity, so `longhaul entity delete` deletes it.
 #[derive(Debug, Subcommand)]
 pub enum AgentCommand {
-    /// List sessions with their messages, tokens and size
+    /// List agent sessions with their message count, token usage and size
     List {
         /// Maximum number of sessions; 0 for all
         #[arg(long, value_name = "N", default_value_t = 50)]
@@ -28,14 +28,14 @@ pub enum AgentCommand {
         #[command(flatten)]
         target: InHub,
     },
-    /// Print the transcript of a session
+    /// Print a session's transcript
     Get(Watched),
-    /// Send a message to a session; the answer appears in its transcript
+    /// Send a message to a session; the reply appears in the transcript
     Send {
         /// The session
         #[command(flatten)]
         named: Identified,
-        /// The message
+        /// Message to send
         #[arg(value_name = "TEXT")]
         text: String,
     },

@@ -18,30 +18,37 @@ const LOCK_OUTS: &str = "/api/v1/lock-outs";
 /// Subcommands of `longhaul auth`.
 #[derive(Debug, Subcommand)]
 pub enum AuthCommand {
-    /// Show who you are signed in as, and your rights
+    /// Show your identity and permissions
     Whoami(Target),
-    /// Show whose key or token is in a file, and the rights that it has; exit with 5 if it is not accepted
+    /// Show the identity and permissions of an API key or token
+    ///
+    /// Exits with 5 if the server rejects the credential.
     Check {
-        /// File with the key or token; `-` reads it from standard input
+        /// File containing the API key or token, or `-` for standard input
         file: PathBuf,
         /// The server
         #[command(flatten)]
         target: Target,
     },
-    /// Refuse all tokens, sessions and certificates of a person or pod, and end its streams and batch jobs
+    /// Block a user or pod
+    ///
+    /// Rejects all of their tokens, sessions and certificates, closes their streams, and stops their batch jobs.
     LockOut(Holder),
-    /// End a lock-out; sessions and access tokens from before it stay ended
+    /// Unblock a user or pod
+    ///
+    /// Sessions and access tokens issued before the lockout remain invalid.
     LetIn(Holder),
-    /// List the people and pods that are locked out
+    /// List blocked users and pods
     LockOuts(Target),
 }
 
 /// A person, pod or certificate.
 #[derive(Debug, Args)]
 pub struct Holder {
-    /// Its subject or its name in the audit log, without the issuer in parentheses; a name covers only credentials that carry it; the name of a pod is NAMESPACE/POD
+    /// Subject or name as shown in the audit log, without the issuer in parentheses. Use NAMESPACE/POD for a pod. A
+    /// name only matches credentials that include that name
     subject: String,
-    /// Name of its issuer in `auth.issuers`, or `certificates`
+    /// Identity provider name from `auth.issuers`, or `certificates` for client certificates
     #[arg(long)]
     issuer: String,
     /// The server

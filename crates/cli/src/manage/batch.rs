@@ -23,18 +23,21 @@ use crate::text_file;
 /// Subcommands of `longhaul batch`.
 #[derive(Debug, Subcommand)]
 pub enum BatchCommand {
-    /// List the batch jobs, the newest first
+    /// List batch jobs, newest first
     List(WatchedHub),
-    /// Show the progress and the outcome of a batch job; the beginning of its id is enough, as for the other commands
+    /// Show a batch job's progress and outcome
+    ///
+    /// All batch commands accept a unique prefix of the job ID.
     Get(Watched),
-    /// Apply one action to many instances; without --yes, the command prints their number and asks for confirmation on
-    /// a terminal
+    /// Apply an action to many instances
+    ///
+    /// Shows how many instances match and asks for confirmation. In scripts, pass --yes.
     Create(CreateArgs),
     /// Cancel a batch job; actions already applied are not undone
     Cancel(Identified),
-    /// Show how the instances that a batch job has changed or started ended, and list those that have not completed
+    /// Show how a batch job's instances ended, and list any that did not complete
     Outcome(Watched),
-    /// List the instances to which a batch job could not apply its action, with the reasons
+    /// List the instances that a batch job could not change, and why
     Failures(Identified),
 }
 
@@ -45,21 +48,21 @@ pub struct CreateArgs {
     #[arg(long, value_enum, ignore_case = true, value_name = "ACTION")]
     op: Op,
 
-    /// Select the instances that match a filter, such as `status:failed -error:declined`; instances that are created or
-    /// end after they were counted are not changed
+    /// Select instances with a filter, such as `status:failed -error:declined`. Instances that are created or finish
+    /// after the matches are counted are skipped
     #[arg(short, long, value_name = "FILTER", allow_hyphen_values = true, value_parser = selection::filter,
         required_unless_present_any = ["ids", "ids_from", "all"])]
     query: Option<String>,
 
-    /// Select the instance with this id; may be repeated, at most 1000 times
+    /// Select an instance by ID; can be repeated up to 1000 times
     #[arg(long, value_name = "ID", conflicts_with = "query")]
     ids: Option<Vec<String>>,
 
-    /// Select the instances whose ids are in this file, one on each line, at most 1000; `-` reads standard input
+    /// Read up to 1000 instance IDs from a file, one per line, or `-` for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["query", "ids"])]
     ids_from: Option<PathBuf>,
 
-    /// Select all instances that exist now
+    /// Select all existing instances
     #[arg(long, conflicts_with_all = ["query", "ids", "ids_from"])]
     all: bool,
 
@@ -67,39 +70,39 @@ pub struct CreateArgs {
     #[arg(long)]
     root: bool,
 
-    /// Reason, recorded in the history of each instance
+    /// Reason to record in each instance's history
     #[arg(long)]
     reason: Option<String>,
 
-    /// With --op restart: replace the selected instances and their histories by new ones with the same ids [default: keep
-    /// them, and start new instances]
+    /// With --op restart, reuse the instance IDs, replacing the original instances and their histories [default: use
+    /// new IDs]
     #[arg(long)]
     same_id: bool,
 
-    /// With --op rewind: run the first call of this activity or sub-orchestration again, and all later steps [default: only
-    /// the steps that failed]
+    /// With --op rewind, rerun everything from the first call to this activity or sub-orchestration [default: only the
+    /// failed steps]
     #[arg(long, value_name = "STEP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,
 
-    /// Apply the action to the sub-orchestrations of the selected instances, too
+    /// Also apply the action to sub-orchestrations of the selected instances
     #[arg(long)]
     recursive: bool,
 
-    /// Only print how many instances are selected
+    /// Show how many instances match without changing them
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
 
-    /// Do not ask for confirmation
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
 
-    /// Wait until the job has ended, and after a rewind or restart until the instances have, and print the outcome; exits
-    /// with 7 if the action was not applied to all instances that still matched
+    /// Wait for the job and any rewound or restarted instances to finish, then print the outcome. Exits with 7 if the
+    /// action was not applied to every instance that still matched
     #[arg(long)]
     wait: bool,
 
-    /// With --wait: stop waiting after this time, such as `5m`, and exit with 6 [default: no limit for the job; for its
-    /// instances, until none has ended for 30s]
+    /// With --wait, give up and exit with 6 after this long, such as `5m` [default: no limit for the job; stop waiting
+    /// for its instances when none has finished for 30s]
     #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 
@@ -116,13 +119,13 @@ enum Op {
     Resume,
     /// Terminate running instances
     Terminate,
-    /// Start ended instances again with the same inputs
+    /// Run finished instances again with the same input
     Restart,
-    /// Resume failed instances from the point before their failure
+    /// Resume failed instances from just before the failure
     Rewind,
-    /// Delete ended instances with their histories
+    /// Delete finished instances and their histories
     Purge,
-    /// Retry now the steps that fail again and again, and parked work
+    /// Immediately retry repeatedly failing steps and parked work items
     Retry,
 }
 

@@ -16,40 +16,42 @@ use crate::text::or_dash;
 /// Subcommands of `longhaul context`.
 #[derive(Debug, Subcommand)]
 pub enum ContextCommand {
-    /// List the saved servers; the current one, marked with `*`, is used by commands without --endpoint and --context
+    /// List saved contexts
+    ///
+    /// The current context is marked with `*`. Commands use it unless you select another server.
     List {
         /// Output format
-        #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+        #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table, help_heading = crate::COMMON_OPTIONS)]
         output: Output,
     },
-    /// Save a server under a name
+    /// Save connection settings as a named context
     Add {
-        /// Name for the server
+        /// Context name
         name: String,
-        /// URL or connection string of any node of the cluster
+        /// URL or connection string of any node in the cluster
         #[arg(long, value_name = "URL")]
         endpoint: String,
-        /// Task hub for commands without --hub
-        #[arg(short = 'H', long, value_name = "NAME")]
+        /// Default task hub for this context
+        #[arg(short = 'H', long, visible_alias = "task-hub", value_name = "NAME")]
         hub: Option<String>,
-        /// File with the key or token for this server
+        /// File containing the API key or token
         #[arg(long, visible_alias = "token-file", value_name = "FILE")]
         key_file: Option<PathBuf>,
-        /// Command that prints a token for this server; it runs for each command
+        /// Command that prints an access token; runs each time you use the context
         #[arg(long, value_name = "COMMAND", conflicts_with = "key_file")]
         token_command: Option<String>,
-        /// PEM file with the authorities to trust for this server
+        /// PEM file of CA certificates to trust
         #[arg(long, value_name = "FILE")]
         ca: Option<PathBuf>,
     },
-    /// Make a saved server the current one
+    /// Set the current context
     Use {
-        /// Name of the saved server
+        /// Context name
         name: String,
     },
-    /// Remove a saved server
+    /// Remove a context
     Remove {
-        /// Name of the saved server
+        /// Context name
         name: String,
     },
 }

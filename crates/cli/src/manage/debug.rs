@@ -17,13 +17,15 @@ const OF_HUB: [&str; 4] = ["orchestrations/counts", "backlog", "workers", "batch
 /// Subcommands of `longhaul debug`.
 #[derive(Debug, Subcommand)]
 pub enum DebugCommand {
-    /// Print diagnostics for a problem report, as one JSON document: nodes, partitions, health and load; configuration,
-    /// metrics and recent warnings of the node that answers; counts, backlog, workers and batch jobs of each task hub.
-    /// It contains no payloads and no passwords; instance ids occur only in warnings and in the oldest work items
+    /// Print a JSON diagnostics bundle to attach to a bug report
+    ///
+    /// The bundle covers the cluster (nodes, partitions, health and load), the node you connect to (configuration,
+    /// metrics and recent warnings), and each task hub (instance counts, backlog, workers and batch jobs). It contains
+    /// no payloads or passwords. Instance IDs appear only in warnings and in the oldest work items.
     Bundle(Target),
-    /// Change the log level of the node at --endpoint until it stops
+    /// Change the log level of the node at --endpoint until it restarts
     LogLevel {
-        /// Log level, such as `info` or `debug`, or levels by module: `info,longhaul_partition=debug`
+        /// Log level, such as `debug`, or per-module levels, such as `info,longhaul_partition=debug`
         level: String,
         /// The server
         #[command(flatten)]

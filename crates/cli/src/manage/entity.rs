@@ -24,30 +24,30 @@ use crate::text::{bytes, one_line, or_dash};
 pub enum EntityCommand {
     /// List entities
     List(ListArgs),
-    /// Show an entity with its state and its failures
+    /// Show an entity's state and failures
     Get(Watched),
-    /// Explain why an entity is waiting, and why its operations have failed
+    /// Explain why an entity is waiting or its operations failed
     Why(Watched),
-    /// Signal an entity to run an operation; the signal has no result
+    /// Send a one-way operation to an entity
     Signal {
         /// The entity
         #[command(flatten)]
         named: Identified,
-        /// Name of the operation
+        /// Operation name
         #[arg(value_name = "OPERATION")]
         operation: String,
         /// The operation's input
         #[command(flatten)]
         input: Input,
-        /// Time to run the operation: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: now]
+        /// When to run the operation: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: now]
         #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
         at: Option<String>,
     },
-    /// Offer the parked operations of an entity to workers now
+    /// Retry an entity's parked operations immediately
     Retry(Identified),
-    /// Delete an entity with its state, or all entities with a name
+    /// Delete an entity and its state, or all entities with a given name
     Delete(DeleteArgs),
-    /// Remove entities without a state, and release locks held by orchestrations that have ended
+    /// Remove empty entities and release locks held by finished orchestrations
     #[command(hide = true)]
     Clean(InHub),
 }
@@ -59,7 +59,7 @@ pub struct ListArgs {
     #[arg(long, default_value = "", hide_default_value = true)]
     name: String,
 
-    /// With --name: list only entities whose key starts with this prefix
+    /// With --name, list only entities whose key starts with this prefix
     #[arg(
         long,
         value_name = "PREFIX",
@@ -69,7 +69,7 @@ pub struct ListArgs {
     )]
     key: String,
 
-    /// Include entities without a state that are locked or have operations waiting
+    /// Include entities that have no state but are locked or have pending operations
     #[arg(long)]
     transient: bool,
 
@@ -77,7 +77,7 @@ pub struct ListArgs {
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: usize,
 
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long)]
     watch: bool,
 
@@ -88,7 +88,7 @@ pub struct ListArgs {
 /// Arguments of `longhaul entity delete`.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
-    /// Id of the entity
+    /// Entity ID, in the form `@name@key`
     #[arg(
         value_name = "ID",
         required_unless_present = "name",
@@ -98,8 +98,8 @@ pub struct DeleteArgs {
     /// Delete all entities with this name
     #[arg(long)]
     name: Option<String>,
-    /// With --name: do not ask for confirmation
-    #[arg(long, requires = "name")]
+    /// With --name, skip the confirmation prompt
+    #[arg(short, long, requires = "name")]
     yes: bool,
     #[command(flatten)]
     target: InHub,

@@ -19,11 +19,11 @@ const HUBS: &str = "/api/v1/hubs";
 /// Subcommands of `longhaul hub`.
 #[derive(Debug, Subcommand)]
 pub enum HubCommand {
-    /// List the task hubs with their numbers of workers and work items
+    /// List task hubs with their worker and work item counts
     List(WatchedTarget),
-    /// Show a task hub: its instances by status, workers, work items, and how long ended instances are kept
+    /// Show a task hub's instance counts, workers, work items and retention
     Get {
-        /// Name of the task hub
+        /// Task hub name
         name: String,
         /// The server
         #[command(flatten)]
@@ -31,41 +31,46 @@ pub enum HubCommand {
     },
     /// Create a task hub
     Create {
-        /// Name of the task hub: letters, digits, `-`, `_` and `.`
+        /// Task hub name; use letters, digits, `-`, `_` and `.`
         name: String,
         /// The server
         #[command(flatten)]
         target: Target,
     },
-    /// Change the settings of one task hub on all nodes; with the value `default`, their configuration applies again
+    /// Change a task hub's payload limit or retention period
+    ///
+    /// The change applies to all nodes. Pass `default` as the value to return to the server configuration.
     #[command(group(clap::ArgGroup::new("settings").required(true).multiple(true)))]
     Set {
-        /// Name of the task hub
+        /// Task hub name
         name: String,
         /// Maximum size of one input, output, event or custom status, such as `16MiB`
         #[arg(long, value_name = "SIZE", group = "settings")]
         payload_limit: Option<String>,
-        /// Delete instances this long after their end, such as `7days`, or `never`; applies to ended instances at once
+        /// How long to keep finished instances, such as `7days`, or `never` to never delete them. Applies immediately
+        /// to instances that have already finished
         #[arg(long, value_name = "AGE", group = "settings", value_parser = crate::typed::maybe_duration)]
         retention: Option<String>,
         /// The server
         #[command(flatten)]
         target: Target,
     },
-    /// Hand out no further work of a task hub; calls are accepted, and work that is at workers continues
+    /// Stop dispatching a task hub's work
+    ///
+    /// The server still accepts client requests, and work that is already running continues.
     Pause {
-        /// Name of the task hub
+        /// Task hub name
         name: String,
-        /// Explanation that `why` and the dashboard show
+        /// Reason to show in `instance why` and the dashboard
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
         /// The server
         #[command(flatten)]
         target: Target,
     },
-    /// End the pause of a task hub
+    /// Resume a paused task hub
     Resume {
-        /// Name of the task hub
+        /// Task hub name
         name: String,
         /// The server
         #[command(flatten)]
@@ -73,9 +78,9 @@ pub enum HubCommand {
     },
     /// Delete a task hub with all its instances and entities
     Delete {
-        /// Name of the task hub
+        /// Task hub name
         name: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
         /// The server

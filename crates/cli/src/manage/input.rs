@@ -12,7 +12,7 @@ use crate::text_file;
 /// The input of an orchestration, an event or an entity operation.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Input {
-    /// Input as JSON; `@FILE` reads it from a file, `-` from standard input
+    /// JSON input; use `@FILE` to read a file, or `-` for standard input
     #[arg(long, value_name = "JSON", allow_hyphen_values = true)]
     input: Option<String>,
 

@@ -33,31 +33,32 @@ where
 /// Subcommands of `longhaul key`.
 #[derive(Debug, Subcommand)]
 pub enum KeyCommand {
-    /// List the keys with their roles, without their secrets
+    /// List API keys and their roles, without the secrets
     List(Target),
-    /// Create a key, and print it; it is not shown again
+    /// Create an API key and print it; the key is shown only once
     Create {
-        /// Name of the key, such as that of the program that uses it
+        /// API key name, such as the name of the application that will use it
         name: String,
-        /// Role of its holder: reader, worker, client, contributor, maintainer, operator or admin; most programs need contributor
+        /// Role to grant: reader, worker, client, contributor, maintainer, operator or admin. Most applications need
+        /// contributor
         #[arg(long, value_parser = parse_with_short_error::<Role>)]
         role: Role,
-        /// Task hub in which the role applies, or the beginning of names with `*`; can be repeated [default: all]
-        #[arg(long = "hub", value_name = "NAME", value_parser = parse_with_short_error::<HubPattern>)]
+        /// Limit the role to a task hub, or to a prefix such as `orders*`; can be repeated [default: all task hubs]
+        #[arg(short = 'H', long = "hub", visible_alias = "task-hub", value_name = "NAME", value_parser = parse_with_short_error::<HubPattern>)]
         hubs: Vec<HubPattern>,
-        /// Time after which the key expires, as 90days [default: never]
+        /// How long the key is valid, such as `90days` [default: no expiration]
         #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
         expires: Option<Duration>,
-        /// Do not contact a server: print the key, and on standard error its entry for the file `auth.keys_file`
+        /// Generate the key without contacting a server, and print its `auth.keys_file` entry to standard error
         #[arg(long)]
         offline: bool,
         /// The server
         #[command(flatten)]
         target: Target,
     },
-    /// Create a key that replaces another one, which stays valid for some time, and print it
+    /// Replace an API key, keeping the old one valid for a grace period
     Rotate {
-        /// Name of the key
+        /// API key name
         name: String,
         /// How long the old key stays valid
         #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "7days")]
@@ -66,9 +67,9 @@ pub enum KeyCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Revoke a key; the connections of its holders end at once
+    /// Revoke an API key and immediately disconnect clients that use it
     Revoke {
-        /// Name of the key
+        /// API key name
         name: String,
         /// The server
         #[command(flatten)]

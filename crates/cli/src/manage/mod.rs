@@ -125,7 +125,7 @@ impl Command {
 /// The id of an instance, entity, schedule or job, and its task hub.
 #[derive(Debug, Clone, Args)]
 pub struct Identified {
-    /// Id, as shown by the `list` command
+    /// ID, as shown by the `list` command
     #[arg(value_name = "ID")]
     id: String,
 
@@ -139,7 +139,7 @@ pub struct Watched {
     #[command(flatten)]
     named: Identified,
 
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long)]
     watch: bool,
 }

@@ -24,11 +24,13 @@ const NONE: &str = "none";
 /// Subcommands of `longhaul queue`.
 #[derive(Debug, Subcommand)]
 pub enum QueueCommand {
-    /// List the task queues with their use of their limits
+    /// List task queues with their limits and current usage
     List(WatchedHub),
-    /// Show a task queue with all its settings
+    /// Show a task queue and its settings
     Get(WatchedQueue),
-    /// Create a task queue, or change the settings that are given; the value `none` removes one
+    /// Create or update a task queue
+    ///
+    /// Only the settings you pass are changed. Pass `none` as the value to remove a setting.
     Set {
         /// The task queue
         #[command(flatten)]
@@ -37,54 +39,58 @@ pub enum QueueCommand {
         #[command(flatten)]
         settings: Box<Settings>,
     },
-    /// Change the settings of one tenant; with the value `none`, those for each tenant apply again
+    /// Override a task queue's limits for one tenant
+    ///
+    /// Pass `none` as the value to return to the task queue's per-tenant default.
     #[command(group(clap::ArgGroup::new("own").required(true).multiple(true)))]
     Tenant {
         /// The task queue
         #[command(flatten)]
         queue: NamedQueue,
-        /// Name of the tenant; "" for the work without one
+        /// Tenant name, or "" for work that has no tenant
         tenant: String,
-        /// Number of its turns for each turn of another tenant
+        /// Relative share of dispatches; a tenant with weight 3 gets three times the default share
         #[arg(long, value_name = "N", group = "own", value_parser = number)]
         weight: Option<Value>,
-        /// Its rate, such as `10/s`
+        /// Rate limit for this tenant, such as `10/s`
         #[arg(long, value_name = "RATE", group = "own", value_parser = text)]
         rate: Option<Value>,
-        /// Its activities and batches of entities at workers
+        /// Maximum number of activities and entity batches running concurrently for this tenant
         #[arg(long, value_name = "N", group = "own", value_parser = number)]
         concurrency: Option<Value>,
-        /// Its instances that have begun and not ended
+        /// Maximum number of instances in progress for this tenant
         #[arg(long, value_name = "N", group = "own", value_parser = number)]
         instances: Option<Value>,
     },
-    /// List the tenants of a task queue, those with the most waiting work first
+    /// List a task queue's tenants, largest backlog first
     Tenants(WatchedQueue),
-    /// Hand out no further work of a task queue; work that is at workers continues
+    /// Stop dispatching a task queue's work; running work continues
     Pause {
         /// The task queue
         #[command(flatten)]
         queue: NamedQueue,
-        /// Explanation that `why` and the dashboard show
+        /// Reason to show in `instance why` and the dashboard
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
     },
-    /// End the pause of a task queue
+    /// Resume a paused task queue
     Resume(NamedQueue),
-    /// Delete a task queue; its waiting work is handed out without its limits
+    /// Delete a task queue, releasing its backlog from the queue's limits
     Delete(NamedQueue),
-    /// Give task queues exactly the settings in a TOML file: all of them, or none if one is wrong
+    /// Create or replace task queues from a TOML file
+    ///
+    /// Each task queue gets exactly the settings in the file. If any definition is invalid, nothing changes.
     Apply {
-        /// The file, with a table `[queues.NAME]` for each; `-` for standard input
+        /// File with a `[queues.NAME]` table for each task queue, or `-` for standard input
         #[arg(short, long, value_name = "FILE")]
         file: PathBuf,
-        /// Delete the task queues that the file does not have, unless they are paused
+        /// Delete task queues that are not in the file, unless they are paused
         #[arg(long)]
         prune: bool,
-        /// With --prune: delete paused ones, too, which lets their work go
+        /// With --prune, also delete paused task queues, which releases their work
         #[arg(long, requires = "prune")]
         prune_paused: bool,
-        /// Only check the file, and list what would change
+        /// Validate the file and show the changes without applying them
         #[arg(long)]
         dry_run: bool,
         /// The task hub
@@ -96,7 +102,7 @@ pub enum QueueCommand {
 /// A task queue and its task hub.
 #[derive(Debug, Args)]
 pub struct NamedQueue {
-    /// Name of the task queue: 3 to 64 letters, digits and hyphens
+    /// Task queue name; use 3 to 64 letters, digits or hyphens
     name: String,
 
     #[command(flatten)]
@@ -109,7 +115,7 @@ pub struct WatchedQueue {
     #[command(flatten)]
     queue: NamedQueue,
 
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long)]
     watch: bool,
 }
@@ -118,59 +124,60 @@ pub struct WatchedQueue {
 #[derive(Debug, Args, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Settings {
-    /// Activities that it takes, separated by commas; a final `*` makes a prefix
+    /// Comma-separated activity names to route to this queue; a trailing `*` matches a prefix
     #[arg(long, value_name = "NAMES", value_parser = names)]
     #[serde(skip_serializing_if = "Option::is_none")]
     activities: Option<Value>,
-    /// Orchestrations that it takes, with their activities
+    /// Orchestrations to route to this queue, along with their activities
     #[arg(long, value_name = "NAMES", value_parser = names)]
     #[serde(skip_serializing_if = "Option::is_none")]
     orchestrations: Option<Value>,
-    /// Entities that it takes
+    /// Entities to route to this queue
     #[arg(long, value_name = "NAMES", value_parser = names)]
     #[serde(skip_serializing_if = "Option::is_none")]
     entities: Option<Value>,
-    /// Turns, activities and operations of entities that are handed out, such as `100/s`, `30/m` or `500/h`
+    /// Maximum dispatch rate for orchestration turns, activities and entity operations, such as `100/s`, `30/m` or
+    /// `500/h`
     #[arg(long, value_name = "RATE", value_parser = text)]
     #[serde(skip_serializing_if = "Option::is_none")]
     rate: Option<Value>,
-    /// Items that may be handed out at once; by default the rate's worth of a tenth of a second
+    /// Maximum burst size [default: 10% of the per-second rate]
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     burst: Option<Value>,
-    /// Activities and batches of entities at workers, in the whole cluster
+    /// Maximum number of activities and entity batches running concurrently across the cluster
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     concurrency: Option<Value>,
-    /// Instances that have begun and not ended; further ones stay pending
+    /// Maximum number of instances in progress; additional instances stay pending
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     instances: Option<Value>,
-    /// Divide the work into tenants, which take turns: `tag:NAME`, `id-prefix:SEPARATOR` or `instance`
+    /// How to identify tenants for fair scheduling: `tag:NAME`, `id-prefix:SEPARATOR` or `instance`
     #[arg(long, value_name = "KEY", value_parser = text)]
     #[serde(skip_serializing_if = "Option::is_none")]
     tenant: Option<Value>,
-    /// The rate for each tenant
+    /// Maximum dispatch rate per tenant
     #[arg(long, value_name = "RATE", value_parser = text)]
     #[serde(skip_serializing_if = "Option::is_none")]
     tenant_rate: Option<Value>,
-    /// The concurrency for each tenant
+    /// Maximum number of activities and entity batches running concurrently per tenant
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     tenant_concurrency: Option<Value>,
-    /// The instances for each tenant
+    /// Maximum number of instances in progress per tenant
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     tenant_instances: Option<Value>,
-    /// From 1, which goes first, to 5; by default 3
+    /// Dispatch priority, from 1 (highest) to 5 (lowest) [default: 3]
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     priority: Option<Value>,
-    /// Fail an activity that is at a worker for longer, such as `2m`
+    /// Fail an activity if a worker holds it for longer than this, such as `2m`
     #[arg(long, value_name = "DURATION", value_parser = text)]
     #[serde(skip_serializing_if = "Option::is_none")]
     timeout: Option<Value>,
-    /// Fail an activity that is lost or abandoned this often in a row
+    /// Fail an activity after this many consecutive deliveries are lost or abandoned
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     max_deliveries: Option<Value>,

@@ -24,45 +24,46 @@ const NOTHING_OPEN: &str = "no open instance has a history; look at --hub and --
 /// Arguments of `longhaul replay`.
 #[derive(Debug, Args)]
 pub struct ReplayArgs {
-    /// Only open instances that match a filter, such as `name:Order -version:1.0`; see docs/reference/filters.md
+    /// Check only unfinished instances that match a filter, such as `name:Order -version:1.0`. See
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/reference/filters.md>
     #[arg(short, long, value_name = "FILTER", default_value = "", hide_default_value = true,
         allow_hyphen_values = true, value_parser = selection::filter)]
     query: String,
 
-    /// Take every instance, and not a sample of 10,000 of each name and version
+    /// Check every instance instead of sampling 10,000 per orchestration name and version
     #[arg(long)]
     all: bool,
 
-    /// Write the histories, with their payloads, into a new directory; the program is then optional
+    /// Save the histories, including payloads, to a new directory; makes PROGRAM optional
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
 
-    /// Check the files of --save or `longhaul instance export` in a directory, without a server
+    /// Read histories from a directory instead of a server; accepts files from --save or `longhaul instance export`
     #[arg(long, value_name = "DIR", conflicts_with_all = ["query", "all", "save", "endpoint", "context"])]
     from: Option<PathBuf>,
 
-    /// Port on localhost, for a program with a fixed address [default: any free one]
+    /// Local port to listen on, for workers with a hard-coded address [default: any free port]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     listen: Option<u16>,
 
-    /// Another variable that gets the connection string, or a text of yours, as in `SCHEDULER=http://{address}`; can be
-    /// repeated
+    /// Pass the connection string in an additional environment variable, or set one from a template such as
+    /// `SCHEDULER=http://{address}`; can be repeated
     #[arg(long, value_name = "NAME[=TEXT]")]
     env: Vec<Variable>,
 
-    /// Exit with 10 for warnings, too
+    /// Treat warnings as errors (exit with 10)
     #[arg(long)]
     strict: bool,
 
-    /// Time in which the program must connect
+    /// Maximum time for the worker to connect
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
     connect_timeout: Duration,
 
-    /// Time in which the program must replay a history
+    /// Maximum time for the worker to replay one history
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
     turn_timeout: Duration,
 
-    /// The command that runs the worker, such as `python worker.py`
+    /// Command that starts your worker, such as `python worker.py`
     #[arg(last = true, value_name = "PROGRAM", required_unless_present = "save")]
     program: Vec<OsString>,
 

@@ -18,21 +18,21 @@ use crate::text::{coarse, one_line, or_dash};
 /// Subcommands of `longhaul schedule`.
 #[derive(Debug, Subcommand)]
 pub enum ScheduleCommand {
-    /// List the schedules: the orchestration that each starts, the interval, the last runs, and the next one
+    /// List schedules with their interval, recent runs and next run
     List(WatchedHub),
-    /// Show a schedule with its runs
+    /// Show a schedule and its runs
     Get(Watched),
-    /// Create a schedule; it needs --orchestration and --every
+    /// Create a schedule; requires --orchestration and --every
     Create(SettingsArgs),
-    /// Change the given settings of a schedule
+    /// Update a schedule
     Set(SettingsArgs),
-    /// Start the orchestration of a schedule now
+    /// Trigger a schedule immediately
     Run(Identified),
-    /// Pause a schedule; it starts no orchestrations until it is resumed
+    /// Stop a schedule from starting orchestrations until you resume it
     Pause(Identified),
     /// Resume a paused schedule
     Resume(Identified),
-    /// Delete a schedule; instances that it has started are kept
+    /// Delete a schedule, keeping the instances it started
     Delete(Identified),
 }
 
@@ -44,21 +44,21 @@ pub struct SettingsArgs {
     /// Name of the orchestration to start
     #[arg(long, value_name = "NAME")]
     orchestration: Option<String>,
-    /// Time between two runs, such as `10m` or `1d`
+    /// Interval between runs, such as `10m` or `1d`
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
     every: Option<Duration>,
     #[command(flatten)]
     input: Input,
-    /// Instance id of all runs, so that they cannot overlap [default: the schedule's id and the time]
+    /// Use this instance ID for every run, which prevents overlapping runs [default: the schedule ID and run time]
     #[arg(long, value_name = "ID")]
     instance_id: Option<String>,
     /// Time of the first run: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: after one interval]
     #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
     start: Option<String>,
-    /// Time after which the schedule deletes itself
+    /// When to stop and delete the schedule
     #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
     end: Option<String>,
-    /// Whether to run at once if the start has passed
+    /// Whether to run immediately if the start time is in the past
     #[arg(long, value_name = "BOOL")]
     start_if_late: Option<bool>,
 }

@@ -11,8 +11,8 @@ use crate::session::Session;
 /// A filter, and whether it applies to sub-orchestrations.
 #[derive(Debug, Args)]
 pub(super) struct Selection {
-    /// Only instances that match a filter, such as `status:failed -error:declined ended>23:00`, `duration>10s` or
-    /// `attention:any`; see docs/reference/filters.md
+    /// Filter instances, such as `status:failed -error:declined ended>23:00`, `duration>10s` or `attention:any`. See
+    /// <https://github.com/longhaul/longhaul/blob/main/docs/reference/filters.md>
     #[arg(short, long, value_name = "FILTER", default_value = "", hide_default_value = true,
         allow_hyphen_values = true, value_parser = filter)]
     pub(super) query: String,

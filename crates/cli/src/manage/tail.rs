@@ -29,7 +29,7 @@ pub struct TailArgs {
     #[command(flatten)]
     selection: Selection,
 
-    /// Begin with what happened in this time before now, such as `10m`
+    /// Also show past events, going back this far, such as `10m`
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, default_value = "0s")]
     since: std::time::Duration,
 

@@ -17,9 +17,9 @@ const CELL_MAX: usize = 80;
 /// Subcommands of `longhaul worker`.
 #[derive(Debug, Subcommand)]
 pub enum WorkerCommand {
-    /// List the connected workers of all nodes
+    /// List connected workers across the cluster
     List(WatchedHub),
-    /// Show the work items that a worker has, and its failures
+    /// Show a worker's current work items and failures
     Get(Watched),
 }
 

@@ -59,21 +59,25 @@ fn seal_in_words(seal: wire::SealState) -> Option<&'static str> {
 /// Subcommands of `longhaul cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Show the cluster: nodes, partitions, the leader of the meta group, and whether a majority answers
+    /// Show the cluster's nodes, partitions, meta group leader and quorum
     Status(WatchedTarget),
     /// List the nodes
     #[command(hide = true)]
     Members(WatchedTarget),
-    /// List problems and how to solve them; exits with 0 if the cluster is healthy, 10 if it has problems, 4 if no node
-    /// answers
-    Health(WatchedTarget),
-    /// Wait until the cluster is healthy, and print its problems meanwhile; the nodes need not be running yet
+    /// Run health checks and suggest fixes
     ///
-    /// Warnings about disks, clocks, certificates, backups and applications are printed, but not waited for.
+    /// Exits with 0 if the cluster is healthy, 10 if it has problems, or 4 if no node responds.
+    Health(WatchedTarget),
+    /// Wait for the cluster to become healthy
+    ///
+    /// You can run this command before the nodes have started. It prints problems while it waits. Warnings about disks,
+    /// clocks, certificates, backups and applications are printed but do not block it.
     Wait(WaitArgs),
-    /// Check whether the cluster keeps working while a node restarts; exits with 0 if it does, 10 if not
+    /// Check whether a node can restart without causing an outage
+    ///
+    /// Exits with 0 if the restart is safe, or 10 if it is not.
     SafeToRestart {
-        /// Name or id of the node [default: the node that answers]
+        /// Node name or ID [default: the node you connect to]
         #[arg(value_name = "NAME|ID")]
         node: Option<String>,
 
@@ -81,9 +85,11 @@ pub enum ClusterCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Stop all changes and upload the rest, so that a standby can take over without a loss; reads go on
+    /// Make the cluster read-only for a planned failover
+    ///
+    /// Stops all writes and uploads the remaining log, so that a standby can take over without data loss.
     Seal {
-        /// How long activities that run may take to end; the others run again at the new site
+        /// How long to wait for running activities; any that do not finish run again at the new site
         #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = crate::typed::duration)]
         wait: Duration,
 
@@ -91,14 +97,14 @@ pub enum ClusterCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Accept changes again, unless a standby has taken over
+    /// Accept writes again, unless a standby has been promoted
     Unseal(Target),
 }
 
 /// Arguments of `longhaul cluster wait`.
 #[derive(Debug, Args)]
 pub struct WaitArgs {
-    /// Stop waiting after this time, such as `5m`, and exit with 6 [default: no limit]
+    /// Give up and exit with 6 after this long, such as `5m` [default: no limit]
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 

@@ -22,21 +22,24 @@ pub enum NodeCommand {
     List(WatchedTarget),
     /// Show one node
     Get(Named),
-    /// Hand the leadership of a node's partitions to other nodes, so that it can be restarted or stopped without an
-    /// effect on clients; it keeps its replicas
+    /// Move partition leadership off a node before maintenance
+    ///
+    /// You can then restart or stop the node without affecting clients. The node keeps its replicas.
     Drain(Watched),
     /// Let a drained node lead partitions again
     Resume(Named),
-    /// Move all replicas away from a node, then remove it from the cluster permanently
+    /// Move all replicas off a node and remove it permanently
     Decommission(Watched),
-    /// Remove a node that is down and will not return; other nodes take over its replicas; refused if the node is up
+    /// Remove a permanently failed node and rebuild its replicas elsewhere
+    ///
+    /// Fails if the node is still up.
     Replace(Watched),
 }
 
 /// A node, and its cluster.
 #[derive(Debug, Args)]
 pub struct Named {
-    /// Name or id of the node
+    /// Node name or ID
     #[arg(value_name = "NAME|ID")]
     node: String,
 
@@ -50,12 +53,12 @@ pub struct Watched {
     #[command(flatten)]
     named: Named,
 
-    /// Wait until the change is done, and print its progress
+    /// Wait for the operation to finish, showing progress
     #[arg(long)]
     wait: bool,
 
-    /// With --wait: stop waiting after this time, such as `5m`, and exit with 6; the change continues [default: no
-    /// limit]
+    /// With --wait, give up and exit with 6 after this long, such as `5m`; the operation continues in the background
+    /// [default: no limit]
     #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 }

@@ -16,23 +16,27 @@ const SPLIT_POLL: Duration = Duration::from_millis(100);
 /// Subcommands of `longhaul partition`.
 #[derive(Debug, Subcommand)]
 pub enum PartitionCommand {
-    /// List the partitions: range, size, load, leader and replicas of each, and the moves and splits in progress
+    /// List partitions with their range, size, load, leader and replicas
+    ///
+    /// Also shows replica moves and splits in progress.
     List(WatchedTarget),
     /// Show one partition
     Get {
-        /// Number of the partition
+        /// Partition number
         partition: u32,
 
         /// The cluster
         #[command(flatten)]
         target: Target,
     },
-    /// Halve a partition while it serves, and wait until both halves do; this cannot be undone
+    /// Split a partition in two while it stays online
+    ///
+    /// Waits until both halves are serving requests. You cannot undo a split.
     Split {
-        /// Number of the partition
+        /// Partition number
         partition: u32,
 
-        /// Return once the split has begun
+        /// Return as soon as the split starts
         #[arg(long)]
         no_wait: bool,
 
@@ -40,13 +44,14 @@ pub enum PartitionCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Transfer the leadership of a partition to another node; the cluster moves it back when it next balances
-    /// leadership
+    /// Transfer a partition's leadership to another node
+    ///
+    /// The cluster moves leadership back the next time it rebalances.
     TransferLeader {
-        /// Number of the partition
+        /// Partition number
         partition: u32,
 
-        /// Name or id of the new leader
+        /// Name or ID of the new leader
         #[arg(long, value_name = "NAME|ID")]
         to: String,
 

@@ -15,9 +15,9 @@ pub(crate) const NAME_FIELDS: &[&str] = &["instanceId", "id", "name", "cluster_i
 /// The format of a result on standard output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// Aligned columns, for reading
+    /// Human-readable table
     Table,
-    /// Like table, with more columns
+    /// Table with additional columns
     Wide,
     /// One JSON document
     Json,
@@ -25,7 +25,7 @@ pub enum Output {
     Jsonl,
     /// One YAML document
     Yaml,
-    /// Only the names or ids, one per line
+    /// Only the names or IDs, one per line
     Name,
 }
 

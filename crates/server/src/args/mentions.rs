@@ -28,8 +28,8 @@ fn files(dir: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Returns the words of a command. What is filled in later, such as `{name}` or `NAME…`, stays as it is: any value does.
-fn words(command: &str) -> Vec<String> {
+/// Splits a command into words and removes their quotes, as a shell does.
+pub(super) fn shell_words(command: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut quote = None;
     for character in command.chars() {
@@ -40,13 +40,19 @@ fn words(command: &str) -> Vec<String> {
             _ => words.last_mut().expect("one").push(character),
         }
     }
+    words.retain(|word| !word.is_empty());
+    words
+}
+
+/// Returns the words of a command. What is filled in later, such as `{name}` or `NAME…`, stays as it is: any value does.
+fn words(command: &str) -> Vec<String> {
+    let mut words = shell_words(command);
     for word in &mut words {
         // A text that is filled in directly behind a word has further options.
         if let Some(at) = word.find('{').filter(|at| *at > 0) {
             word.truncate(at);
         }
     }
-    words.retain(|word| !word.is_empty());
     words
 }
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use longhaul_backup::Place;
 use longhaul_bucket::Location;
-use longhaul_cli::Output;
 use longhaul_cli::operate::{BackupChoice, BucketArgs};
+use longhaul_cli::{COMMON_OPTIONS, Output};
 use longhaul_config::{Config, Loaded};
 
 use super::{NodeArgs, environment, partition_count};
@@ -14,8 +14,8 @@ use super::{NodeArgs, environment, partition_count};
 /// Arguments of `longhaul restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
-    /// Directory of the backup, or a bucket such as s3://BUCKET/PATH; with several backups of `backup create --keep`, the newest
-    /// is restored
+    /// Backup directory, or a bucket URL such as s3://BUCKET/PATH. If it holds several backups from `backup create
+    /// --keep`, the newest is used
     #[arg(value_name = "DIR|URL")]
     pub backup: Place,
 
@@ -23,20 +23,20 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub choice: BackupChoice,
 
-    /// Pause all task hubs, so that no work, batch job or retention runs until `hub resume`
+    /// Restore with all task hubs paused, so that no work, batch jobs or retention purges run until `hub resume`
     #[arg(long)]
     pub paused: bool,
 
-    /// Do not ask if the old cluster or a successor may still run
+    /// Skip the confirmation prompt, even if the original cluster or a successor may still be running
     #[arg(short, long)]
     pub yes: bool,
 
-    /// Do nothing if this node has data, if another node of `cluster.peers` restores the backup, or if one of them belongs
-    /// to a cluster already; to run before each start of a node
+    /// Skip the restore if this node already has data, or if another node in `cluster.peers` is restoring the backup or
+    /// already belongs to a cluster. Safe to run before every start
     #[arg(long)]
     pub if_new: bool,
 
-    /// Number of partitions of the new cluster, a power of two up to 1024 [default: that of the backup]
+    /// Number of partitions in the new cluster, a power of two up to 1024 [default: same as the backup]
     #[arg(long, value_name = "N", value_parser = partition_count)]
     pub partitions: Option<u32>,
 
@@ -48,11 +48,12 @@ pub struct RestoreArgs {
 /// Arguments of `longhaul recover`.
 #[derive(Debug, Args)]
 pub struct RecoverArgs {
-    /// Data directories of further nodes that are left, or copies of them; needed if this node does not have all partitions
+    /// Data directories of other surviving nodes, or copies of them; required if this node does not hold every
+    /// partition
     #[arg(value_name = "DIR")]
     pub others: Vec<PathBuf>,
 
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     pub yes: bool,
 
@@ -64,18 +65,23 @@ pub struct RecoverArgs {
 /// The commands of `longhaul standby`.
 #[derive(Debug, Subcommand)]
 pub enum StandbyCommand {
-    /// Replay a bucket into a data directory as it grows; after a promotion, go on as `longhaul server`
+    /// Continuously replay a cluster's backup into a local data directory
+    ///
+    /// After promotion, the process keeps running as `longhaul server`.
     Run(Box<StandbyRunArgs>),
-    /// Show how far the standby on this machine has got
+    /// Show the local standby's replication progress
     Status(StandbyPlace),
-    /// Make the standby on this machine the first node of a new cluster; refused unless the old cluster is sealed
+    /// Fail over by making the local standby the first node of a new cluster
+    ///
+    /// Seal the old cluster first with `longhaul cluster seal`, or pass --force.
     Promote {
-        /// Take over although the old cluster is not sealed, and lose its last changes; it seals itself for good if it still runs.
-        /// Stop its workers first
+        /// Fail over even though the old cluster is not sealed, losing its most recent changes. Stop its workers first.
+        /// If the old cluster is still running, it seals itself permanently
         #[arg(long)]
         force: bool,
 
-        /// With --force, do not ask if the old cluster still uploads, or another one has taken over
+        /// With --force, skip the confirmation prompt, even if the old cluster is still uploading or another cluster
+        /// has taken over
         #[arg(short, long)]
         yes: bool,
 
@@ -91,7 +97,7 @@ pub struct StandbyRunArgs {
     /// The `backup.url` of the cluster to follow
     pub url: Location,
 
-    /// Beginning of the id that `backup list` shows, if the bucket has several clusters
+    /// Cluster ID or ID prefix from `backup list`, if the bucket holds several clusters
     #[arg(long, value_name = "ID")]
     pub cluster: Option<String>,
 
@@ -107,16 +113,16 @@ pub struct StandbyRunArgs {
 /// Names a standby that runs on this machine.
 #[derive(Debug, Args)]
 pub struct StandbyPlace {
-    /// Its configuration file
+    /// The standby's configuration file
     #[arg(long, value_name = "FILE", env = "LONGHAUL_CONFIG")]
     config: Option<PathBuf>,
 
-    /// Its data directory [default: as node.data_dir, or ./longhaul-data]
-    #[arg(long, value_name = "DIR")]
+    /// The standby's data directory [default: node.data_dir, or ./longhaul-data]
+    #[arg(long, visible_alias = "data-dir", value_name = "DIR")]
     data: Option<PathBuf>,
 
     /// Output format
-    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table, help_heading = COMMON_OPTIONS)]
     pub output: Output,
 }
 

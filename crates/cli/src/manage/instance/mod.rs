@@ -20,44 +20,49 @@ use crate::target::{InHub, WatchedHub};
 /// Subcommands of `longhaul instance`.
 #[derive(Debug, Subcommand)]
 pub enum InstanceCommand {
-    /// List instances, the newest first
+    /// List instances, newest first
     List(ListArgs),
-    /// Show an instance: its status, input and output, and why it is waiting
+    /// Show an instance's status, input, output and what it is waiting for
     Get(Watched),
-    /// Explain why an instance is waiting, or has failed
+    /// Explain why an instance is waiting or has failed
     Why(Watched),
-    /// Count the instances that will probably not finish by themselves, by reason and with the remedy
+    /// Summarize stuck instances by reason, with suggested fixes
     Attention(WatchedHub),
-    /// Count failed instances by the cause of their failure
+    /// Group failed instances by cause
     Causes(CausesArgs),
-    /// Count open instances by name and version, with the workers that accept them; or wait until a version has drained
+    /// Show which versions are in use, or wait for a version to drain
+    ///
+    /// Counts unfinished instances by orchestration name and version, and shows the workers that accept each version.
     Versions(versions::VersionsArgs),
-    /// Compare two instances step by step, to find where the slow or failed one differs
+    /// Compare two instances step by step to see where they differ
     Compare {
         /// The instance
         #[command(flatten)]
         named: Identified,
-        /// Id of the instance to compare it with
+        /// ID of the instance to compare with
         #[arg(value_name = "OTHER")]
         other: String,
     },
-    /// Show the events in an instance's history; a terminal gets OrchestratorStarted only with -o wide
+    /// Show an instance's event history
+    ///
+    /// In a terminal, OrchestratorStarted events are hidden unless you pass -o wide.
     History(HistoryArgs),
-    /// Print the complete history of an instance with all payloads, one line of JSON per event
+    /// Export an instance's full history and payloads as JSON Lines
     Export(Identified),
-    /// Show an instance with its sub-orchestrations at all levels
+    /// Show an instance and its sub-orchestrations as a tree
     Tree(Identified),
     /// Start an orchestration
     Start(StartArgs),
-    /// Wait until an instance has completed, or has reached the state given by --for; exits with 7 if it ends in
-    /// another state
+    /// Wait for an instance to complete or reach a given state
+    ///
+    /// Exits with 7 if the instance finishes in a different state.
     Wait(WaitArgs),
-    /// Send an event to an instance
+    /// Send an external event to an instance
     RaiseEvent {
         /// The instance
         #[command(flatten)]
         named: Identified,
-        /// Name of the event
+        /// Event name
         #[arg(value_name = "NAME")]
         event: String,
         /// The event's input
@@ -73,47 +78,47 @@ pub enum InstanceCommand {
         /// The instance, and the reason
         #[command(flatten)]
         reasoned: Reasoned,
-        /// Do not terminate its sub-orchestrations
+        /// Leave sub-orchestrations running
         #[arg(long)]
         keep_children: bool,
     },
-    /// Start an ended instance again with the same input
+    /// Run a finished instance again with the same input
     Restart {
         /// The instance
         #[command(flatten)]
         named: Identified,
-        /// Start it under the same id, replacing the old instance [default: a new id]
+        /// Reuse the instance ID, replacing the original instance [default: use a new ID]
         #[arg(long)]
         same_id: bool,
     },
-    /// Resume a failed instance from the point before its failure
+    /// Resume a failed instance from just before the failure
     Rewind {
         /// The instance, and the reason
         #[command(flatten)]
         reasoned: Reasoned,
-        /// Run the first call of this activity or sub-orchestration again, and all later steps [default: only the steps
-        /// that failed]
+        /// Rerun everything from the first call to this activity or sub-orchestration [default: only the failed steps]
         #[arg(long, value_name = "STEP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         from: Option<String>,
-        /// Only print which activities and sub-orchestrations would run again
+        /// Show which activities and sub-orchestrations would run again, without rewinding
         #[arg(long)]
         dry_run: bool,
     },
-    /// Retry now: end the pause before the next attempt of a step, and offer parked work to workers
+    /// Skip the retry backoff and dispatch parked work immediately
     Retry {
         /// The instance
         #[command(flatten)]
         named: Identified,
-        /// Also fire a timer that follows a failure but does not continue earlier pauses; it may be a sleep or a timeout of the code
+        /// Also fire a timer that follows a failure but does not match the earlier backoff pattern. Such a timer could
+        /// be a sleep or timeout in your code
         #[arg(long)]
         force: bool,
     },
-    /// Delete an ended instance and its history
+    /// Delete a finished instance and its history
     Purge {
         /// The instance
         #[command(flatten)]
         named: Identified,
-        /// Delete its sub-orchestrations, too
+        /// Also delete its sub-orchestrations
         #[arg(long)]
         recursive: bool,
     },
@@ -125,11 +130,11 @@ pub struct ListArgs {
     #[command(flatten)]
     selection: Selection,
 
-    /// List sub-orchestrations, too [default: only a table on a terminal leaves them out, and only without a filter]
+    /// Include sub-orchestrations, which are otherwise hidden from unfiltered tables in a terminal
     #[arg(long, conflicts_with = "root")]
     children: bool,
 
-    /// List only instances that need attention, with sub-orchestrations; the same as the term `attention:any`
+    /// List only instances that need attention, including sub-orchestrations; same as `-q attention:any`
     #[arg(long)]
     attention: bool,
 
@@ -141,7 +146,7 @@ pub struct ListArgs {
     #[arg(long)]
     oldest: bool,
 
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long)]
     watch: bool,
 
@@ -155,11 +160,11 @@ pub struct CausesArgs {
     #[command(flatten)]
     selection: Selection,
 
-    /// Count sub-orchestrations, too [default: leave them out, because their parents usually fail with them]
+    /// Include sub-orchestrations, which are excluded by default because their parents usually fail too
     #[arg(long, conflicts_with = "root")]
     children: bool,
 
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long)]
     watch: bool,
 
@@ -173,7 +178,7 @@ pub struct HistoryArgs {
     #[command(flatten)]
     named: Identified,
 
-    /// Keep printing new events until the instance has ended
+    /// Keep printing new events until the instance finishes
     #[arg(short, long)]
     follow: bool,
 }
@@ -181,18 +186,18 @@ pub struct HistoryArgs {
 /// Arguments of `longhaul instance start`.
 #[derive(Debug, Args)]
 pub struct StartArgs {
-    /// Name of the orchestration
+    /// Orchestration name
     #[arg(value_name = "NAME")]
     name: String,
 
-    /// Id of the instance [default: a new unique id]
-    #[arg(long)]
+    /// Instance ID [default: a new unique ID]
+    #[arg(long, visible_alias = "instance-id")]
     id: Option<String>,
 
     #[command(flatten)]
     input: Input,
 
-    /// Version of the orchestration
+    /// Orchestration version
     #[arg(long)]
     version: Option<String>,
 
@@ -200,19 +205,19 @@ pub struct StartArgs {
     #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
     at: Option<String>,
 
-    /// Tag to add to the instance; may be repeated
+    /// Tag to add to the instance; can be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE", value_parser = tag)]
     tags: Vec<(String, String)>,
 
-    /// Replace an existing instance with this id, even if it is running
+    /// Replace an existing instance with this ID, even if it is running
     #[arg(long, requires = "id")]
     replace: bool,
 
-    /// Wait until the instance has ended, and print its output; exits with 7 if it did not complete
+    /// Wait for the instance to finish and print its output. Exits with 7 unless it completes successfully
     #[arg(long)]
     wait: bool,
 
-    /// With --wait: stop waiting after this time, such as `5m`, and exit with 6 [default: no limit]
+    /// With --wait, give up and exit with 6 after this long, such as `5m` [default: no limit]
     #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<std::time::Duration>,
 
@@ -230,7 +235,7 @@ pub struct WaitArgs {
     #[arg(long = "for", value_enum, ignore_case = true, default_value_t = Goal::Completed)]
     goal: Goal,
 
-    /// Stop waiting after this time, such as `5m`, and exit with 6 [default: no limit]
+    /// Give up and exit with 6 after this long, such as `5m` [default: no limit]
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
     timeout: Option<std::time::Duration>,
 }
@@ -240,7 +245,7 @@ pub struct WaitArgs {
 pub(super) enum Goal {
     /// The orchestrator has started
     Started,
-    /// The instance has ended, successfully or not
+    /// The instance has finished, successfully or not
     Ended,
     /// The instance has completed successfully
     Completed,
@@ -263,7 +268,7 @@ pub struct Reasoned {
     #[command(flatten)]
     named: Identified,
 
-    /// Reason, recorded in the instance's history
+    /// Reason to record in the instance's history
     #[arg(long)]
     reason: Option<String>,
 }

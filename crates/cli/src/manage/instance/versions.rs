@@ -20,33 +20,34 @@ use crate::text::or_dash;
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("selection").args(["name", "version", "unversioned"]).multiple(true)))]
 pub struct VersionsArgs {
-    /// Only the orchestration with this name, in any case
+    /// Show only this orchestration (case-insensitive)
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     name: Option<String>,
 
-    /// Only this version
+    /// Show only this version
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     version: Option<String>,
 
-    /// Only instances without a version
+    /// Show only unversioned instances
     #[arg(long, conflicts_with = "version")]
     unversioned: bool,
 
-    /// Wait until every partition has answered that none of these instances is open. Stop all that starts them first, also
-    /// parents and entities: a start that is still on its way between two partitions is not counted
+    /// Wait until every partition reports that all selected instances have finished. First stop anything that starts
+    /// new ones, including parent orchestrations and entities, because starts in transit between partitions are not
+    /// counted
     #[arg(long, requires = "selection")]
     wait_drained: bool,
 
-    /// With --wait-drained: accept a name or version that no worker and no stored instance has [default: exit with 3, because
-    /// it may be misspelt]
+    /// With --wait-drained, accept a name or version that matches no worker or stored instance [default: exit with 3,
+    /// in case it is misspelled]
     #[arg(long, requires = "wait_drained")]
     allow_unknown: bool,
 
-    /// With --wait-drained: stop waiting after this time, such as `5m`, and exit with 6 [default: no limit]
+    /// With --wait-drained, give up and exit with 6 after this long, such as `5m` [default: no limit]
     #[arg(long, value_name = "DURATION", requires = "wait_drained", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 
-    /// Print the result again when it changes, until Ctrl-C
+    /// Watch for changes until you press Ctrl-C
     #[arg(short, long, conflicts_with = "wait_drained")]
     watch: bool,
 

@@ -14,12 +14,12 @@ const OPTIONS: &str = "LONGHAUL_BACKUP__OPTIONS";
 #[derive(Debug, Default, Args)]
 #[allow(rustdoc::bare_urls, reason = "the comments are the text of --help")]
 pub struct BucketArgs {
-    /// Where the key of the bucket is: a file with variables such as AWS_ACCESS_KEY_ID, `environment`, or `platform`
-    /// [default: as backup.credentials, or environment]
+    /// Source of object storage credentials: `environment`, `platform`, or a file of variables such as
+    /// AWS_ACCESS_KEY_ID [default: backup.credentials, or environment]
     #[arg(long, value_name = "FILE")]
     credentials: Option<Credentials>,
 
-    /// Option of the store, such as endpoint=https://s3.example.org; can be repeated [default: as backup.options]
+    /// Object storage option, such as endpoint=https://s3.example.org; can be repeated [default: backup.options]
     #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option)]
     options: Vec<(String, String)>,
 }

@@ -22,11 +22,16 @@ use super::{Failure, Outcome, Output, Session, Target};
 /// Subcommands of `longhaul backup`.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Show how far the continuous backup of a running cluster has got; exits with 1 if no time can be restored
+    /// Show the continuous backup's status and latest restorable time
+    ///
+    /// Exits with 1 if there is no restorable time.
     Status(Box<Target>),
-    /// Upload a new base of each partition for the continuous backup, so that later times need no earlier object, and wait for that
+    /// Upload new base snapshots for the continuous backup
+    ///
+    /// Waits until every partition has a new base snapshot. Restoring to a later time then no longer depends on older
+    /// objects.
     Renew {
-        /// Stop waiting after this time; the cluster goes on
+        /// Stop waiting after this long; the upload continues in the background
         #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
         timeout: Option<Duration>,
 
@@ -34,14 +39,14 @@ pub enum BackupCommand {
         #[command(flatten)]
         target: Box<Target>,
     },
-    /// Copy all data of a running cluster into a directory or a bucket
+    /// Take an on-demand backup of a running cluster
     Create {
-        /// Directory to write, which must be new or empty; only you can read the backup. Or a bucket, such as s3://BUCKET/PATH
+        /// New or empty directory, or a bucket URL such as s3://BUCKET/PATH. A backup in a directory is readable only
+        /// by you
         #[arg(value_name = "DIR|URL")]
         place: Place,
 
-        /// Write into a new directory in DIR, named after the time, verify the backup, and then remove all but the newest N;
-        /// for regular backups
+        /// Rotate backups: write to a timestamped subdirectory, verify the new backup, then delete all but the newest N
         #[arg(long, value_name = "N")]
         keep: Option<NonZeroU32>,
 
@@ -53,9 +58,9 @@ pub enum BackupCommand {
         #[command(flatten)]
         target: Box<Target>,
     },
-    /// List the backups in a directory or a bucket, and the times that they can restore; needs no server
+    /// List backups and their restorable times; works without a server
     List {
-        /// Directory that `backup create` has written, or a bucket, such as s3://BUCKET/PATH
+        /// Backup directory, or a bucket URL such as s3://BUCKET/PATH
         #[arg(value_name = "DIR|URL")]
         place: Place,
 
@@ -64,19 +69,21 @@ pub enum BackupCommand {
         bucket: BucketArgs,
 
         /// Output format
-        #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+        #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table, help_heading = crate::COMMON_OPTIONS)]
         output: Output,
     },
-    /// Check that a backup is complete, undamaged and consistent across partitions; needs no server
+    /// Check a backup's integrity; works without a server
     ///
-    /// One in a bucket is restored for that, into a directory below TMPDIR.
+    /// Checks that the backup is complete, undamaged and consistent across partitions. A backup in a bucket is verified
+    /// by restoring it to a directory under TMPDIR.
     Verify(VerifyArgs),
 }
 
 /// Arguments of `longhaul backup verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Directory that `backup create` has written, or a bucket; with several backups of `--keep`, the newest is verified
+    /// Backup directory, or a bucket URL such as s3://BUCKET/PATH. If it holds several backups from `backup create
+    /// --keep`, the newest is used
     #[arg(value_name = "DIR|URL")]
     pub place: Place,
 
@@ -85,18 +92,19 @@ pub struct VerifyArgs {
     pub choice: BackupChoice,
 
     /// Output format
-    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table)]
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Output::Table, help_heading = crate::COMMON_OPTIONS)]
     pub output: Output,
 }
 
 /// Chooses a backup in a bucket, and a time.
 #[derive(Debug, Default, Args)]
 pub struct BackupChoice {
-    /// Time to restore from a bucket, with its zone, such as '2026-12-25 10:14:00+01:00' or '2026-12-25 09:14:00 UTC' [default: the newest]
+    /// Point in time to restore from a bucket, with a time zone, such as '2026-12-25 10:14:00+01:00' or '2026-12-25
+    /// 09:14:00 UTC' [default: the latest restorable time]
     #[arg(long, value_name = "TIME", value_parser = crate::typed::time_to_restore)]
     pub at: Option<Millis>,
 
-    /// Beginning of the id that `backup list` shows, if the bucket has several clusters
+    /// Cluster ID or ID prefix from `backup list`, if the bucket holds several clusters
     #[arg(long, value_name = "ID")]
     pub cluster: Option<String>,
 

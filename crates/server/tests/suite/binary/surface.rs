@@ -4,6 +4,7 @@
 //! gRPC, metrics, the chart's values and the crates `longhaul` and `longhaul-client`. [`Build::surface`] makes such a list from a binary and its sources.
 //! Each entry of a released version must also be in the list of this build; new entries are allowed.
 
+mod commands;
 mod crates;
 
 use std::collections::BTreeSet;
@@ -34,21 +35,6 @@ const VARIABLES: [(&str, &str); 4] = [
     ("DTS_USE_DYNAMIC_TASK_HUBS", "true"),
     ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://localhost:4317"),
     ("RUST_LOG", "debug"),
-];
-
-/// Commands that work, although the help of their parents does not list them.
-const HIDDEN_COMMANDS: &[&str] = &[
-    "bench cluster",
-    "bench counts",
-    "bench empty-server",
-    "bench idle",
-    "bench restart",
-    "bench scale",
-    "bench sequence",
-    "bench stored",
-    "bench waiting",
-    "cluster members",
-    "entity clean",
 ];
 
 /// Variables that select the server and task hub of client commands. The list has them if the code of the commands
@@ -231,10 +217,7 @@ impl Build {
     /// Returns everything that programs can use of this build.
     fn surface(&self) -> Surface {
         let mut surface = Surface::new();
-        self.add_command("longhaul", &mut surface);
-        for hidden in HIDDEN_COMMANDS {
-            self.add_command(&format!("longhaul {hidden}"), &mut surface);
-        }
+        self.add_commands(&mut surface);
         self.add_configuration(&mut surface);
         self.add_server(&mut surface);
         add_protocols(&self.sources.join("proto"), &mut surface);
@@ -278,75 +261,6 @@ impl Build {
             );
         }
         surface
-    }
-
-    /// Adds a command, its arguments and its subcommands, as its help shows them.
-    fn add_command(&self, name: &str, surface: &mut Surface) {
-        let (_, args) = name.split_once(' ').unwrap_or_default();
-        let help = self.output(&format!("{args} -h"));
-        let Some(usage) = help.lines().find_map(|line| line.strip_prefix("Usage: ")) else {
-            return;
-        };
-        surface.insert(name.to_owned());
-        let mut heading = "";
-        // Each entry is a term and its description, which is on the same line or, indented further, on the next one.
-        let mut entries: Vec<(&str, String)> = Vec::new();
-        for line in help.lines() {
-            let indentation = line.len() - line.trim_start().len();
-            if indentation == 0 {
-                heading = line;
-            } else if indentation < 10 {
-                entries.push((heading, line.trim().to_owned()));
-            } else if let Some((_, entry)) = entries.last_mut() {
-                *entry += "  ";
-                *entry += line.trim();
-            }
-        }
-        let mut arguments = 0;
-        for (heading, entry) in &entries {
-            let (term, description) = entry.split_once("  ").unwrap_or((entry.as_str(), ""));
-            let argument = match *heading {
-                "Commands:" if term != "help" => {
-                    self.add_command(&format!("{name} {term}"), surface);
-                    continue;
-                }
-                "Arguments:" => {
-                    arguments += 1;
-                    surface.insert(format!("{name} ARGUMENT{arguments}"));
-                    format!("ARGUMENT{arguments}")
-                }
-                "Options:" | "Connection:" if !term.contains("--help") => {
-                    let value = if term.contains('<') { " VALUE" } else { "" };
-                    let names = term.split([' ', ',']).filter(|word| word.starts_with('-'));
-                    let names = Vec::from_iter(names);
-                    let aliases = noted(description, "alias").into_iter();
-                    for option in aliases.chain(names.iter().copied()) {
-                        surface.insert(format!("{name} {option}{value}"));
-                    }
-                    names.last().copied().unwrap_or_default().to_owned()
-                }
-                _ => continue,
-            };
-            for value in noted(description, "possible values") {
-                surface.insert(format!("{name} {argument}={value}"));
-            }
-            for variable in noted(description, "env") {
-                let variable = variable.trim_end_matches('=');
-                surface.insert(format!("variable {variable} sets {name} {argument}"));
-            }
-        }
-
-        let mut words = usage.trim_start_matches(name).split_whitespace();
-        let mut arguments = 0;
-        while let Some(word) = words.next() {
-            if word.starts_with('-') {
-                surface.insert(format!("{name}{REQUIRES}{word}"));
-                words.next();
-            } else if word.starts_with('<') && word != "<COMMAND>" {
-                arguments += 1;
-                surface.insert(format!("{name}{REQUIRES}ARGUMENT{arguments}"));
-            }
-        }
     }
 
     /// Adds the keys of the configuration, and the variables that set them.
@@ -456,14 +370,6 @@ impl Build {
         let output = client("instance list").output().expect("runs");
         add_exit(output.status.code(), "instance list, without a server");
     }
-}
-
-/// Returns the items of a note such as `[possible values: a, b]` in the description of an argument.
-fn noted<'a>(description: &'a str, label: &str) -> Vec<&'a str> {
-    let notes = description.split('[').skip(1);
-    let mut notes = notes.filter_map(|note| note.split(']').next()?.split_once(": "));
-    let items = notes.find(|(name, _)| name.starts_with(label));
-    items.map_or_else(Vec::new, |(_, items)| items.split(", ").collect())
 }
 
 /// Returns the section, key and value of each line that `longhaul config show` prints.
