@@ -220,13 +220,13 @@ def test_mistakes_say_what_is_wrong(stage: Stage, tmp_path: Path):
         for options, program, code, said in [
             ([stage.endpoint], [], 2, "PROGRAM"),
             ([stage.endpoint, "--from", tmp_path], PYTHON, 2, "cannot be used with"),
-            ([stage.endpoint, "--turn-timeout", "0s"], PYTHON, 2, "above zero"),
+            ([stage.endpoint, "--turn-timeout", "0s"], PYTHON, 2, "greater than zero"),
             ([stage.endpoint, "-q", "status:open"], PYTHON, 2, "no such status"),
             ([stage.endpoint, "--hub", "ordres"], PYTHON, 3, "ordres"),
             ([stage.endpoint, "--listen", str(stage.server.port)], PYTHON, 1, "free the port"),
             ([stage.endpoint, "--save", tmp_path], [], 1, "is not empty"),
             ([stage.endpoint, "--save", tmp_path / "new", "-q", "name:Ordre"], [], 1, "nothing was saved"),
-            ([f"--endpoint=http://127.0.0.1:{closed.getsockname()[1]}"], PYTHON, 4, "no node answers"),
+            ([f"--endpoint=http://127.0.0.1:{closed.getsockname()[1]}"], PYTHON, 4, "cannot reach a server"),
             (["--from", tmp_path], PYTHON, 1, "not saved completely"),
             (["--from", tmp_path / "missing"], PYTHON, 1, "No such file"),
         ]:

@@ -94,7 +94,7 @@ impl Contexts {
 
     pub(crate) fn save(&self) -> Result<(), Failure> {
         let path = path(|name| std::env::var_os(name))
-            .ok_or_else(|| Failure::failed("there is no home directory to save contexts in"))?;
+            .ok_or_else(|| Failure::failed("cannot save contexts: no home directory was found"))?;
         let failed =
             |error: std::io::Error| Failure::failed(format!("{}: {error}", path.display()));
         if let Some(directory) = path.parent() {
@@ -125,7 +125,7 @@ impl Contexts {
                 false => format!("there are: {}", known.join(", ")),
             };
             Failure::mistyped(format!(
-                "there is no context {name}; {known}. `longhaul context add` saves one"
+                "context {name} does not exist; {known}. Create it with `longhaul context add`"
             ))
         })
     }

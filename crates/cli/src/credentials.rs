@@ -79,7 +79,7 @@ pub(crate) fn of_file(file: &Path) -> Result<String, Failure> {
     match text.trim() {
         "" => Err(Failure::mistyped(format!("{name} is empty"))),
         credential if credential.contains('\n') => Err(Failure::mistyped(format!(
-            "{name} has several lines; it must have the key or token alone, on one line"
+            "{name} has several lines; it must contain only the API key or token, on one line"
         ))),
         credential => Ok(credential.to_owned()),
     }
@@ -87,9 +87,8 @@ pub(crate) fn of_file(file: &Path) -> Result<String, Failure> {
 
 /// Returns the key or token that a command prints.
 pub(crate) fn of_command(command: &str) -> Result<String, Failure> {
-    let failed = |reason: String| {
-        Failure::failed(format!("the command for the token, `{command}`, {reason}"))
-    };
+    let failed =
+        |reason: String| Failure::failed(format!("the token command `{command}` {reason}"));
     let ended = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::inherit())

@@ -27,7 +27,8 @@ pub struct Failure {
 }
 
 /// The end of the message that no node answers.
-pub(crate) const NO_NODE_ADVICE: &str = "; `longhaul dev` starts one, --endpoint names another";
+pub(crate) const NO_NODE_ADVICE: &str =
+    "; start a server with `longhaul dev`, or select one with --endpoint";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FailureKind {

@@ -52,9 +52,9 @@ async fn execute(args: ProbeArgs, session: &mut Session<'_>) -> Result<Outcome, 
     let (status, text) = asked
         .unwrap_or_else(|_| {
             let limit = humantime::format_duration(args.timeout);
-            Err(format!("no answer within {limit}"))
+            Err(format!("no response within {limit}"))
         })
-        .map_err(|reason| Failure::failed(format!("no node answers at {url}: {reason}")))?;
+        .map_err(|reason| Failure::failed(format!("cannot reach a server at {url}: {reason}")))?;
     if status == StatusCode::OK {
         session.write("ready\n")?;
         return Ok(Outcome::Done);

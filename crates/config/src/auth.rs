@@ -23,7 +23,7 @@ impl Auth {
         for (name, issuer) in &self.issuers.0 {
             let url = issuer.keys.as_ref().unwrap_or(&issuer.issuer);
             if is_unprotected(url) {
-                risks.push(format!("auth.issuers: the keys of {name} are fetched from {url} without TLS, so the network can replace them; use https://"));
+                risks.push(format!("auth.issuers: the signing keys of {name} are fetched from {url} without TLS, so an attacker could replace them; use https://"));
             }
             if self
                 .sign_in
@@ -31,7 +31,7 @@ impl Auth {
                 .as_ref()
                 .is_some_and(|it| it.issuer == *name && issuer.audience.contains(&it.client_id))
             {
-                risks.push(format!("auth.issuers: the audience of {name} has the client id of auth.sign_in, so tokens for the dashboard may count as access tokens; give the API an audience of its own"));
+                risks.push(format!("auth.issuers: the audience of {name} includes the client ID from auth.sign_in, so dashboard tokens may be accepted as access tokens; use a separate audience for the API"));
             }
         }
         risks
@@ -94,7 +94,7 @@ impl Value for Anonymous {
 pub struct OptionalFile(pub Option<PathBuf>);
 
 impl Value for OptionalFile {
-    const EXPECTED: &'static str = "the path of a file, or nothing";
+    const EXPECTED: &'static str = "a file path or an empty string";
 
     fn from_text(text: &str) -> Option<Self> {
         Some(Self((!text.is_empty()).then(|| text.into())))

@@ -109,7 +109,7 @@ impl Value for Vec<Peer> {
 pub struct OptionalPlace(pub Option<ListenAddress>);
 
 impl Value for OptionalPlace {
-    const EXPECTED: &'static str = "an address, as node-1.example:8081, or nothing";
+    const EXPECTED: &'static str = "an address such as node-1.example:8081, or an empty string";
 
     fn from_text(text: &str) -> Option<Self> {
         match text {

@@ -43,8 +43,7 @@ pub struct TraceUrl(pub Option<String>);
 const TRACE_ID: &str = "{traceId}";
 
 impl Value for TraceUrl {
-    const EXPECTED: &'static str =
-        "a URL with {traceId} in it, as http://localhost:16686/trace/{traceId}, or nothing";
+    const EXPECTED: &'static str = "a URL containing {traceId}, such as http://localhost:16686/trace/{traceId}, or an empty string";
 
     fn from_text(text: &str) -> Option<Self> {
         if text.is_empty() {

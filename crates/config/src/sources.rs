@@ -245,7 +245,7 @@ impl Loaded {
                 let meant = misspelt::meant(variable).filter(|_| !is_alias);
                 self.warnings.extend(meant.map(|meant| {
                     Problem(format!(
-                        "the environment variable {variable} sets nothing; did you mean {meant}?"
+                        "the environment variable {variable} is not a known setting; did you mean {meant}?"
                     ))
                 }));
                 continue;
@@ -253,7 +253,7 @@ impl Loaded {
             match keys::all().find(|key| key.variable() == *variable) {
                 Some(key) => self.set_variable(key, variable, value, problems),
                 None => problems.push(Problem(format!(
-                    "the environment variable {variable} sets nothing{}",
+                    "the environment variable {variable} is not a known setting{}",
                     did_you_mean(variable, keys::all().map(Key::variable))
                 ))),
             }

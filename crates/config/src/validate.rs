@@ -165,7 +165,7 @@ impl Check<'_> {
         for (name, issuer) in issuers {
             if issuer.audience.is_empty() {
                 let rest = format!(
-                    ": the issuer {name} needs an audience, because tokens for other programs would be accepted otherwise"
+                    ": the issuer {name} needs an audience; without one, tokens for other applications would be accepted"
                 );
                 self.report("auth.issuers", &rest);
             }

@@ -220,7 +220,7 @@ impl Value for ListenAddress {
 }
 
 impl Value for OptionalAddress {
-    const EXPECTED: &'static str = "an address, as localhost:9090, or off";
+    const EXPECTED: &'static str = "an address such as localhost:9090, or off";
 
     fn from_text(text: &str) -> Option<Self> {
         text.parse().ok()
@@ -233,7 +233,7 @@ impl Value for OptionalAddress {
 
 impl Value for Vec<HubName> {
     const EXPECTED: &'static str =
-        "a list of task hubs; their names have letters, digits, '-', '_' and '.', at most 64";
+        "a list of task hubs; use up to 64 letters, digits, '-', '_' or '.' per name";
 
     /// Parses a list separated by commas.
     fn from_text(text: &str) -> Option<Self> {

@@ -336,9 +336,14 @@ impl Report {
 /// Returns whether a text is an SDK's error for code that does not match the history.
 fn is_nondeterminism_error(text: &str) -> bool {
     let text = text.to_lowercase();
-    ["nondetermin", "non-determin", "a previous execution called"]
-        .iter()
-        .any(|phrase| text.contains(phrase))
+    [
+        "nondetermin",
+        "non-determin",
+        "a previous execution called",
+        "does not follow its history",
+    ]
+    .iter()
+    .any(|phrase| text.contains(phrase))
 }
 
 /// Returns a number with commas between its thousands.

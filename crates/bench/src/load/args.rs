@@ -200,7 +200,7 @@ pub(crate) fn threads_default() -> NonZeroUsize {
 pub(crate) fn positive_rate(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(rate) if rate.is_finite() && rate > 0.0 => Ok(rate),
-        _ => Err("a rate is a number above 0".to_owned()),
+        _ => Err("the rate must be a number greater than 0".to_owned()),
     }
 }
 
@@ -287,7 +287,10 @@ mod tests {
         for (line, says) in [
             ("run nothing", "possible values"),
             ("run hello5 --output xml", "jsonl, yaml"),
-            ("run hello5 --rate 0", "a rate is a number above 0"),
+            (
+                "run hello5 --rate 0",
+                "the rate must be a number greater than 0",
+            ),
             ("run hello5 --concurrency 0", "concurrency"),
             ("run hello5 --duration soon", "duration"),
             ("run fanout 3 --width 4", "cannot be used with"),

@@ -61,7 +61,7 @@ pub enum ApiError {
     #[error("{0}")]
     NoServiceAccount(String),
     /// The API server does not answer.
-    #[error("the API server of Kubernetes does not answer at {url}: {reason}")]
+    #[error("cannot reach the Kubernetes API server at {url}: {reason}")]
     Unreachable {
         /// The address of the API server.
         url: String,
@@ -69,13 +69,13 @@ pub enum ApiError {
         reason: String,
     },
     /// The service account lacks a right.
-    #[error("{0}; a Role has to allow it")]
+    #[error("{0}; grant this permission in a Role")]
     Forbidden(String),
     /// The object exists already, or has changed since it was read.
     #[error("{0}")]
     Conflict(String),
     /// Any other refusal.
-    #[error("the API server of Kubernetes returned status {status}: {message}")]
+    #[error("the Kubernetes API server returned status {status}: {message}")]
     Refused {
         /// The HTTP status.
         status: u16,
@@ -112,7 +112,7 @@ impl ApiServer {
             Some(url) => url.trim_end_matches('/').to_owned(),
             None => url_of_pod(|name| std::env::var(name).ok()).ok_or_else(|| {
                 ApiError::NoServiceAccount(format!(
-                    "this command runs only in a pod of Kubernetes: {HOST_VARIABLE} is not set"
+                    "this command must run in a Kubernetes pod: {HOST_VARIABLE} is not set"
                 ))
             })?,
         };
@@ -234,7 +234,7 @@ impl ApiServer {
             .map_err(|error| unreachable(error.to_string()))?;
         let sent = tokio::time::timeout(REQUEST_TIMEOUT, self.client.send(request)).await;
         let response = sent
-            .map_err(|_| unreachable("no answer in time".to_owned()))?
+            .map_err(|_| unreachable("the request timed out".to_owned()))?
             .map_err(|error| unreachable(error.0))?;
         let status = response.status();
         if status.is_success() {

@@ -52,7 +52,7 @@ pub(super) async fn execute(
             let table = list(&found.items, &session.clock());
             session.say(target.target.output, shown(&found, table))?;
             if found.next.is_some() {
-                session.tell("there may be more: raise --limit");
+                session.tell("there may be more sessions; increase --limit to see them");
             }
         }
         AgentCommand::Get(watched) => {

@@ -97,7 +97,7 @@ pub(super) async fn execute(
         }) => {
             let path = format!("{LOCK_OUTS}/{}/{}", encoded(&issuer), encoded(&subject));
             Api::open(&target)?.delete(&path, &json!({})).await?;
-            let text = || format!("{subject:?} of {issuer} can sign in again");
+            let text = || format!("{subject:?} of {issuer} can authenticate again");
             session.print(
                 target.output,
                 text,

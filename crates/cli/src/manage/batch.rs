@@ -208,14 +208,14 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     // This happens with `--query "$FILTER"` in a script that has not set the variable.
     if args.query.as_ref().is_some_and(|it| it.trim().is_empty()) {
         return Err(Failure::mistyped(
-            "an empty --query would match every instance; if that is what you mean, write --all",
+            "an empty --query would match every instance; use --all if that is what you want",
         ));
     }
     if args.from.is_some() && args.op != Op::Rewind {
-        return Err(Failure::mistyped("--from goes with --op rewind"));
+        return Err(Failure::mistyped("--from requires --op rewind"));
     }
     if args.same_id && args.op != Op::Restart {
-        return Err(Failure::mistyped("--same-id goes with --op restart"));
+        return Err(Failure::mistyped("--same-id requires --op restart"));
     }
     let listed = args.ids_from.as_deref().map(ids_in).transpose()?;
     let api = Api::open_hub(&args.target)?;
@@ -262,7 +262,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
                 .iter()
                 .any(|term| matches!(term.field, Field::Root | Field::Parent));
         let note = (request.q.is_some() && !is_decided)
-            .then_some("Sub-orchestrations are included; --root leaves them out.");
+            .then_some("Sub-orchestrations are included; use --root to exclude them.");
         let text = planned(&plan, &request, note, &session.clock());
         session.say(output, shown(&plan, text))?;
         if let Some(warnings) = selection::warnings(&plan.terms) {
@@ -313,7 +313,7 @@ fn ids_in(file: &Path) -> Result<Vec<String>, Failure> {
     if ids.is_empty() {
         let name = text_file::name(file);
         return Err(Failure::mistyped(format!(
-            "{name} has no ids; write one on each line"
+            "{name} contains no instance IDs; list one per line"
         )));
     }
     Ok(ids)
@@ -328,7 +328,7 @@ async fn for_job<T>(
     if id.is_empty() {
         return Err(Failure::new(
             FailureKind::NotFound,
-            "the id of the job is empty; `longhaul batch list` shows the ids",
+            "the job ID is empty; run `longhaul batch list` to find it",
         ));
     }
     let missing = match request(id).await {
@@ -341,7 +341,7 @@ async fn for_job<T>(
         [] => Err(missing),
         [only] => request(only).await,
         ref several => Err(Failure::mistyped(format!(
-            "the ids of several jobs begin with {id}; write one of {}",
+            "job ID prefix {id} is ambiguous; use one of {}",
             several.join(", ")
         ))),
     }

@@ -122,7 +122,9 @@ pub(super) async fn execute(
             };
             session.show(output, args.watch, look).await?;
             if more.get() {
-                session.tell("there are more: raise --limit, or narrow --name and --key");
+                session.tell(
+                    "there are more entities; increase --limit, or filter with --name and --key",
+                );
             }
         }
         EntityCommand::Get(watched) => return watched.show("entities", None, one, session).await,

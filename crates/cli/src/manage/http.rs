@@ -46,7 +46,7 @@ impl Api {
         let client = Trust::for_url(endpoint.url(), endpoint.authorities())
             .and_then(|trust| HttpClient::new(trust, Route::Direct));
         let client = client.map_err(|error| {
-            Failure::mistyped(format!("the authorities of the server: {error}"))
+            Failure::mistyped(format!("cannot use the CA certificates: {error}"))
         })?;
         Ok(Self {
             client,
@@ -214,7 +214,7 @@ impl Api {
             let sent = tokio::time::timeout(CALL_TIMEOUT, sent).await;
             let (status, wait, answer) = sent.unwrap_or_else(|_| {
                 let limit = humantime::format_duration(CALL_TIMEOUT);
-                Err(self.unreachable(&format!("no answer within {limit}")))
+                Err(self.unreachable(&format!("no response within {limit}")))
             })?;
             if status == StatusCode::TOO_MANY_REQUESTS && tries < RETRIES_MAX {
                 tries += 1;
@@ -257,7 +257,7 @@ impl Api {
         Failure::new(
             FailureKind::Unreachable,
             format!(
-                "no node answers at {url}: {reason}{}",
+                "cannot reach a server at {url}: {reason}{}",
                 crate::exit_code::NO_NODE_ADVICE
             ),
         )
@@ -267,7 +267,7 @@ impl Api {
     fn refused(&self, path: &str, status: StatusCode, answer: &[u8]) -> Failure {
         let url = &self.url;
         let unsupported =
-            format!("the server at {url} does not support {path}: it is of another release");
+            format!("the server at {url} does not support {path}: it is a different release");
         let Ok(ErrorBody { error }) = serde_json::from_slice(answer) else {
             let message = match status {
                 StatusCode::NOT_FOUND => format!("{unsupported}, or not a Longhaul server"),

@@ -39,7 +39,7 @@ impl Input {
         match serde_json::from_str::<serde::de::IgnoredAny>(&text) {
             Ok(_) => Ok(Some(text.trim().to_owned())),
             Err(error) => Err(Failure::mistyped(format!(
-                "the input is not JSON: {error}; a text needs quotes, as in --input '\"text\"', or --raw sends it as it is"
+                "the input is not JSON: {error}; quote strings, as in --input '\"text\"', or use --raw to send the input unchanged"
             ))),
         }
     }

@@ -138,7 +138,7 @@ pub(super) async fn execute(
 /// Prints only the key on standard output, so that it can be written to a file.
 fn show_secret(session: &mut Session<'_>, output: Output, created: &NewKey) -> Result<(), Failure> {
     session.tell(format!(
-        "the key {} has the role {}; it is not shown again",
+        "API key {} has the role {}; save it now, because it is not shown again",
         created.key.name, created.key.role
     ));
     session.say(output, shown(created, created.secret.clone()))

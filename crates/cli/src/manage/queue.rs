@@ -367,8 +367,7 @@ pub(super) fn report(
     if let unconfirmed @ [_, ..] = &changed.unconfirmed_partitions[..] {
         let partitions = Vec::from_iter(unconfirmed.iter().map(u32::to_string)).join(", ");
         let message = format!(
-            "the change is stored, but the leaders of partitions {partitions} have not confirmed it; `longhaul cluster health` says \
-             why, and the same command asks them again"
+            "the change is stored, but the leaders of partitions {partitions} have not confirmed it; check `longhaul cluster health`, then run this command again"
         );
         return Err(Failure::new(FailureKind::Unreachable, message));
     }

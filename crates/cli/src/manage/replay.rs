@@ -19,7 +19,7 @@ use crate::session::Session;
 use crate::target::InHub;
 use crate::typed;
 
-const NOTHING_OPEN: &str = "no open instance has a history; look at --hub and --query";
+const NOTHING_OPEN: &str = "no open instance has a history; check --hub and --query";
 
 /// Arguments of `longhaul replay`.
 #[derive(Debug, Args)]
@@ -99,7 +99,7 @@ pub(super) async fn execute(
     let found = running.map_or_else(Vec::new, |check| check.interrupt().lines());
     if !found.is_empty() {
         // Not on standard output, where it could be taken for a whole report.
-        session.tell("The check is incomplete. It has found so far:");
+        session.tell("The check is incomplete. Results so far:");
         for (label, line) in found {
             session.tell(format!("{label:9} {line}"));
         }
@@ -136,10 +136,10 @@ impl ReplayArgs {
             Conclusion::Warnings if self.strict => Ok(Outcome::Findings),
             Conclusion::Warnings | Conclusion::Passed => Ok(Outcome::Done),
             Conclusion::Incomplete => Err(Failure::failed(
-                "not every history could be checked; remove the cause, or leave these instances out",
+                "not every history could be checked; fix the errors above, or exclude these instances",
             )),
             Conclusion::NothingChecked if self.from.is_some() => Err(Failure::failed(
-                "nothing was checked: the directory has no history of an open instance; fill one with --save",
+                "nothing was checked: the directory contains no histories of open instances; use --save to download them",
             )),
             Conclusion::NothingChecked => Err(Failure::failed(format!(
                 "nothing was checked: {NOTHING_OPEN}"
@@ -253,7 +253,7 @@ impl From<longhaul_replay::Error> for Failure {
 
 fn timeout(text: &str) -> Result<Duration, String> {
     match typed::duration(text)? {
-        Duration::ZERO => Err("write a duration above zero, such as 30s".to_owned()),
+        Duration::ZERO => Err("use a duration greater than zero, such as 30s".to_owned()),
         duration => Ok(duration),
     }
 }

@@ -43,10 +43,9 @@ pub(super) fn filter(text: &str) -> Result<String, String> {
     };
     match text.strip_prefix('-').is_none_or(is_term) {
         true => Ok(text.to_owned()),
-        false => Err(
-            "this is an option, so the filter is missing; to leave out ids, write -id:order*"
-                .to_owned(),
-        ),
+        false => {
+            Err("expected a filter but found an option; to exclude IDs, use -id:order*".to_owned())
+        }
     }
 }
 

@@ -118,7 +118,7 @@ pub(super) async fn until(
         None => looking.await?,
         Some(limit) => tokio::time::timeout(limit, looking).await.map_err(|_| {
             let message = phrase!(
-                "{id} is not in that state after {limit}; see `longhaul instance why {id} --hub {hub}`",
+                "{id} did not reach the requested state within {limit}; see `longhaul instance why {id} --hub {hub}`",
                 id = Phrase::name(id),
                 limit = Phrase::value(humantime::format_duration(limit)),
                 hub = Phrase::name(api.hub()),

@@ -78,7 +78,7 @@ fn details(worker: &WorkerDetails, clock: &Clock) -> Document {
         ),
     ]);
     match &worker.running {
-        None => document.push("Its work items are not known: a partition has not answered, or the upgrade is not finished.\n"),
+        None => document.push("Cannot list this worker's work items: a partition did not respond, or an upgrade is in progress.\n"),
         Some(running) if running.is_empty() => {}
         Some(running) => {
             let rows = running.iter().map(|it| vec![it.instance_id.clone(), it.name.clone(), clock.age(it.since)]);
@@ -167,11 +167,11 @@ fn workers(found: &Workers, wide: bool, clock: &Clock) -> Document {
             .any(|it| it.full_window().is_some())
     };
     if found.items.iter().any(is_held_back) {
-        text.push("max: the worker gets fewer items than it asks for, because it has no threads for more.\n".to_owned());
+        text.push("max: the worker receives fewer items than it requests because all of its threads are busy.\n".to_owned());
     }
     for node in &found.unreachable_nodes {
         text.push(format!(
-            "The node with id {node} did not report its workers; see `longhaul cluster health`.\n"
+            "The node with ID {node} did not report its workers; see `longhaul cluster health`.\n"
         ));
     }
     text

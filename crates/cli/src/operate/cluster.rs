@@ -50,9 +50,9 @@ fn seal_in_words(seal: wire::SealState) -> Option<&'static str> {
     match seal {
         wire::SealState::Open => None,
         wire::SealState::Draining | wire::SealState::Sealed => {
-            Some("yes: it refuses all changes until `longhaul cluster unseal`")
+            Some("yes: all writes are rejected until you run `longhaul cluster unseal`")
         }
-        wire::SealState::Superseded => Some("for good, because another cluster has taken over"),
+        wire::SealState::Superseded => Some("permanently, because another cluster has taken over"),
     }
 }
 

@@ -163,7 +163,7 @@ async fn answer<T>(
         Err(_) => Err(unreachable(
             url,
             &format!(
-                "no answer within {}",
+                "no response within {}",
                 humantime::format_duration(CALL_TIMEOUT)
             ),
         )),
@@ -183,7 +183,7 @@ pub(super) fn refused(url: &str, status: &Status) -> Failure {
     };
     let message = match status.code() {
         Code::Unimplemented => {
-            format!("the server at {url} is of another release and does not support this call")
+            format!("the server at {url} runs a different release and does not support this call")
         }
         Code::Unavailable => format!("{url}: {}", status.message()),
         _ => status.message().to_owned(),
@@ -194,6 +194,6 @@ pub(super) fn refused(url: &str, status: &Status) -> Failure {
 fn unreachable(url: &str, reason: &str) -> Failure {
     Failure::new(
         FailureKind::Unreachable,
-        format!("no node answers at {url}: {reason}"),
+        format!("cannot reach a server at {url}: {reason}"),
     )
 }

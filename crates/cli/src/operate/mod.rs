@@ -90,7 +90,9 @@ async fn within<T>(
         let limit = humantime::format_duration(limit);
         Err(Failure {
             kind: FailureKind::TimedOut,
-            message: format!("{what} is not done after {limit}; the cluster continues with it"),
+            message: format!(
+                "{what} did not finish within {limit}; it continues in the background"
+            ),
         })
     })
 }

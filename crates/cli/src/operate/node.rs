@@ -100,7 +100,7 @@ pub(super) fn find<'a>(cluster: &'a wire::Cluster, node: &str) -> Result<&'a wir
         request::Node::Name(name) => it.name == *name && !tables::is_gone(it),
     });
     found.ok_or_else(|| {
-        let message = format!("there is no node {node}; `longhaul node list` lists the nodes");
+        let message = format!("node {node} does not exist; run `longhaul node list`");
         Failure::new(FailureKind::NotFound, message)
     })
 }
@@ -235,7 +235,7 @@ async fn watch(
     loop {
         match connection.cluster().await {
             Ok(cluster) if cluster.maybe_old => {
-                session.tell("no majority of the cluster answers; waiting for it");
+                session.tell("the cluster has no quorum; waiting for a majority of nodes");
             }
             Ok(cluster) => {
                 heard = tokio::time::Instant::now();

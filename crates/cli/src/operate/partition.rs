@@ -84,7 +84,7 @@ pub(super) async fn execute(
                 return Err(Failure::new(
                     FailureKind::NotFound,
                     format!(
-                        "there is no partition {partition}; the cluster has {count}, numbered from 0"
+                        "partition {partition} does not exist (the cluster has {count}); run `longhaul partition list`"
                     ),
                 ));
             };
@@ -100,7 +100,7 @@ pub(super) async fn execute(
             let child = connection.split_partition(partition).await?;
             let goes_on = |failure: Failure| {
                 let message = format!(
-                    "{}; the split has begun and goes on, see `longhaul partition list`",
+                    "{}; the split continues in the background, see `longhaul partition list`",
                     failure.message
                 );
                 Failure::new(failure.kind, message)

@@ -13,7 +13,7 @@ pub(super) async fn seal(
 ) -> Result<Outcome, Failure> {
     let mut connection = open(target).await?;
     session.tell(format_args!(
-        "sealing waits up to {} for the work that runs",
+        "waiting up to {} for running work to finish before sealing",
         humantime::format_duration(wait)
     ));
     let unfinished = connection.seal(wait).await?;
@@ -21,7 +21,7 @@ pub(super) async fn seal(
         let again = match unfinished {
             0 => String::new(),
             count => {
-                format!("work items that had not ended, and run again at the new site: {count}\n")
+                format!("unfinished work items that will run again at the new site: {count}\n")
             }
         };
         format!(

@@ -38,7 +38,7 @@ pub(super) fn status(cluster: &wire::Cluster, sealed: Option<&str>) -> Document 
 }
 
 const MAYBE_OLD: &str =
-    "no majority of the meta group answers: this may be old, and nothing can be changed";
+    "the meta group has no quorum: this status may be outdated, and the cluster cannot be changed";
 
 /// Returns the number of replicas that all partitions have, and the number that they should have if that is higher.
 fn replicas_in_short(cluster: &wire::Cluster) -> String {

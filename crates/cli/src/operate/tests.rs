@@ -113,7 +113,7 @@ async fn status_says_whether_the_cluster_is_sealed() {
         (wire::SealState::Open, None),
         (wire::SealState::Draining, Some("yes")),
         (wire::SealState::Sealed, Some("yes")),
-        (wire::SealState::Superseded, Some("for good")),
+        (wire::SealState::Superseded, Some("permanently")),
     ] {
         cluster.set_seal(seal);
         let text = against(&cluster, &["cluster", "status"]).await.results;
@@ -309,7 +309,7 @@ async fn messages_of_the_server_are_printed() {
         ),
         (tonic::Status::unavailable("no leader"), 4, "no leader"),
         (tonic::Status::internal("oh"), 1, "oh"),
-        (tonic::Status::unimplemented(""), 1, "of another release"),
+        (tonic::Status::unimplemented(""), 1, "a different release"),
     ] {
         let mut cluster = cluster();
         cluster.refuse(status);
@@ -411,7 +411,7 @@ async fn waiting_ends_after_the_timeout() {
     let ended = against(&cluster, &words).await;
     assert_eq!(ended.code(), 6);
     assert!(
-        ended.message().contains("not done after 50ms"),
+        ended.message().contains("did not finish within 50ms"),
         "{}",
         ended.message()
     );

@@ -42,7 +42,7 @@ pub(super) const GROUPS: &[(&str, &[(&str, &str)])] = &[
         ("backup", "operate/backups.md"),
         ("restore", "operate/restoring.md"),
         ("standby", "operate/standby.md"),
-        ("recover", "operate/restoring.md"),
+        ("recover", "operate/recovery.md"),
     ]),
     ("Access", &[
         ("context", "reference/cli.md"),

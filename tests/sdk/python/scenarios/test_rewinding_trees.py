@@ -58,7 +58,7 @@ def test_why_advises_the_topmost_failed_instance(own_server: Server) -> None:
     with failed_order(own_server) as (hub, ran):
         advice = json.loads(run(own_server, "instance why fulfil -o json"))["reasons"][0]["advice"]
         assert re.findall("`longhaul ([^`]+)`", advice) == ["instance rewind order --hub default"]
-        assert "order has failed with it" in run(own_server, "instance rewind fulfil --dry-run")
+        assert "order also failed as a result" in run(own_server, "instance rewind fulfil --dry-run")
         run(own_server, "instance rewind order")
         hub.completed("order")
         assert ran == {"charge": 1, "ship": 2}

@@ -146,7 +146,7 @@ async fn a_pod_that_returns_keeps_its_replicas() {
         (scaled_to(3), 2, "keeps this pod"),
         (scaled_to(0), 2, "scaled to zero"),
         (Value::Null, 2, "deleted"),
-        (json!("forbidden"), 2, "a Role has to allow it"),
+        (json!("forbidden"), 2, "grant this permission in a Role"),
     ] {
         let cluster = pods();
         let (end, _) = run(&cluster, set, number, &[]).await;

@@ -14,8 +14,8 @@ use crate::text::{one_line, or_dash};
 pub(super) fn not_found(plan: &BatchPlan) -> Option<String> {
     let heading = match plan.not_found.len() {
         0 => return None,
-        1 => "1 id is not found:".to_owned(),
-        count => format!("{count} ids are not found:"),
+        1 => "1 ID was not found:".to_owned(),
+        count => format!("{count} IDs were not found:"),
     };
     let ids = plan.not_found.iter().map(|id| format!("\n  {id}"));
     Some(heading + &ids.collect::<String>())
@@ -111,8 +111,9 @@ pub(super) fn planned(
         BatchAction::Terminate => {
             text.push("Terminating an instance also terminates its sub-orchestrations.\n")
         }
-        BatchAction::Rewind if note.is_some() => text
-            .push("A rewind includes the sub-orchestrations with which an instance has failed.\n"),
+        BatchAction::Rewind if note.is_some() => {
+            text.push("A rewind includes the sub-orchestrations that caused an instance to fail.\n")
+        }
         BatchAction::Purge if request.recursive == Some(true) => {
             text.push("Each instance is purged with its sub-orchestrations.\n")
         }
@@ -210,7 +211,8 @@ pub(super) fn one(job: &Batch) -> Document {
         ("progress", progress(job)),
     ];
     if is_interrupted(job) {
-        let note = "it was interrupted; its changes just before that are not counted";
+        let note =
+            "the job was interrupted; changes made just before the interruption are not counted";
         said.push(("note", note.to_owned()));
     }
     said.extend(

@@ -47,7 +47,7 @@ pub(super) async fn until_ended(
     session.say(output, shown(&job, text))?;
     if is_late {
         let (what, command) = match job.state {
-            BatchState::Running => ("the job still runs", "batch get"),
+            BatchState::Running => ("the job is still running", "batch get"),
             _ => ("not all instances have ended", "batch outcome"),
         };
         let limit = humantime::format_duration(timeout.unwrap_or_default());
@@ -120,9 +120,9 @@ async fn for_instances(
                     && outcome.as_of.milliseconds() - since.milliseconds() >= IDLE_SECONDS * 1_000
                 {
                     let running = match live {
-                        1 => format!("1 instance still runs after {IDLE_SECONDS} s"),
+                        1 => format!("1 instance is still running after {IDLE_SECONDS} s"),
                         _ => format!(
-                            "{live} instances still run, and none has ended for {IDLE_SECONDS} s"
+                            "{live} instances are still running, and none has finished for {IDLE_SECONDS} s"
                         ),
                     };
                     return session.tell(format!("{running}; --timeout waits longer"));

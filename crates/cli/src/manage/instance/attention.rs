@@ -14,7 +14,7 @@ use crate::target::WatchedHub;
 pub(super) async fn show(args: WatchedHub, session: &mut Session<'_>) -> Result<Outcome, Failure> {
     if matches!(args.target.target.output, Output::Name) {
         return Err(Failure::mistyped(
-            "this command shows groups; `longhaul instance list --attention -o name` prints the ids",
+            "this command shows a summary; run `longhaul instance list --attention -o name` to print instance IDs",
         ));
     }
     let api = Api::open_hub(&args.target)?;
@@ -40,7 +40,8 @@ fn groups(found: &Attention, hub: &str, clock: &Clock) -> Document {
         }
     });
     if !found.complete {
-        document.push("Not all are counted yet. If this lasts, run `longhaul cluster health`.\n");
+        document
+            .push("The counts are incomplete. If this persists, run `longhaul cluster health`.\n");
     }
     for group in &found.groups {
         let reason = group.text_parts.or_plain(&group.text);

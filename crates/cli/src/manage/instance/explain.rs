@@ -36,7 +36,7 @@ pub(super) async fn causes(
         }
         let mut table = groups(&found, api.hub(), &clock);
         if of_roots && !args.selection.root {
-            table.push("Sub-orchestrations are left out; --children includes them.\n");
+            table.push("Sub-orchestrations are hidden; use --children to include them.\n");
         }
         warnings.note(&found.terms, &mut table);
         Ok(shown(&found, table))
@@ -138,7 +138,7 @@ fn planned(plan: &RewindPlan) -> Document {
     let rows: Vec<_> = activities.chain(children).collect();
     let mut document = Document::from(match rows.is_empty() {
         true => {
-            "No activity or sub-orchestration runs again; a failed call of an entity may. If the code has handled a failure, choose its step with --from.\n"
+            "No activity or sub-orchestration runs again, but a failed entity call may. If your code handled a failure, select that step with --from.\n"
         }
         false => "These run again:\n",
     });
@@ -168,11 +168,11 @@ fn planned(plan: &RewindPlan) -> Document {
     }
     if let Some(unchecked) = plan.unchecked {
         document.push(format!(
-            "Further sub-orchestrations were not checked, and may start again: {unchecked}.\n"
+            "Additional sub-orchestrations were not checked and may start again: {unchecked}.\n"
         ));
     }
     if let Some(ancestor) = plan.failed_ancestor.as_deref().map(one_line) {
-        document.push(format!("{ancestor} has failed with it, and stays failed. A rewind of that one includes this one.\n"));
+        document.push(format!("{ancestor} also failed as a result, and stays failed. Rewind it to recover both instances.\n"));
     }
     document.push(match plan.kept {
         1 => "1 result is kept.\n".to_owned(),

@@ -34,7 +34,7 @@ pub(super) async fn list(
         more.set(found.next.is_some());
         let mut table = tables::list(&found, output == Output::Wide, &clock);
         if hides_children {
-            table.push("Sub-orchestrations are left out; --children lists them.\n");
+            table.push("Sub-orchestrations are hidden; use --children to include them.\n");
         }
         warnings.note(&found.terms, &mut table);
         Ok(shown(&found, table))
@@ -43,7 +43,7 @@ pub(super) async fn list(
     warnings.tell(session);
     // Print this to standard error, so that the reader notices the incomplete list in every output format.
     if more.get() {
-        session.tell("there are more: raise --limit, or narrow --query");
+        session.tell("there are more instances; increase --limit, or filter with --query");
     }
     Ok(Outcome::Done)
 }

@@ -211,14 +211,16 @@ fn table(found: &Versions, wide: bool, clock: &Clock) -> Document {
     };
     let mut text = Document::table(&heading, rows.collect(), fit);
     if found.items.iter().any(is_unsure) {
-        text.push("any: these workers ask for every version, so their code may lack this one.\n");
+        text.push(
+            "any: these workers accept every version, but their code may not implement this one.\n",
+        );
     }
     if let Some(because) = &found.incomplete_because {
         text.push(format!("Not all are counted: {because}.\n"));
     }
     for node in &found.unreachable_nodes {
         text.push(format!(
-            "The node with id {node} did not report its workers; see `longhaul cluster health`.\n"
+            "The node with ID {node} did not report its workers; see `longhaul cluster health`.\n"
         ));
     }
     text

@@ -26,7 +26,7 @@ fn parse(text: &str) -> Result<BTreeMap<String, QueueSettings>, String> {
     let file: File = toml::from_str(text).map_err(|error| explain(&error, text))?;
     // With `--prune`, a file that is empty by mistake would delete all task queues.
     file.queues.ok_or_else(|| {
-        "it has no table such as [queues.payments]; to define no task queue, write [queues]"
+        "expected a table such as [queues.payments]; use an empty [queues] table to define no task queues"
             .to_owned()
     })
 }
@@ -64,7 +64,7 @@ mod tests {
         );
         assert_eq!(parse("[queues]"), Ok(BTreeMap::new()));
         for (text, expected) in [
-            ("", "has no table"),
+            ("", "expected a table"),
             (
                 &format!("[queues.payments]\n{} = 1", "k".repeat(100_000)),
                 "line 2: unknown field `kkk",

@@ -99,7 +99,7 @@ pub(super) fn list(queues: &Queues, hub: &str, clock: &Clock) -> Document {
     }
     if let partitions @ [_, ..] = &queues.unreachable_partitions[..] {
         text.push(format!(
-            "Partitions {partitions:?} did not answer, so the numbers lack their work; `longhaul cluster health` says why.\n"
+            "Partitions {partitions:?} did not respond, so the counts are incomplete; check `longhaul cluster health`.\n"
         ));
     }
     text

@@ -49,7 +49,7 @@ impl BucketArgs {
         let Ok(credentials) = variable(CREDENTIALS).parse();
         let options = parse_options(&variable(OPTIONS)).ok_or_else(|| {
             Failure::mistyped(format!(
-                "{OPTIONS} is not a table of texts, such as {{ region = \"eu-1\" }}"
+                "{OPTIONS} must be a table of strings, such as {{ region = \"eu-1\" }}"
             ))
         })?;
         Ok(self.open_with(

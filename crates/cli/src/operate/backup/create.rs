@@ -26,7 +26,7 @@ pub(super) async fn execute(
         let dir = dir.display();
         Failure::failed(match error.kind() {
             std::io::ErrorKind::DirectoryNotEmpty => {
-                format!("{dir} is not empty; a backup needs a directory of its own")
+                format!("{dir} is not empty; choose a new or empty directory for the backup")
             }
             _ => format!("{dir}: {error}"),
         })
@@ -142,9 +142,7 @@ impl Writer {
     fn begin(&mut self, begin: wire::BackupBegin) -> Result<(), Broken> {
         let copies: Vec<_> = begin.partitions.iter().map(copy).collect();
         if copies.len() != begin.partition_count as usize {
-            return Err(Broken::Sent(
-                "another number of partitions than the cluster has",
-            ));
+            return Err(Broken::Sent("the wrong number of partitions"));
         }
         if let Some(found) = consistency::inconsistency(&copies) {
             return Err(Mismatch(found).into());

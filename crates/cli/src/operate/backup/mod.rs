@@ -122,7 +122,7 @@ impl BackupChoice {
         match (self.at, &self.cluster) {
             (None, None) => Ok(()),
             _ => Err(Failure::mistyped(
-                "a backup in a directory has one time and one cluster; --at and --cluster need a URL, such as file:///DIRECTORY",
+                "--at and --cluster need a URL, such as file:///DIRECTORY; a backup directory holds one cluster at one point in time",
             )),
         }
     }

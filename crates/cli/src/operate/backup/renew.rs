@@ -18,10 +18,10 @@ pub(super) async fn execute(
 ) -> Result<Outcome, Failure> {
     let api = Api::open(target)?;
     let BaseRenewal { requested_at } = api.post("/api/v1/backup/bases", &json!({})).await?;
-    session.tell("waiting for the new bases; Ctrl-C ends only the waiting");
+    session.tell("waiting for the new base snapshots; the upload continues if you press Ctrl-C");
     let status = within(
         limit,
-        "the upload of the bases",
+        "the base snapshot upload",
         wait(&api, requested_at, session),
     )
     .await?;

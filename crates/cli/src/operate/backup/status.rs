@@ -21,10 +21,10 @@ pub(super) async fn execute(
     )?;
     match (status.url, status.safe_until) {
         (None, _) => Err(Failure::failed(
-            "set backup.url on all nodes; see docs/operate/backups.md",
+            "set backup.url on all nodes; see https://github.com/longhaul/longhaul/blob/main/docs/operate/backups.md",
         )),
         (_, None) => Err(Failure::failed(
-            "the cluster knows no restorable time yet; `longhaul cluster health` says why",
+            "there is no restorable time yet; run `longhaul cluster health` to find out why",
         )),
         _ => Ok(Outcome::Done),
     }
@@ -36,7 +36,7 @@ fn describe(status: &BackupStatus, clock: &Clock) -> String {
         SealState::Open => None,
         SealState::Draining => Some("being sealed"),
         SealState::Sealed => Some("sealed"),
-        SealState::Superseded => Some("sealed for good, because another cluster has taken over"),
+        SealState::Superseded => Some("sealed permanently because another cluster has taken over"),
     };
     let held = (status.held_log_bytes > 0).then_some(status.held_log_bytes);
     let fields = [

@@ -16,9 +16,7 @@ pub(super) fn execute(
     let dir = series::chosen(dir);
     let manifest = ensure_whole(&dir, session)?;
     if keys_and_settings::read(&dir, &manifest) == Ok(None) {
-        session.tell(
-            "this backup has no keys and lock-outs; after a restore, they have to be created again",
-        );
+        session.tell("this backup contains no API keys or lockouts; recreate them after a restore");
     }
     let rows: u64 = manifest.partitions.iter().map(|it| it.file.rows).sum();
     let bytes: u64 = manifest.partitions.iter().map(|it| it.file.bytes).sum();

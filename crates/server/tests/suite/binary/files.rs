@@ -98,7 +98,7 @@ fn configuration_certificates_keys_inputs_and_lists_may_be_saved_in_any_way() {
         );
         assert!(
             plan.starts_with("1 instance matches")
-                && plan.contains("1 id is not found:\n  missing\n"),
+                && plan.contains("1 ID was not found:\n  missing\n"),
             "{plan}"
         );
         let ids = fs::read(dir.path().join("ids.txt")).expect("there");
@@ -124,7 +124,7 @@ fn files_that_cannot_be_read_without_guessing_are_refused_with_the_cause() {
             &b"one\ngr\xf6\xdfe\n"[..],
             "line 2 is not text in UTF-8",
         ),
-        (&batch, b"\xef\xbb\xbf\r\n", "has no ids"),
+        (&batch, b"\xef\xbb\xbf\r\n", "contains no instance IDs"),
         (
             &["hub", "list", "--key-file"],
             b"my key:\nlh_abc\n",
