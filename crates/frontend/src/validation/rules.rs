@@ -126,7 +126,7 @@ pub(crate) static HUB_LENGTH: Rule = limit(
 );
 pub(crate) static HUB_CHARACTER: Rule = rule(
     InvalidArgument,
-    "has characters that no task hub name has",
+    "contains characters that are not allowed in a task hub name",
     "a task hub name has only letters, digits, '-', '_' and '.', not {found}; correct the taskhub header, which comes \
      from TaskHub in the connection string",
 );
@@ -224,7 +224,7 @@ pub(crate) static TAG_VALUE: Rule = limit(
 );
 pub(crate) static TAGS_SIZE: Rule = limit(
     Max::Setting("limits.tags_bytes"),
-    "larger than {max} in all",
+    "larger than {max} in total",
     "{field} has {found} bytes in all, but at most {max} are allowed; use shorter ones, or raise {setting}",
 );
 pub(crate) static TRACE_SIZE: Rule = limit(
@@ -239,12 +239,12 @@ pub(crate) static TIMESTAMP: Rule = rule(
 );
 pub(crate) static DURATION: Rule = rule(
     InvalidArgument,
-    "negative, or no valid duration",
+    "negative, or not a valid duration",
     "{field} is no valid duration; it must be zero or more, at most 10000 years, with nanos from 0 to 999999999",
 );
 pub(crate) static STATUS: Rule = rule(
     InvalidArgument,
-    "a number that is no status",
+    "not a valid status value",
     "{field} holds {found}, which is no orchestration status",
 );
 pub(crate) static NEGATIVE_LIMIT: Rule = rule(
@@ -288,7 +288,7 @@ pub(crate) static NO_EXECUTION: Rule = rule(
 );
 pub(crate) static ID_TAKEN: Rule = rule(
     AlreadyExists,
-    "taken, and the reuse policy does not allow replacement",
+    "already in use, and the reuse policy does not allow replacement",
     "an orchestration instance already exists with the id {found}: choose another id, wait until it has ended, or \
      allow its replacement with a reuse policy",
 );
@@ -345,37 +345,37 @@ pub(crate) static ACTION_COUNT: Rule = limit(
 
 pub(crate) static ACTION_UNKNOWN: Rule = rule(
     InvalidArgument,
-    "of no type that this server knows",
+    "an unknown type",
     "action {found} has no type that this server knows; update the server or use an older SDK",
 );
 pub(crate) static MESSAGE_UNKNOWN: Rule = rule(
     InvalidArgument,
-    "of no type that this server knows",
+    "an unknown type",
     "{field} has no type that this server knows; update the server or use an older SDK",
 );
 pub(crate) static EVENT_KIND: Rule = rule(
     InvalidArgument,
-    "an event of a type that does not belong there",
+    "an event type that is not allowed here",
     "{field} has an event of the wrong type: {found}",
 );
 pub(crate) static EVENT_UNDECODABLE: Rule = rule(
     InvalidArgument,
-    "no encoded HistoryEvent",
+    "not an encoded HistoryEvent",
     "{field} has an event that cannot be decoded: {found}",
 );
 pub(crate) static CLASSIC_MESSAGE: Rule = rule(
     InvalidArgument,
-    "an external event for an entity that is no message of the Durable Task Framework",
+    "an external event for an entity that is not a Durable Task Framework entity message",
     "{field} is no message that an entity understands: {found}",
 );
 pub(crate) static NO_WORK_ITEM: Rule = rule(
     NotFound,
-    "unknown, or answered already",
+    "unknown, or already completed",
     "Work item {found} not found: it was answered before, or has been handed out again since",
 );
 pub(crate) static NOT_ANSWERABLE: Rule = rule(
     InvalidArgument,
-    "an answer that does not fit the work item",
+    "a result that does not match the work item",
     "the work item cannot be completed like this: {found}",
 );
 pub(crate) static RESULT_UNKNOWN: Rule = rule(
@@ -385,7 +385,7 @@ pub(crate) static RESULT_UNKNOWN: Rule = rule(
 );
 pub(crate) static ACTION_UNAVAILABLE: Rule = rule(
     InvalidArgument,
-    "of a kind that this version of the server does not carry out",
+    "not supported by this server version",
     "{field} is not available in this version of the server",
 );
 pub(crate) static EVENT_TO_ENTITY: Rule = rule(
