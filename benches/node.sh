@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures one node: runs the commands of docs/operate/performance.md for one node in turn, and writes each report to DIR/<name>.json.
+# Measures one node: runs the commands of docs/internals/profiling.md for one node in turn, and writes each report to DIR/<name>.json.
 #
 #   benches/node.sh DIR [SECONDS]
 #

@@ -239,7 +239,7 @@ cluster_is_restored() {
     on_machine longhaul cluster wait "${admin[@]}"
     on_machine longhaul key create shop --role contributor "${admin[@]}" | on_machine tee shop.key >/dev/null
     on_machine longhaul instance start Pay --id payment --key-file shop.key
-    follow "$root/docs/operate/backups.md" "Taking a backup" /
+    follow "$root/docs/operate/backups.md" "On-demand backups" /
 
     on_machine systemctl stop longhaul-old-n2 longhaul-old-n3
     follow "$page" "Stopping the old cluster" /

@@ -62,7 +62,7 @@ class Reader:
 
         charge.__name__, wait.__name__, report.__name__ = "ChargeCard", "ImportFile", "MonthlyReport"
         program: dict[str, Any] = {"task": task}
-        exec(blocks("Fail activities that hang or crash", "python")[0], program)
+        exec(blocks("Activity timeouts and poison messages", "python")[0], program)
         hub.worker(orchestrators=[program["Checkout"], wait, report], activities=[charge])
 
     def run(self, line: str) -> str:
@@ -105,28 +105,28 @@ def reader(own_server: Server) -> Iterator[Reader]:
 
 
 def protect_a_service(reader: Reader) -> None:
-    reader.follow("Protect a service")
+    reader.follow("Rate limiting and concurrency limits")
     orders = [reader.order(number) for number in range(11, 16)]
     eventually(lambda: len(reader.calls) == 5, what="five calls of the provider")
     orders += [reader.order(number) for number in range(16, 41)]
-    reader.sees("Protect a service")
+    reader.sees("Rate limiting and concurrency limits")
     assert len(reader.calls) == 5
     reader.provider.release(len(orders))
     assert [reader.hub.completed(order) for order in orders] == list(range(11, 41))
-    reader.follow("Protect a service", 1)
+    reader.follow("Rate limiting and concurrency limits", 1)
     assert reader.settings("payments") == {"activities": ["ChargeCard", "Refund"], "concurrency": 5}
 
 
 def share_between_tenants(reader: Reader) -> None:
-    reader.follow("Share between tenants")
+    reader.follow("Multi-tenant fairness")
     for customer, imports in {"acme": 30, "globex": 4, "initech": 1}.items():
         for _ in range(imports):
             reader.hub.client.schedule_new_orchestration("ImportFile", tags={"customer": customer})
-    reader.sees("Share between tenants")
+    reader.sees("Multi-tenant fairness")
 
 
 def pause(reader: Reader) -> None:
-    lines = blocks("Pause", "sh")[0].splitlines()
+    lines = blocks("Pause and resume", "sh")[0].splitlines()
     for number, (pausing, resuming) in enumerate(zip(lines[::2], lines[1::2], strict=True), start=50):
         reader.run(pausing)
         order, reason = reader.order(number), shlex.split(pausing)[-1]
@@ -138,15 +138,15 @@ def pause(reader: Reader) -> None:
 
 
 def fail_an_activity_that_hangs(reader: Reader) -> None:
-    reader.follow("Fail activities that hang or crash")
+    reader.follow("Activity timeouts and poison messages")
     # The page's two minutes are too long for a test.
     reader.run("longhaul queue set payments --timeout 200ms")
     assert reader.hub.completed(reader.order(60)) == "payment unknown"
-    reader.follow("Fail activities that hang or crash")
+    reader.follow("Activity timeouts and poison messages")
 
 
 def change_over_http(reader: Reader) -> None:
-    command = blocks("HTTP and rights", "sh")[0].replace("localhost:8082", reader.server.address)
+    command = blocks("HTTP API and permissions", "sh")[0].replace("localhost:8082", reader.server.address)
     subprocess.run(["bash", "-ec", command], check=True, capture_output=True, timeout=60)
     assert reader.settings("payments") == {"activities": ["ChargeCard", "Refund"], "concurrency": 40, "maxDeliveries": 5}
 
@@ -155,13 +155,13 @@ def change_over_http(reader: Reader) -> None:
 def test_the_page_works_as_written(reader: Reader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     protect_a_service(reader)
     share_between_tenants(reader)
-    _, started = reader.follow("Put urgent work first")
+    _, started = reader.follow("Priorities")
     assert reader.hub.completed(started.split()[-1]) == "report"
     pause(reader)
     fail_an_activity_that_hangs(reader)
-    (tmp_path / "queues.toml").write_text(blocks("Keep the settings in a file", "toml")[0])
+    (tmp_path / "queues.toml").write_text(blocks("Configuration as code", "toml")[0])
     # The path of the binary may be relative.
     monkeypatch.setenv("LONGHAUL_BIN", str(binary().resolve()))
     monkeypatch.chdir(tmp_path)
-    reader.sees("Keep the settings in a file")
+    reader.sees("Configuration as code")
     change_over_http(reader)
