@@ -32,7 +32,7 @@ export function About({
           <h2 className="grow">Size</h2>
           <span className="pill">
             {size.nearLimit && <Sign tone="warn" />}
-            {percent} % of the limit
+            {percent}% of the limit
           </span>
         </div>
         <div className="figure">
@@ -41,7 +41,7 @@ export function About({
             of {bytes(size.limit)}
           </p>
         </div>
-        <Meter label="Size of the session" percent={percent} />
+        <Meter label="Session size" percent={percent} />
         {(size.nearLimit || entity.dropped) && <RaiseLimit hub={hub} tone="primary" />}
       </section>
       {failure && (

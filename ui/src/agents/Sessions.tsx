@@ -74,7 +74,7 @@ export function Sessions({ hub, loaded, current, loadMore }: Props) {
                 <span className="grow clip">
                   {plural(session.messages, "message")} · {compact(session.tokens.input + session.tokens.output)} tokens
                 </span>
-                {session.size.nearLimit ? `${percentOf(session)} % full` : bytes(session.size.bytes)}
+                {session.size.nearLimit ? `${percentOf(session)}% full` : bytes(session.size.bytes)}
               </span>
             </Link>
           </li>
@@ -82,7 +82,7 @@ export function Sessions({ hub, loaded, current, loadMore }: Props) {
       </ul>
       {loadMore && (
         <header>
-          <p className="faint small">These are the first sessions by id.</p>
+          <p className="faint small">These are the first sessions by ID.</p>
           <Button onClick={() => void loadMore()}>Load more</Button>
         </header>
       )}

@@ -41,9 +41,7 @@ export function Talk({ hub, transcript, entity }: Props) {
           {found.length > most && (
             <Button onClick={() => setMost(most + PAGE)}>{plural(found.length - most, "earlier message")}</Button>
           )}
-          {found.length === 0 && (
-            <p className="soft">{wanted ? "No message matches." : "It has stored no messages."}</p>
-          )}
+          {found.length === 0 && <p className="soft">{wanted ? "No message matches." : "No messages yet."}</p>}
           {found.slice(-most).map(([place, message]) => (
             <Message key={place} message={message} />
           ))}
@@ -62,7 +60,7 @@ export function Talk({ hub, transcript, entity }: Props) {
           {backlog > 0 && (
             <p className="notice" data-tone="waiting">
               <Sign tone="waiting" />
-              {plural(backlog, "operation waits", "operations wait")} for the agent.
+              {plural(backlog, "operation is waiting", "operations are waiting")} for the agent.
             </p>
           )}
         </div>

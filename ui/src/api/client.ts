@@ -87,7 +87,7 @@ async function send(url: string, init: RequestInit): Promise<Response> {
     response = await fetch(url, init);
   } catch (error) {
     if (error instanceof DOMException && error.name === "AbortError") throw error;
-    throw new ApiError(0, "unreachable", "The server does not respond.", {
+    throw new ApiError(0, "unreachable", "The server is not responding.", {
       text: "Check that it is running. This page reconnects automatically.",
     });
   }

@@ -20,7 +20,7 @@ export function Outcome({ batch }: { batch: Batch }) {
     <section>
       <div className="section-head">
         <h2>How they ended</h2>
-        <span className="soft">This page updates by itself.</span>
+        <span className="soft">This page updates automatically.</span>
       </div>
       <Loaded query={query}>
         {(outcome) => {

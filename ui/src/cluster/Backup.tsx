@@ -13,7 +13,7 @@ export function Backup() {
     <section aria-label="Backup">
       <div className="section-head">
         <h2>Backup</h2>
-        {data.url === undefined && <span className="soft">There is no continuous backup. Set backup.url for one.</span>}
+        {data.url === undefined && <span className="soft">Continuous backup is off. Set backup.url to enable it.</span>}
       </div>
       {data.url !== undefined && <Facts status={data} />}
     </section>
@@ -26,7 +26,9 @@ function Facts({ status }: { status: BackupStatus }) {
       <Fact name="Bucket">
         <span className="mono">{status.url}</span>
       </Fact>
-      <Fact name="Safe until">{status.safeUntil ? <Time at={status.safeUntil} /> : "No time can be restored yet"}</Fact>
+      <Fact name="Latest restorable time">
+        {status.safeUntil ? <Time at={status.safeUntil} /> : "No restorable time yet"}
+      </Fact>
       {status.restorableFrom && (
         <Fact name="Restorable from">
           <Time at={status.restorableFrom} />
@@ -38,7 +40,7 @@ function Facts({ status }: { status: BackupStatus }) {
         </Fact>
       )}
       {status.storedBytes !== undefined && <Fact name="Stored">{bytes(status.storedBytes)}</Fact>}
-      {status.heldLogBytes > 0 && <Fact name="Log that waits">{bytes(status.heldLogBytes)}</Fact>}
+      {status.heldLogBytes > 0 && <Fact name="Log awaiting upload">{bytes(status.heldLogBytes)}</Fact>}
     </dl>
   );
 }

@@ -91,14 +91,14 @@ function stateOf({ state, up, contactSinceSeconds: seconds }: ClusterNode): [Ton
 }
 
 function Disk({ node: { name, diskBytes, diskFreeBytes } }: { node: ClusterNode }) {
-  if (!diskBytes || diskFreeBytes === undefined) return <div className="faint">The use of its disk is not known.</div>;
+  if (!diskBytes || diskFreeBytes === undefined) return <div className="faint">Disk usage is unknown.</div>;
   const percent = Math.floor((100 * (diskBytes - diskFreeBytes)) / diskBytes);
   const isHigh = percent >= DISK_HIGH;
   return (
     <div className="disk" data-tone={isHigh ? "warn" : undefined}>
       <p className="row">
         {isHigh && <Sign tone="warn" label="Nearly full" />}
-        <b className="grow">Disk {percent} %</b>
+        <b className="grow">Disk {percent}%</b>
         <span className="faint small">
           {bytes(diskFreeBytes)} free of {bytes(diskBytes)}
         </span>

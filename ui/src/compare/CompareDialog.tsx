@@ -35,16 +35,16 @@ export function CompareDialog({
       error={null}
       reason={
         other === ""
-          ? "Enter the id of an orchestration."
+          ? "Enter the ID of an orchestration."
           : other === instanceId
-            ? "This is the same orchestration. Enter the id of another one."
+            ? "This is the same orchestration. Enter the ID of another one."
             : undefined
       }
       onSubmit={() => void navigate({ to: "/hubs/$hub/compare", params: { hub }, search: { a: instanceId, b: other } })}
       onClose={onClose}
     >
       <TextField
-        label="Instance id"
+        label="Instance ID"
         value={typed ?? proposed?.instanceId ?? ""}
         onChange={setTyped}
         hint={

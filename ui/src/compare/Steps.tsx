@@ -122,5 +122,5 @@ function timeOf(step: Step): string {
   const { scheduledAt, endedAt } = step;
   if (!scheduledAt || !endedAt) return "";
   const { total, queued, ran } = split(Date.parse(scheduledAt), endOfQueueTime(step), Date.parse(endedAt));
-  return queued === undefined ? duration(total) : `${duration(ran!)} at the worker, ${duration(queued)} queued`;
+  return queued === undefined ? duration(total) : `${duration(ran!)} executing, ${duration(queued)} queued`;
 }

@@ -88,7 +88,7 @@ export function Flow({ run, admits }: Pick<Scene, "run" | "admits">) {
               <Status status={status} /> <Clock at={completedAt} />
             </span>
           ) : (
-            <span className="cap open">Further steps appear when the code starts them</span>
+            <span className="cap open">More steps appear when the code starts them</span>
           )}
         </div>
       </section>
@@ -128,7 +128,7 @@ function Stages(scene: Scene) {
     return (
       <Fragment key={stage[0]![0].index}>
         <span className="wire open" />
-        <Button onClick={() => setFirst(place + MORE)}>{plural(left, "further step")}</Button>
+        <Button onClick={() => setFirst(place + MORE)}>{plural(left, "more step")}</Button>
       </Fragment>
     );
   });
@@ -235,7 +235,7 @@ function StepBox({ step, scene, isMember }: { step: RunStep; scene: Scene; isMem
         {isMember && step.input !== undefined && <code className="small soft clip">{readable(step.input)}</code>}
       </span>
       <StateSign state={state} />
-      {isCause && <span className="flag">{step.state === "failed" ? "Failed here" : "Waits here"}</span>}
+      {isCause && <span className="flag">{step.state === "failed" ? "Failed here" : "Waiting here"}</span>}
     </button>
   );
 }

@@ -41,7 +41,7 @@ const ABOUT: Record<ActionName, About> = {
     title: "Retry now",
     verb: "Retry",
     means:
-      "Steps that have failed more than once and wait for their next attempt are tried again now. Parked work is offered to workers.",
+      "Steps that have failed more than once and are waiting for their next attempt are retried now. Parked work is offered to workers.",
     fields: [],
     path: "retry",
     body: () => ({}),
@@ -69,7 +69,7 @@ const ABOUT: Record<ActionName, About> = {
   resume: {
     title: "Resume",
     verb: "Resume",
-    means: "It continues where it stopped, and receives all events that arrived in the meantime.",
+    means: "The orchestration continues where it stopped, and receives all events that arrived in the meantime.",
     fields: ["reason"],
     path: "resume",
     body: withReason,
@@ -79,7 +79,7 @@ const ABOUT: Record<ActionName, About> = {
     title: "Terminate",
     verb: "Terminate",
     danger: true,
-    means: "It ends immediately. Running activities are not interrupted, but their results are ignored.",
+    means: "The orchestration ends immediately. Running activities are not interrupted, but their results are ignored.",
     fields: ["reason", "recursive"],
     path: "terminate",
     body: (form) => ({ ...withReason(form), recursive: form.recursive }),
@@ -88,7 +88,7 @@ const ABOUT: Record<ActionName, About> = {
   restart: {
     title: "Restart",
     verb: "Restart",
-    means: "It starts again from the beginning, with the same name and input.",
+    means: "The orchestration starts again from the beginning, with the same name and input.",
     fields: ["newId"],
     path: "restart",
     body: ({ newId }) => ({ newInstanceId: newId }),
@@ -107,7 +107,7 @@ const ABOUT: Record<ActionName, About> = {
     title: "Purge",
     verb: "Purge",
     danger: true,
-    means: "It is deleted with its history, input and output. This cannot be undone.",
+    means: "The orchestration is deleted with its history, input and output. This cannot be undone.",
     fields: ["recursive"],
     path: "purge",
     body: ({ recursive }) => ({ recursive }),
@@ -162,9 +162,9 @@ export function ActionDialog({
   const obstacle = (): string | undefined => {
     if (asks("event") && form.event.trim() === "") return "Enter the name of the event.";
     if (action === "rewind" && plan.isPending) return "The server is still checking what runs again.";
-    if (action === "rewind" && plan.error) return "It cannot be rewound.";
+    if (action === "rewind" && plan.error) return "This orchestration cannot be rewound.";
     if (!startsSecond) return undefined;
-    if (!form.newId) return "It is still running. Terminate it first, or use a new instance id.";
+    if (!form.newId) return "It is still running. Terminate it first, or use a new instance ID.";
     return isSure ? undefined : "Confirm that you want a second one.";
   };
   return (
@@ -201,7 +201,7 @@ export function ActionDialog({
         ))}
       {startsSecond && (
         <div className="note warning">
-          <strong>This orchestration has not ended.</strong>
+          <strong>This orchestration has not finished.</strong>
           <span>A restart starts a second one with the same input, and both run at the same time.</span>
           <Check label="Start a second one" value={isSure} onChange={setSure} />
         </div>
@@ -224,7 +224,7 @@ export function ActionDialog({
       )}
       {asks("newId") && (
         <Check
-          label="Use a new instance id. Otherwise this instance and its history are replaced."
+          label="Use a new instance ID. Otherwise this instance and its history are replaced."
           value={form.newId}
           onChange={(newId) => set({ newId })}
         />

@@ -1,6 +1,6 @@
 /** The actions for one orchestration. The server decides which ones are allowed, and gives a reason for the others. */
 import { useNavigate, useSearch } from "@tanstack/react-router";
-import { CircleStop, Ellipsis, type LucideIcon, Pause, Radio, RefreshCcw, Trash2 } from "lucide-react";
+import { CircleStop, Ellipsis, type LucideIcon, Pause, Radio, RefreshCcw } from "lucide-react";
 import { useState } from "react";
 import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "react-aria-components";
 import type { ActionName, Orchestration } from "../api/types";
@@ -26,13 +26,12 @@ const ICONS: Partial<Record<ActionName, LucideIcon>> = {
   suspend: Pause,
   terminate: CircleStop,
   restart: RefreshCcw,
-  purge: Trash2,
 };
 
 /** Actions with a button of their own, by state of the orchestration. All others are in the menu "More", or in the verdict. */
 const WHILE_LIVE: ActionName[] = ["raiseEvent", "suspend", "terminate"];
 const WHILE_SUSPENDED: ActionName[] = ["raiseEvent", "terminate"];
-const AFTER_END: ActionName[] = ["restart", "purge"];
+const AFTER_END: ActionName[] = ["restart"];
 
 export function Actions({ hub, instance }: { hub: string; instance: Orchestration }) {
   const linked = useSearch({ from: "/hubs/$hub/orchestrations/$id" }).action;

@@ -64,10 +64,10 @@ function Answered({ asked, answered }: { asked: HistoryEvent; answered: HistoryE
       {attempt.queued !== undefined ? (
         <>
           <Fact name="Queue time">{duration(attempt.queued)}</Fact>
-          <Fact name="At the worker">{duration(attempt.ran!)}</Fact>
+          <Fact name="Execution time">{duration(attempt.ran!)}</Fact>
         </>
       ) : (
-        <Fact name={isActivity ? "Queued or at the worker" : "Duration"}>{duration(attempt.total)}</Fact>
+        <Fact name={isActivity ? "Queue and execution time" : "Duration"}>{duration(attempt.total)}</Fact>
       )}
     </>
   );

@@ -48,7 +48,7 @@ export function HistoryList({ hub, id, events, selected, onSelect }: Props) {
         <input
           type="search"
           data-search
-          aria-label="Search in the history"
+          aria-label="Search history"
           placeholder="Name or content"
           value={text}
           onChange={(event) => setText(event.target.value)}

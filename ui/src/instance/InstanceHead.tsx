@@ -18,7 +18,7 @@ export function InstanceHead({ hub, instance }: { hub: string; instance: Orchest
   return (
     <>
       <header className="top">
-        <Crumbs here={instanceId} copy={{ text: instanceId, what: "instance id" }}>
+        <Crumbs here={instanceId} copy={{ text: instanceId, what: "instance ID" }}>
           <Link to="/hubs/$hub/orchestrations" params={{ hub }} activeOptions={{ exact: true }}>
             Orchestrations
           </Link>

@@ -7,7 +7,7 @@ import { Time } from "../parts/Time";
 export function Past({ instance: { continuedAt, intervention } }: { instance: Orchestration }) {
   if (!continuedAt && !intervention) return null;
   return (
-    <ul className="past soft wrap" aria-label="Its past">
+    <ul className="past soft wrap" aria-label="Past changes">
       {continuedAt && (
         <li>
           <Repeat />

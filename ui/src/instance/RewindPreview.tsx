@@ -11,7 +11,7 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
       <p>
         <strong>
           {again === 0
-            ? "No activity or sub-orchestration runs again; a failed call of an entity may."
+            ? "No activity or sub-orchestration runs again; a failed entity call may."
             : `${plural(again, "step")} will run again.`}
         </strong>{" "}
         {kept > 0 && `${plural(kept, "result")} will be kept.`}
@@ -25,8 +25,8 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
       {failedAncestor !== undefined && (
         <div className="note">
           <span>
-            <InstanceLink hub={hub} id={failedAncestor} /> has failed with it, and stays failed. A rewind of that one
-            includes this one.
+            <InstanceLink hub={hub} id={failedAncestor} /> also failed, and will stay failed. Rewinding it also rewinds
+            this orchestration.
           </span>
         </div>
       )}

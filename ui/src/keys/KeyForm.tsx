@@ -10,13 +10,13 @@ import { FormDialog } from "../parts/Dialog";
 import { ChoiceField, TextField } from "../parts/Field";
 
 const ROLES: [role: Role, title: string][] = [
-  ["contributor", "contributor: everything with instances, as most programs need"],
-  ["reader", "reader: sees instances"],
-  ["client", "client: starts instances and sees them"],
-  ["worker", "worker: takes work items"],
-  ["maintainer", "maintainer: a contributor that also sets the limits of task queues"],
-  ["operator", "operator: operates the cluster, sees no payloads"],
-  ["admin", "admin: everything"],
+  ["contributor", "contributor: full access to instances, for most applications"],
+  ["reader", "reader: views instances"],
+  ["client", "client: starts instances and views them"],
+  ["worker", "worker: processes work items"],
+  ["maintainer", "maintainer: a contributor that can also set task queue limits"],
+  ["operator", "operator: operates the cluster, cannot view payloads"],
+  ["admin", "admin: full access"],
 ];
 
 /** Periods in days. */
@@ -52,7 +52,7 @@ export function KeyForm({ onCreated, onClose }: { onCreated: (key: NewKey) => vo
   });
   return (
     <FormDialog
-      title="New key"
+      title="New API key"
       verb="Create"
       busy={create.isPending}
       error={create.error}
@@ -71,7 +71,7 @@ export function KeyForm({ onCreated, onClose }: { onCreated: (key: NewKey) => vo
         label="Name"
         value={name}
         onChange={setName}
-        hint="Such as the name of the program that uses it."
+        hint="For example, the name of the application that uses it."
         autoFocus
       />
       <ChoiceField label="Role" value={role} choices={ROLES} onChange={setRole} />
@@ -80,7 +80,7 @@ export function KeyForm({ onCreated, onClose }: { onCreated: (key: NewKey) => vo
           label="Task hubs"
           value={hubText}
           onChange={setHubText}
-          hint="Names, or beginnings of names with *, separated by commas."
+          hint="Comma-separated names, or prefixes ending in *."
         />
       )}
       <ChoiceField label="Expires" value={days} choices={PERIODS} onChange={setDays} />

@@ -28,7 +28,7 @@ export function LockOuts() {
       <Loaded query={useQuery(lockOuts)}>
         {({ items }) =>
           items.length === 0 ? (
-            <p className="soft">No person or pod is locked out.</p>
+            <p className="soft">No user or pod is locked out.</p>
           ) : (
             <DataTable
               label="Lock-outs"
@@ -89,7 +89,7 @@ function LockOutDialog({ onClose }: { onClose: () => void }) {
   const lockOut = useLockOutChange(() => change("POST", "/lock-outs", wanted), onClose);
   return (
     <FormDialog
-      title="Lock out a person or pod"
+      title="Lock out a user or pod"
       verb="Lock out"
       danger
       busy={lockOut.isPending}
@@ -99,10 +99,10 @@ function LockOutDialog({ onClose }: { onClose: () => void }) {
       onSubmit={() => lockOut.mutate()}
       onClose={onClose}
     >
-      <p>All its tokens, sessions and certificates are refused. Its streams and batch jobs end at once.</p>
+      <p>All its tokens, sessions and certificates are rejected. Its streams and batch jobs end immediately.</p>
       <TextField
         label="Name or subject"
-        hint="Exactly as in the audit log, without the issuer in parentheses. A misspelt one has no effect."
+        hint="Exactly as in the audit log, without the issuer in parentheses. A misspelled one has no effect."
         value={subject}
         onChange={setSubject}
         autoFocus
@@ -124,7 +124,7 @@ function LetInDialog({ lockOut: { issuer, subject }, onClose }: { lockOut: LockO
       onSubmit={() => letIn.mutate()}
       onClose={onClose}
     >
-      <p>This person or pod can sign in again. Sessions and access tokens from before the lock-out stay ended.</p>
+      <p>This user or pod can sign in again. Sessions and access tokens from before the lock-out remain invalid.</p>
     </FormDialog>
   );
 }

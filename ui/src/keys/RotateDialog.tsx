@@ -13,7 +13,7 @@ const OVERLAPS = [
   ["7", "For 7 days"],
   ["1", "For 1 day"],
   ["30", "For 30 days"],
-  ["0", "No longer"],
+  ["0", "Not at all"],
 ] as const;
 
 const DAY = 86_400;
@@ -44,7 +44,9 @@ export function RotateDialog({ name, onCreated, onClose }: Props) {
       onSubmit={() => rotate.mutate()}
       onClose={onClose}
     >
-      <p className="soft">Creates a new key with the same name, role and task hubs. Give it to the programs.</p>
+      <p className="soft">
+        Creates a new API key with the same name, role and task hubs. Update your applications to use it.
+      </p>
       <ChoiceField label="The old key stays valid" value={days} choices={OVERLAPS} onChange={setDays} />
     </FormDialog>
   );

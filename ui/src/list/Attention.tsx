@@ -13,7 +13,8 @@ import { Time } from "../parts/Time";
 const FIRST = 8;
 
 export function attentionText({ total, complete }: Attention): string {
-  if (total === 0) return complete ? "No orchestration needs attention" : "Not all orchestrations are examined yet";
+  if (total === 0)
+    return complete ? "No orchestration needs attention" : "Not all orchestrations have been checked yet";
   return `${complete ? "" : "At least "}${count(total)} ${total === 1 ? "needs" : "need"} attention`;
 }
 
@@ -69,7 +70,7 @@ const COLUMNS: Column<AttentionGroup & { hub: string }>[] = [
   { id: "hub", title: "Task hub", cell: (row) => row.hub },
   {
     id: "remedy",
-    title: "Remedy",
+    title: "Suggested fix",
     wide: true,
     className: "sentence",
     cell: (row) => <Advice text={row.remedy} parts={row.remedyParts} hub={row.hub} />,

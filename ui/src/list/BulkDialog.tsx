@@ -151,7 +151,7 @@ function Plan({ plan }: { plan: BatchPlan }) {
           {count(plan.eligible)}
         </strong>{" "}
         of {count(plan.matches)} will be changed.
-        {!plan.complete && " Only these were counted, but the job takes all matches."}
+        {!plan.complete && " Only these were counted, but the job applies to all matches."}
         {plan.matches > plan.eligible && " The others are skipped, because their status does not allow it."}
       </p>
       <TermWarnings terms={plan.terms} />

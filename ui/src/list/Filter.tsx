@@ -36,7 +36,7 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
           type="search"
           data-search
           aria-label="Filter"
-          placeholder="Id, or  name:Order*  error:declined"
+          placeholder="ID, or  name:Order*  error:declined"
           spellCheck={false}
           autoComplete="off"
           value={text}

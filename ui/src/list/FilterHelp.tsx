@@ -8,8 +8,8 @@ const EXAMPLES: [term: string, finds: string][] = [
   ["status:running,pending", "Any of these statuses"],
   ["-error:declined", "A minus negates any term"],
   ["error:timeout", "Text in the error"],
-  ["name:Order*", "A name, or its beginning"],
-  ["duration>10s", "Time from the creation to the end, or until now"],
+  ["name:Order*", "A name or name prefix"],
+  ["duration>10s", "Time from creation to completion, or until now"],
   ["created>-1h", "Created in the last hour"],
   ["ended>23:00", "Ended after a local time; with a date: 2026-12-25T23:00"],
   ["custom:approval", "Text in the custom status"],
@@ -22,9 +22,9 @@ const EXAMPLES: [term: string, finds: string][] = [
 export function FilterHelp({ add }: { add: (term: string) => void }) {
   return (
     <MenuTrigger>
-      <AriaButton className="button plain">Terms</AriaButton>
+      <AriaButton className="button plain">Filter syntax</AriaButton>
       <Popover className="popover" placement="bottom start">
-        <Menu className="menu" aria-label="Examples of terms" onAction={(key) => add(String(key))}>
+        <Menu className="menu" aria-label="Filter examples" onAction={(key) => add(String(key))}>
           {EXAMPLES.map(([term, finds]) => (
             <MenuItem key={term} id={term} className="menu-item" textValue={term}>
               <span className="mono">{term}</span>

@@ -31,7 +31,7 @@ export function NothingHere({ hub, q, filtered, withChildren, onlyEnded, show }:
         {id !== undefined && (
           <Button onClick={() => show({ q: inErrors(q, id) })}>Search for “{unquoted(id)}” in errors</Button>
         )}
-        {onlyEnded && <Button onClick={() => show({ sort: "-created" })}>Include those that still run</Button>}
+        {onlyEnded && <Button onClick={() => show({ sort: "-created" })}>Include running orchestrations</Button>}
         {!withChildren && !includesChildren(q) && (
           <Button onClick={() => show({ children: true })}>Search sub-orchestrations too</Button>
         )}
@@ -58,8 +58,8 @@ export function FirstSteps({ hub }: { hub: string }) {
         <h2>Nothing has run in {hub} yet</h2>
         <p className="soft">
           {connected > 0
-            ? `${plural(connected, "worker")} connected. Start an orchestration here or from your program.`
-            : "Use this connection string in a program with a Durable Task SDK. Its orchestrations appear here immediately."}
+            ? `${plural(connected, "worker")} connected. Start an orchestration here or from your application.`
+            : "Use this connection string in an application with a Durable Task SDK. Its orchestrations appear here immediately."}
         </p>
         {other && (
           <p className="soft">

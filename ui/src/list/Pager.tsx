@@ -31,7 +31,7 @@ export function Pager({ page, order, search, show }: Props) {
       <span className="soft">
         {number > 1 && `Page ${number}, `}
         {plural(page.items.length, "orchestration")}
-        {order.endsWith("ended") && ", only those that have ended"}
+        {order.endsWith("ended") && ", only those that have finished"}
         {page.next && page.searchedTo && (
           <>
             , searched {order.startsWith("-") ? "back" : "up"} to <Time at={page.searchedTo} />

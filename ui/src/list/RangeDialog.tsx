@@ -23,9 +23,9 @@ export function RangeDialog({ q, field, onChoose, onClose }: Props) {
       error={null}
       reason={
         from === "" && to === ""
-          ? "Enter a beginning or an end."
+          ? "Enter a start or end time."
           : from !== "" && to !== "" && to <= from
-            ? "The end must be later than the beginning."
+            ? "The end time must be after the start time."
             : undefined
       }
       onSubmit={() => {

@@ -91,7 +91,7 @@ export function StartDialog({ hub, like, onClose }: Props) {
         <p className="note warning small">Only the beginning of the input was copied, because it is long.</p>
       )}
       <div className="pair">
-        <TextField label="Instance id" value={form.id} onChange={(id) => set({ id })} placeholder="generated" />
+        <TextField label="Instance ID" value={form.id} onChange={(id) => set({ id })} placeholder="generated" />
         <TextField label="Version" value={form.version} onChange={(version) => set({ version })} placeholder="none" />
         <TextField
           label="Tags"
@@ -104,7 +104,7 @@ export function StartDialog({ hub, like, onClose }: Props) {
       </div>
       {form.id.trim() !== "" && (
         <Check
-          label="Replace a running instance with the same id"
+          label="Replace a running instance with the same ID"
           value={form.replace}
           onChange={(replace) => set({ replace })}
         />

@@ -85,7 +85,7 @@ function NameDialog({ search, onClose }: { search: ListSearch; onClose: () => vo
         hint={
           views.some((view) => view.name === name)
             ? "This replaces the view with the same name."
-            : "It is stored in this browser. To share a filter, copy the address of the page."
+            : "The view is saved in this browser. To share a filter, copy the page URL."
         }
         autoFocus
       />

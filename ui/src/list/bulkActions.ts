@@ -15,7 +15,7 @@ export const BULK_ACTIONS: Record<BatchAction, About> = {
   rewind: {
     title: "Rewind",
     means:
-      "Failed orchestrations are rewound: what failed runs again, with the same ids. Activities and sub-orchestrations that succeeded keep their results and do not run again; only a sub-orchestration that was purged, terminated or replaced starts from its beginning. Repair the cause first.",
+      "Failed orchestrations are rewound: what failed runs again, with the same IDs. Activities and sub-orchestrations that succeeded keep their results and do not run again; only a sub-orchestration that was purged, terminated or replaced starts from its beginning. Fix the error first.",
   },
   restart: {
     title: "Restart",
@@ -24,7 +24,7 @@ export const BULK_ACTIONS: Record<BatchAction, About> = {
   retry: {
     title: "Retry now",
     means:
-      "Steps that have failed more than once and wait for their next attempt are tried again now. Parked work is offered to workers. Repair the cause first.",
+      "Steps that have failed more than once and are waiting for their next attempt are retried now. Parked work is offered to workers. Fix the error first.",
   },
   suspend: {
     title: "Suspend",

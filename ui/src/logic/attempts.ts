@@ -30,6 +30,6 @@ export function split(scheduled: number, started: number | undefined, ended: num
 }
 
 export function inWords({ total, queued, ran }: Attempt): string {
-  if (queued === undefined || ran === undefined) return `${duration(total)} queued or at the worker`;
-  return `${duration(queued)} queued, ${duration(ran)} at the worker`;
+  if (queued === undefined || ran === undefined) return `${duration(total)} queued or executing`;
+  return `${duration(queued)} queued, ${duration(ran)} executing`;
 }

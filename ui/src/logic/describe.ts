@@ -16,7 +16,7 @@ export interface Description {
 export function describe(event: HistoryEvent): Description {
   switch (event.type) {
     case "OrchestratorStarted":
-      return { title: "Turn began", tone: "faint" };
+      return { title: "Turn started", tone: "faint" };
     case "OrchestratorCompleted":
       return { title: "Turn ended", tone: "faint" };
     case "ExecutionStarted":

@@ -40,17 +40,17 @@ test.each([
 test("the reason names the missing right and where it applies", () => {
   expect(missing(PACKER, { right: "manage", hub: "orders-eu" })).toBeUndefined();
   expect(missing(PACKER, { right: "manage", hub: "billing" })).toBe(
-    "This needs the right “manage” in task hub billing.",
+    "Requires the “manage” permission on task hub billing.",
   );
-  expect(missing(PACKER, { right: "own" })).toBe("This needs the right “own”.");
-  expect(missing(READER, { right: "own" })).toBe("Sign in first. This needs the right “own”.");
+  expect(missing(PACKER, { right: "own" })).toBe("Requires the “own” permission.");
+  expect(missing(READER, { right: "own" })).toBe("Sign in first. Requires the “own” permission.");
 });
 
 test("rights are described by roles where one has exactly these", () => {
   expect(summary(OPEN)).toBe("admin");
   expect(summary(PACKER)).toBe("contributor in orders*; read, work in billing");
   expect(summary({ ...READER, clusterRights: ["observe", "operate"] })).toBe("reader; operator");
-  expect(summary(NOBODY)).toBe("no rights");
+  expect(summary(NOBODY)).toBe("no permissions");
 });
 
 test("who is locked out, and who can gain by signing in", () => {
@@ -67,7 +67,7 @@ test("who is locked out, and who can gain by signing in", () => {
   expect([NOBODY, ended, stranger].map(whyLockedOut)).toEqual([
     undefined,
     "Your session has ended: it has expired; sign in again",
-    "You are signed in as ann (corp), but have no rights here: no grant applies",
+    "You are signed in as ann (corp), but have no permissions here: no grant applies",
   ]);
   expect([READER, OPEN, { ...OPEN, issuer: "corp" }, PACKER].map(gainsBySignIn)).toEqual([true, false, true, false]);
 });

@@ -47,8 +47,8 @@ export function homeHub(session: Session, last: string, existing: string[]): str
 /** Returns the reason why the caller may not do something; undefined if it may. */
 export function missing(session: Session, need: Need): string | undefined {
   if (has(session, need)) return undefined;
-  const where = "hub" in need ? ` in task hub ${need.hub}${need.or ? `, or “${need.or}”` : ""}` : "";
-  return `${session.subject === undefined ? "Sign in first. " : ""}This needs the right “${need.right}”${where}.`;
+  const where = "hub" in need ? ` on task hub ${need.hub}${need.or ? `, or “${need.or}”` : ""}` : "";
+  return `${session.subject === undefined ? "Sign in first. " : ""}Requires the “${need.right}” permission${where}.`;
 }
 
 /**
@@ -62,7 +62,7 @@ export function isLockedOut({ subject, clusterRights, hubRights, problem }: Sess
 /** Says why the server refuses everything, if the reason is more than a missing credential. */
 export function whyLockedOut({ subject, name, problem }: Session): string | undefined {
   if (subject === undefined) return problem && `Your session has ended: ${problem}`;
-  return `You are signed in as ${name ?? subject}, but have no rights here${problem ? `: ${problem}` : ""}`;
+  return `You are signed in as ${name ?? subject}, but have no permissions here${problem ? `: ${problem}` : ""}`;
 }
 
 function isOpen({ clusterRights, hubRights }: Session): boolean {
@@ -93,7 +93,7 @@ export function summary({ clusterRights, hubRights }: Session): string {
     return hubs === "*" ? name : `${name} in ${hubs}`;
   });
   if (clusterRights.length > 0) parts.push(nameOf(clusterRights, []) ?? clusterRights.join(", "));
-  return parts.join("; ") || "no rights";
+  return parts.join("; ") || "no permissions";
 }
 
 function nameOf(onCluster: ClusterRight[], inHubs: HubRight[]): Role | undefined {

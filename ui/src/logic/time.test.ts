@@ -20,7 +20,7 @@ test("an age has one unit and a direction", () => {
   expect(relative(0, 12_000)).toBe("12 s ago");
   expect(relative(3 * 3_600_000, 0)).toBe("in 3 h");
   expect(relative(0, 47 * 3_600_000)).toBe("47 h ago");
-  expect(relative(0, 9 * 86_400_000)).toBe("9 d ago");
+  expect(relative(0, 9 * 86_400_000)).toBe("9 days ago");
 });
 
 test("a moment is written out to the second, or to the millisecond", () => {

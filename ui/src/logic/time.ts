@@ -32,12 +32,12 @@ export function relative(at: number, now: number): string {
   return at > now ? `in ${words}` : `${words} ago`;
 }
 
-/** Formats a duration with one unit, such as `12 s`, `3 min`, `5 h` or `9 d`. */
+/** Formats a duration with one unit, such as `12 s`, `3 min`, `5 h` or `9 days`. */
 export function oneUnit(ms: number): string {
   if (ms < MINUTE) return `${Math.floor(ms / SECOND)} s`;
   if (ms < HOUR) return `${Math.floor(ms / MINUTE)} min`;
   if (ms < 2 * DAY) return `${Math.floor(ms / HOUR)} h`;
-  return `${Math.floor(ms / DAY)} d`;
+  return `${Math.floor(ms / DAY)} days`;
 }
 
 /** Returns the name of the time zone in which times are shown: UTC, or that of the browser. */

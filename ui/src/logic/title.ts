@@ -14,7 +14,7 @@ const PAGES: Record<string, string> = {
   hubs: "Task hubs",
   cluster: "Cluster",
   connect: "Connect",
-  keys: "Keys",
+  keys: "API keys",
 };
 
 export function titleOf(pathname: string): string {

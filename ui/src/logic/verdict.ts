@@ -23,7 +23,7 @@ export function headingOf({
     case "queued":
       return named("", " is queued", "Queued");
     case "retrying":
-      return named("A worker has returned ", "", "A worker has returned it");
+      return named("A worker abandoned ", "", "A worker abandoned it");
     case "parked":
       return named("", " is parked", "Parked");
     case "limited":
@@ -55,7 +55,7 @@ export function headingOf({
     case "no-leader":
       return ["Its partition has no leader"];
     case "ended":
-      return ["It has ended"];
+      return ["Finished"];
     case "not-found":
     case "nothing-pending":
       return ["Nothing is pending"];

@@ -1,4 +1,4 @@
-/** One line on the cluster: its health, nodes, partitions and backup, for those who may see them. */
+/** One line on the cluster: its problems, nodes, partitions and backup, for those who may see them. */
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { CloudUpload, Grid2x2, Server } from "lucide-react";
@@ -19,10 +19,12 @@ export function ClusterBar({ health }: { health: Health }) {
   const nodes = layout?.nodes.filter(({ state }) => state !== "gone") ?? [];
   return (
     <section className="cluster-bar" aria-label="Cluster">
-      <span className="row">
-        <Sign tone={serious.length === 0 ? "completed" : serious[0]!.severity === "critical" ? "failed" : "warn"} />
-        <b>{clusterInWords(serious)}</b>
-      </span>
+      {serious.length > 0 && (
+        <span className="row">
+          <Sign tone={serious[0]!.severity === "critical" ? "failed" : "warn"} />
+          <b>{clusterInWords(serious)}</b>
+        </span>
+      )}
       {layout && (
         <>
           <span className="row">
@@ -66,7 +68,7 @@ function BackupText({ status: { url, safeUntil, error } }: { status: BackupStatu
           Backed up until <Time at={safeUntil} />
         </>
       ) : (
-        "No time can be restored yet"
+        "No restorable time yet"
       )}
       {error && ", and requests to the bucket fail"}
     </span>

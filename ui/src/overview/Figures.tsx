@@ -46,7 +46,7 @@ export function Figures({ hub, data }: { hub: string; data: Overview }) {
         {figure(
           "Failed or terminated",
           count(failed),
-          failed > 0 ? `${compact((100 * failed) / (failed + completed))} % of all ended` : "",
+          failed > 0 ? `${compact((100 * failed) / (failed + completed))}% of finished runs` : "",
           <SparkBars values={series.failed} />,
         )}
       </div>
@@ -59,7 +59,7 @@ export function Figures({ hub, data }: { hub: string; data: Overview }) {
         )}
       </Link>
       {times("Queue time, p99", series.dispatchP50Ms, series.dispatchP99Ms)}
-      {times("Time at the worker, p99", series.turnaroundP50Ms, series.turnaroundP99Ms)}
+      {times("Execution time, p99", series.turnaroundP50Ms, series.turnaroundP99Ms)}
     </section>
   );
 }

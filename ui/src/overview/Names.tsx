@@ -132,7 +132,7 @@ function Share({ row: { completed, failed, terminated } }: { row: NameSummary })
         {failed > 0 && <i data-tone="failed" style={{ "--n": failed } as CSSProperties} />}
       </span>
       <span className={failed > 0 ? "number" : "number faint"}>
-        {failed > 0 && 100 * failed < all ? "< 1" : Math.round((100 * failed) / all)} %
+        {failed > 0 && 100 * failed < all ? "< 1" : Math.round((100 * failed) / all)}%
       </span>
     </span>
   );
@@ -187,7 +187,7 @@ const OF_ENDED: Column<NameSummary>[] = [
   ends("completed", "Completed"),
   ends("failed", "Failed"),
   { ...ends("terminated", "Terminated"), className: "secondary" },
-  { id: "share", title: "Share of failures", className: "secondary", cell: (row) => <Share row={row} /> },
+  { id: "share", title: "Failure rate", className: "secondary", cell: (row) => <Share row={row} /> },
   lasted("durationP50Ms", "Duration p50"),
   lasted("durationP99Ms", "p99"),
 ];

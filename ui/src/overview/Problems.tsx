@@ -29,9 +29,9 @@ export function Problems({ hub, data }: { hub: string; data: Overview }) {
   const problems = problemsOf(data, hub);
   const ask: Ask = (action, q) => setAsked({ action, which: { q, root: false, asOf: data.asOf } });
   const doubts = [
-    !useRight({ right: "read", hub }) && "Problems of instances need the right read.",
+    !useRight({ right: "read", hub }) && "Viewing instance problems requires the “read” permission.",
     !data.causes && "The causes of failures could not be read.",
-    !data.attention?.complete && "Not all orchestrations are examined yet.",
+    !data.attention?.complete && "Not all orchestrations have been checked yet.",
     (data.causes ?? []).reduce((sum, cause) => sum + cause.count, 0) >= CAUSES_COUNTED - 1 &&
       `Only the last ${count(CAUSES_COUNTED)} failures are counted.`,
   ].filter(Boolean);
@@ -41,7 +41,7 @@ export function Problems({ hub, data }: { hub: string; data: Overview }) {
         <h2>Problems</h2>
         {problems.length > 0 && <span className="count">{problems.length}</span>}
         <span className="faint small grow roomy">
-          Failures in this period, and work that will probably not finish by itself
+          Failures in this period, and work that will probably not finish without intervention
         </span>
         {problems.length > FIRST && (
           <button type="button" className="json-more small" aria-expanded={all} onClick={() => setAll(!all)}>
@@ -140,7 +140,7 @@ function describe(problem: Problem, hub: string, ask: Ask): Parts {
         error: cause,
         number: list(q, many),
         time: <Time at={last} />,
-        advice: `Remove the cause, then rewind ${many === 1 ? "it" : "them"}.`,
+        advice: `Fix the error, then rewind ${many === 1 ? "it" : "them"}.`,
         button: (
           <ChangeButton needs={{ right: "manage", hub }} onClick={() => ask("rewind", q)}>
             <Rewind />
@@ -163,7 +163,7 @@ function describe(problem: Problem, hub: string, ask: Ask): Parts {
         heading: lastInstance === undefined ? heading : instance(lastInstance, heading),
         error: lastMessage,
         time: <Time at={last} />,
-        advice: `${isTooLarge ? "Raise the limit" : "Remove the cause"}, then send the ${dropped ? "signals" : "operations"} again.`,
+        advice: `${isTooLarge ? "Raise the limit" : "Fix the error"}, then send the ${dropped ? "signals" : "operations"} again.`,
         button: isTooLarge ? <RaiseLimit hub={hub} /> : open(lastInstance),
       };
     }

@@ -30,7 +30,7 @@ export function RaiseLimit({ hub, tone }: { hub: string; tone?: "primary" }) {
           verb="Save"
           busy={save.isPending}
           error={save.error}
-          reason={limit.trim() === "" ? "The limit is missing." : undefined}
+          reason={limit.trim() === "" ? "Enter a limit." : undefined}
           command={command("hub set", [hub], { "payload-limit": limit.trim() || "SIZE" })}
           onSubmit={() => save.mutate()}
           onClose={() => setLimit(undefined)}

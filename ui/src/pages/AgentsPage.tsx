@@ -30,7 +30,7 @@ export function AgentsPage() {
         {id === undefined ? (
           <h1 className="grow">Agents</h1>
         ) : (
-          <Crumbs here={talk?.session.key ?? id} isHeading copy={{ text: id, what: "session id" }}>
+          <Crumbs here={talk?.session.key ?? id} isHeading copy={{ text: id, what: "session ID" }}>
             <Link to="/hubs/$hub/agents" params={{ hub }} activeOptions={{ exact: true }}>
               Agents
             </Link>
@@ -57,9 +57,7 @@ export function AgentsPage() {
           ) : sessions.isPending ? (
             <Loading />
           ) : (
-            <p className="soft">
-              There are no sessions yet. Those of durable agents of Microsoft’s Agent Framework appear here.
-            </p>
+            <p className="soft">No sessions yet. Durable agent sessions from Microsoft Agent Framework appear here.</p>
           )}
         </div>
       ) : (

@@ -27,7 +27,7 @@ export function ComparePage() {
           <Link to="/hubs/$hub/orchestrations" params={{ hub }}>
             orchestrations
           </Link>{" "}
-          and choose Compare, or choose “Compare with…” on the page of one.
+          and choose Compare, or choose “Compare with…” on an orchestration’s page.
         </p>
       )}
     </>

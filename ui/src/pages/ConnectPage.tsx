@@ -16,14 +16,14 @@ export function ConnectPage() {
   return (
     <>
       <header>
-        <h1>Connect a program</h1>
+        <h1>Connect an application</h1>
       </header>
       <Loaded query={useQuery(connect(hub))}>
         {(program) => (
           <div className="stack connect">
             <p className="soft">
-              Programs for Azure’s Durable Task Scheduler or its emulator only need a different connection string. This
-              one connects to the task hub <strong>{program.hub}</strong>:
+              To connect an application built for Azure Durable Task Scheduler or its emulator, just change the
+              connection string. This one connects to the task hub <strong>{program.hub}</strong>:
             </p>
             <Examples program={program} language={language} choose={choose} />
           </div>

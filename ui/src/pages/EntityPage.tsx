@@ -40,7 +40,7 @@ export function EntityPage() {
         <>
           <div className="fill">
             <header className="top">
-              <Crumbs here={key || name} isHeading copy={{ text: id, what: "entity id" }}>
+              <Crumbs here={key || name} isHeading copy={{ text: id, what: "entity ID" }}>
                 <Link to="/hubs/$hub/entities" params={{ hub }} activeOptions={{ exact: true }}>
                   Entities
                 </Link>
@@ -67,7 +67,7 @@ export function EntityPage() {
                 <dl className="facts">
                   {size && (
                     <Fact name="Size">
-                      <StateSize size={size} />
+                      <StateSize size={size} withLimit />
                     </Fact>
                   )}
                   <Fact name="Pending operations">{count(backlog)}</Fact>
@@ -106,7 +106,7 @@ function Failures({ title, failures }: { title: string; failures: Entity["failed
       <div className="section-head">
         <h2>{title}</h2>
         <span className="soft wrap">
-          {count(failures.count)} in all, last <span className="mono">{failures.lastOperation}</span>,{" "}
+          {count(failures.count)} in total, last <span className="mono">{failures.lastOperation}</span>,{" "}
           <Time at={failures.lastAt} />
         </span>
       </div>

@@ -51,7 +51,7 @@ export function HubsPage() {
               rowKey={(hub) => hub.name}
             />
             <p className="soft">The numbers include sub-orchestrations.</p>
-            {dynamic && <p className="soft">A task hub is created when a program first uses its name.</p>}
+            {dynamic && <p className="soft">A task hub is created when an application first uses its name.</p>}
           </section>
         )}
       </Loaded>
@@ -161,7 +161,7 @@ function NewHub({ onClose }: { onClose: () => void }) {
         label="Name"
         value={name}
         onChange={setName}
-        hint="Task hubs are isolated: programs see only the orchestrations of their own hub."
+        hint="Task hubs are isolated: applications see only the orchestrations of their own hub."
         autoFocus
       />
     </FormDialog>

@@ -159,9 +159,7 @@ function withoutRows({ tree, instance }: Run, isFiltered: boolean) {
   if (error !== undefined) return <ErrorNote error={new Error(error)} />;
   if (!tree.steps.has(tree.root)) return <Loading />;
   if (isFiltered) return <p className="soft">No step matches. Closed sub-orchestrations are not searched.</p>;
-  return (
-    <p className="soft">{instance.completedAt ? "It has ended without a step." : "It has not taken a step yet."}</p>
-  );
+  return <p className="soft">{instance.completedAt ? "Finished without running any steps." : "No steps yet."}</p>;
 }
 
 function neighbours(rows: Row[], { selection }: Run) {

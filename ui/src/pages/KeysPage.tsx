@@ -33,13 +33,13 @@ export function KeysPage() {
   return (
     <>
       <header>
-        <h1>Keys</h1>
+        <h1>API keys</h1>
         <span className="grow" />
         <ChangeButton needs={{ right: "own" }} tone="plain" onClick={() => setAsked("end")}>
           End all sessions…
         </ChangeButton>
         <ChangeButton needs={{ right: "own" }} tone="primary" onClick={() => setAsked("new")}>
-          New key…
+          New API key…
         </ChangeButton>
       </header>
       <Loaded query={query}>
@@ -47,15 +47,15 @@ export function KeysPage() {
           <section className="stack">
             {isAnonymous && (
               <p className="soft">
-                This server lets everyone do everything, with or without a key. The setting <code>auth.anonymous</code>{" "}
-                changes that.
+                This server lets everyone do everything, with or without an API key. The setting{" "}
+                <code>auth.anonymous</code> changes that.
               </p>
             )}
             {items.length === 0 ? (
-              <p className="soft">There are no keys yet. Programs and people sign in with them.</p>
+              <p className="soft">There are no API keys yet. Applications and users authenticate with them.</p>
             ) : (
               <DataTable
-                label="Keys"
+                label="API keys"
                 narrow={[["name", "role"], "hubs", "expires", "actions"]}
                 columns={columns}
                 rows={items}
@@ -172,7 +172,7 @@ function RevokeDialog({ name, onClose }: { name: string; onClose: () => void }) 
       onSubmit={() => revoke.mutate()}
       onClose={onClose}
     >
-      <p>The connections of all programs that use it end at once. This cannot be undone.</p>
+      <p>All applications that use this API key are disconnected immediately. This cannot be undone.</p>
     </FormDialog>
   );
 }
@@ -196,7 +196,7 @@ function EndDialog({ onClose }: { onClose: () => void }) {
       onSubmit={() => end.mutate()}
       onClose={onClose}
     >
-      <p>Everyone who uses the dashboard must sign in again, you too. Keys stay valid.</p>
+      <p>All dashboard users, including you, must sign in again. API keys stay valid.</p>
     </FormDialog>
   );
 }

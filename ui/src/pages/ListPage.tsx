@@ -16,7 +16,6 @@ import { Pager } from "../list/Pager";
 import { StartDialog } from "../list/StartDialog";
 import { StatusFilter } from "../list/StatusFilter";
 import { Terms } from "../list/Terms";
-import { Throughput } from "../list/Throughput";
 import type { ListSearch } from "../logic/address";
 import { causeTerm } from "../logic/causes";
 import { ANY_ATTENTION, hasAttention, includesChildren, shownBy, withField, withTerms } from "../logic/filter";
@@ -96,7 +95,6 @@ export function ListPage() {
           <AttentionGroups attention={stuck} hub={hub} q={q} />
         </section>
       )}
-      <Throughput hub={hub} />
       <Filter hub={hub} search={search} show={show} />
       <StatusFilter search={search} numbers={numbers.data} isOld={isOld} show={show} />
       {group === "cause" ? (

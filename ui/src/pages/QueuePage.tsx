@@ -65,7 +65,7 @@ function State({ queue: { pause, waiting, oldestSince, heldBy, instances, settin
     <section className="line">
       <PauseState pause={pause} />
       <span className="soft">
-        {waiting === 0 ? "No work waits" : plural(waiting, "work item waits", "work items wait")}
+        {waiting === 0 ? "Queue is empty" : plural(waiting, "work item is waiting", "work items are waiting")}
         {oldestSince && (
           <>
             , the oldest for <Lasted from={oldestSince} />
@@ -75,7 +75,7 @@ function State({ queue: { pause, waiting, oldestSince, heldBy, instances, settin
       </span>
       {settings.instances !== undefined && (
         <span className="soft">
-          {count(instances)} of {plural(settings.instances, "instance")} have begun.
+          {count(instances)} of {plural(settings.instances, "instance")} in progress.
         </span>
       )}
     </section>
@@ -92,7 +92,7 @@ function Settings({ settings }: { settings: QueueSettings }) {
         <h2>Settings</h2>
       </div>
       {given.length === 0 ? (
-        <p className="soft">None, so it limits nothing.</p>
+        <p className="soft">No limits are set.</p>
       ) : (
         <dl className="facts queue-settings">
           {given.map(([setting, label]) => (
@@ -101,7 +101,7 @@ function Settings({ settings }: { settings: QueueSettings }) {
             </Fact>
           ))}
           {own > 0 && (
-            <Fact name="Own settings">
+            <Fact name="Tenant overrides">
               {plural(own, "tenant")}; <code>longhaul queue tenant</code> changes them
             </Fact>
           )}

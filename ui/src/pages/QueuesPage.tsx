@@ -33,7 +33,7 @@ export function QueuesPage() {
         <span className="grow" />
         <ChangeButton
           needs={toPause(hub)}
-          reason={hubPause && "The task hub is paused already."}
+          reason={hubPause && "The task hub is already paused."}
           onClick={() => setAsked("pause hub")}
         >
           Pause task hub…
@@ -72,8 +72,8 @@ function NoQueues({ hub }: { hub: string }) {
     <div className="empty stack">
       <h2>There are no task queues yet</h2>
       <p className="soft">
-        A task queue limits, orders or pauses work on all workers together, without a change in your programs. For
-        example, this one lets at most 20 activities ChargeCard run at a time, and 100 begin each second:
+        A task queue limits, prioritizes or pauses work across all workers, with no changes to your applications. For
+        example, this one allows at most 20 concurrent ChargeCard activities and 100 starts per second:
       </p>
       <CommandLine
         line={command("queue set", ["payments"], { activities: "ChargeCard", concurrency: "20", rate: "100/s", hub })}

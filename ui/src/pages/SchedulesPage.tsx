@@ -36,9 +36,7 @@ export function SchedulesPage() {
       <Loaded query={query}>
         {({ items, next }) =>
           items.length === 0 && !next ? (
-            <p className="empty soft">
-              There are no schedules yet. They need a worker that has the scheduled tasks of its SDK enabled.
-            </p>
+            <p className="empty soft">There are no schedules yet. They need a worker with scheduled tasks enabled.</p>
           ) : (
             <>
               <DataTable

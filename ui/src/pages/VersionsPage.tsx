@@ -77,7 +77,7 @@ const versionColumns = (hub: string): Column<VersionRow>[] => [
 ];
 
 function Takers({ hub, row: { version, workers, workersOfAnyVersion, workerIds } }: { hub: string; row: VersionRow }) {
-  if (workers === 0) return "None. Run a worker that accepts these until they have ended.";
+  if (workers === 0) return "None. Run a worker that accepts these until they have finished.";
   return (
     <>
       {plural(workers, "worker")}

@@ -28,7 +28,7 @@ export function WorkerPage() {
   return (
     <div className="fill">
       <header className="top">
-        <Crumbs here={id} isHeading copy={{ text: id, what: "worker id" }}>
+        <Crumbs here={id} isHeading copy={{ text: id, what: "worker ID" }}>
           <Link to="/hubs/$hub/workers" params={{ hub }} activeOptions={{ exact: true }}>
             Workers
           </Link>
@@ -39,14 +39,14 @@ export function WorkerPage() {
           {({ streams, running, failures }) => (
             <>
               {failures && <Failures hub={hub} failures={failures} />}
-              {streams.length === 0 && <p className="note">No worker with this id or address is connected now.</p>}
+              {streams.length === 0 && <p className="note">No worker with this ID or address is connected now.</p>}
               {streams.map((stream, place) => (
                 <Stream key={place} stream={stream} />
               ))}
               {streams.length > 0 && <h2>Running now</h2>}
               {running === undefined ? (
                 <p className="soft">
-                  Its work items are not known: a partition has not answered, or the upgrade is not finished.
+                  Work items are unavailable: a partition has not responded, or the upgrade is not finished.
                 </p>
               ) : running.length === 0 ? (
                 streams.length > 0 && <p className="soft">It has no work items.</p>

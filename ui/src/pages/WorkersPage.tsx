@@ -57,7 +57,7 @@ export function WorkersPage() {
       <section>
         <div className="section-head">
           <h2>Workers</h2>
-          <span className="soft">Programs connected to this task hub</span>
+          <span className="soft">Applications connected to this task hub</span>
         </div>
         <Loaded query={useQuery(workers(hub))}>
           {({ items, unreachableNodes }) => (
@@ -173,7 +173,7 @@ const workerColumns = (hub: string): Column<Worker>[] => [
   },
   {
     id: "subject",
-    title: "Signed in as",
+    title: "Authenticated as",
     value: (worker) => worker.subject,
     cell: (worker) => worker.subject ?? <span className="faint">no credential</span>,
   },

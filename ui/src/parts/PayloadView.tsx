@@ -66,7 +66,7 @@ export function PayloadView({ title, payload, isMain, isUnread }: Props) {
       </header>
       {payload.external && (
         <p className="note small">
-          This payload is in your program’s store for large payloads. Only the reference to it is shown.
+          This payload is in your application’s large payload store. Only the reference to it is shown.
         </p>
       )}
       <Body text={raw ? shown : readable(shown)} json={raw ? undefined : json} hasTools={isMain ?? false} />

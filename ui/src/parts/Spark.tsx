@@ -2,10 +2,12 @@
 import type { Values } from "../api/types";
 import { barsPath, linePath, sums } from "../logic/spark";
 
-export function SparkBars({ values, most = 30 }: { values: Values; most?: number }) {
+const BARS = 30;
+
+export function SparkBars({ values }: { values: Values }) {
   return (
     <Frame>
-      <path className="bars" d={barsPath(sums(values, most))} />
+      <path className="bars" d={barsPath(sums(values, BARS))} />
     </Frame>
   );
 }

@@ -64,8 +64,8 @@ export function QueueDialog({ hub, queue, verb, onClose }: Asked & { hub: string
     >
       {() => (
         <p>
-          Its settings are deleted, and its work is handed out without its limits{queue.pause && " and its pause"}.{" "}
-          {queue.waiting > 0 && `${plural(queue.waiting, "work item waits", "work items wait")} now.`}
+          Its settings are deleted, and its work is dispatched without its limits{queue.pause && " and its pause"}.{" "}
+          {queue.waiting > 0 && `${plural(queue.waiting, "work item is waiting", "work items are waiting")} now.`}
         </p>
       )}
     </ChangeDialog>

@@ -31,7 +31,7 @@ export function PauseText({ subject, pause }: { subject: string; pause: Pause })
       <strong>
         {subject} has been paused for <Lasted from={pause.since} />.
       </strong>{" "}
-      None of its work is handed out. {pause.reason && `Reason: ${pause.reason}`}
+      None of its work is dispatched. {pause.reason && `Reason: ${pause.reason}`}
     </span>
   );
 }
@@ -89,8 +89,8 @@ export function PauseDialog({ hub, queue, verb, onClose }: Props) {
         verb === "pause" ? (
           <>
             <p className="soft">
-              None of its work is handed out until you resume it. Work that is at workers continues, and programs can
-              still start orchestrations and raise events.
+              None of its work is dispatched until you resume it. Work already in progress continues, and applications
+              can still start orchestrations and raise events.
             </p>
             <TextField
               label="Reason"
@@ -102,7 +102,7 @@ export function PauseDialog({ hub, queue, verb, onClose }: Props) {
           </>
         ) : (
           <p className="soft">
-            Its work is handed out again,{" "}
+            Its work is dispatched again,{" "}
             {queue ? "within its limits, unless the task hub is paused." : "except that of paused task queues."}
           </p>
         )

@@ -8,20 +8,20 @@ import { TextField } from "../parts/Field";
 import { ChangeDialog } from "./ChangeDialog";
 
 export const FIELDS: [setting: Setting, label: string, hint: string][] = [
-  ["activities", "Activities", "Names with commas; a final * makes a prefix."],
+  ["activities", "Activities", "Comma-separated names, or prefixes ending in *."],
   ["orchestrations", "Orchestrations", "Their activities belong to it, too."],
   ["entities", "Entities", "Names of entities."],
-  ["priority", "Priority", "From 1, which goes first, to 5. Default: 3."],
-  ["concurrency", "Concurrency", "Activities and entity batches at workers."],
-  ["instances", "Instances", "Those that have begun and not ended."],
+  ["priority", "Priority", "From 1 (highest) to 5 (lowest). Default: 3."],
+  ["concurrency", "Concurrency", "Maximum concurrent activities and entity batches."],
+  ["instances", "Instances", "Maximum orchestrations in progress."],
   ["rate", "Rate", "Turns, activities and entity operations, such as 100/s, 30/m or 500/h."],
-  ["burst", "Burst", "Work items handed out at once."],
+  ["burst", "Burst", "Maximum work items dispatched together."],
   ["timeout", "Timeout", "An activity fails after this time, such as 2m."],
-  ["maxDeliveries", "Deliveries", "An activity fails if it is lost this often in a row."],
-  ["tenant", "Tenants by", "tag:NAME, id-prefix:SEPARATOR or instance."],
-  ["tenantConcurrency", "Tenant concurrency", "The concurrency for each tenant."],
-  ["tenantInstances", "Tenant instances", "The instances for each tenant."],
-  ["tenantRate", "Tenant rate", "The rate for each tenant."],
+  ["maxDeliveries", "Deliveries", "An activity fails after being lost this many times in a row."],
+  ["tenant", "Tenants by", "tag:NAME, ID-prefix:SEPARATOR or instance."],
+  ["tenantConcurrency", "Tenant concurrency", "Maximum concurrency per tenant."],
+  ["tenantInstances", "Tenant instances", "Maximum instances in progress per tenant."],
+  ["tenantRate", "Tenant rate", "Maximum rate per tenant."],
 ];
 
 interface Props {
@@ -39,7 +39,7 @@ export function QueueForm({ hub, queue, taken = [], onClose }: Props) {
   const [typed, setTyped] = useState("");
   const name = queue?.name ?? typed.trim();
   const patch = patchOf(before, texts);
-  const exists = taken.includes(name.toLowerCase()) ? "There is a task queue with this name already." : undefined;
+  const exists = taken.includes(name.toLowerCase()) ? "A task queue with this name already exists." : undefined;
   const unchanged = queue && Object.keys(patch).length === 0 ? "Change a setting first." : undefined;
   return (
     <ChangeDialog
@@ -55,7 +55,9 @@ export function QueueForm({ hub, queue, taken = [], onClose }: Props) {
     >
       {(error) => {
         const refused = (field: string) =>
-          error instanceof ApiError && error.field === field ? "The server has refused this; see below." : undefined;
+          error instanceof ApiError && error.field === field
+            ? "The server rejected this change; see below."
+            : undefined;
         return (
           <>
             {!queue && (
@@ -68,7 +70,7 @@ export function QueueForm({ hub, queue, taken = [], onClose }: Props) {
                 autoFocus
               />
             )}
-            <p className="soft">Limits hold for all workers together. An empty field means no setting.</p>
+            <p className="soft">Limits apply across all workers. Leave a field empty to use its default.</p>
             <div className="pair queue-fields">
               {FIELDS.map(([setting, label, hint]) => (
                 <TextField

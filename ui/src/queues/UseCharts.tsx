@@ -12,8 +12,8 @@ export function UseCharts({ hub, queue: { name, settings } }: { hub: string; que
   return (
     <section>
       <div className="section-head">
-        <h2>Use over time</h2>
-        <span className="soft">The last 15 minutes, with the present limits</span>
+        <h2>Usage over time</h2>
+        <span className="soft">The last 15 minutes, with the current limits</span>
       </div>
       <Loaded query={useQuery(queueSeries(hub, name))}>
         {({ from, stepSeconds, waiting, running, perSecond }) => {
@@ -29,7 +29,7 @@ export function UseCharts({ hub, queue: { name, settings } }: { hub: string; que
               {chart("Concurrency", "running", running, settings.concurrency)}
               {chart(
                 `Work items per ${rate.unit}`,
-                "handed out",
+                "dispatched",
                 perSecond.map((value) => value && value * rate.seconds),
                 rate.limit,
               )}

@@ -181,7 +181,7 @@ function Attempts({
             <th className={isActivity ? "secondary" : undefined}>Started</th>
             {isActivity && <th>Worker</th>}
             {isActivity && <th className="number">Queued</th>}
-            <th className="number">{isActivity ? "At worker" : "Took"}</th>
+            <th className="number">{isActivity ? "Execution" : "Took"}</th>
           </tr>
         </thead>
         <tbody>
@@ -218,7 +218,9 @@ function Attempts({
                 {isActivity && <td>{worker === undefined ? "–" : <WorkerLink hub={run.hub} id={worker} />}</td>}
                 {isActivity && queued !== undefined && <td className="number soft">{duration(queued)}</td>}
                 <td className="number soft" colSpan={isActivity && queued === undefined ? 2 : 1}>
-                  {isActivity && ran === undefined ? `${duration(total)} in all` : duration(isActivity ? ran! : total)}
+                  {isActivity && ran === undefined
+                    ? `${duration(total)} in total`
+                    : duration(isActivity ? ran! : total)}
                 </td>
               </tr>
             );

@@ -14,7 +14,7 @@ const MEANS: Record<Verb, [title: string, means: string]> = {
     "Pause",
     "The schedule starts nothing until you resume it. Orchestrations that it has already started continue.",
   ],
-  run: ["Run now", "Its orchestration starts now, with the same input. The times of the other runs stay."],
+  run: ["Run now", "Its orchestration starts now, with the same input. Other scheduled runs are not affected."],
   resume: ["Resume", "The schedule starts its orchestration again at the next scheduled time."],
   delete: ["Delete", "The schedule is deleted permanently. Orchestrations that it has already started continue."],
 };

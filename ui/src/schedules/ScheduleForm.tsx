@@ -60,7 +60,7 @@ export function ScheduleForm({ hub, schedule, onClose }: { hub: string; schedule
     },
   });
   const obstacle = [
-    form.id.trim() === "" && "The schedule needs an id.",
+    form.id.trim() === "" && "The schedule needs an ID.",
     form.orchestration.trim() === "" && "The orchestration needs a name.",
     !(seconds >= 1) && "The interval must be at least 1 second.",
     (["input", "instanceId", "start", "end"] as const).some((key) => before[key] !== "" && form[key].trim() === "") &&
@@ -90,11 +90,11 @@ export function ScheduleForm({ hub, schedule, onClose }: { hub: string; schedule
       onClose={onClose}
     >
       <p className="soft">
-        A worker with scheduled tasks applies the change, so it may take a moment. If the worker refuses it, the page of
+        A worker with scheduled tasks applies the change, so it may take a moment. If the worker rejects it, the page of
         the entity <span className="mono wrap">@schedule@{form.id.trim() || "ID"}</span> has the reason.
       </p>
       <div className="pair">
-        {!schedule && <TextField label="Schedule id" autoFocus {...bind("id")} />}
+        {!schedule && <TextField label="Schedule ID" autoFocus {...bind("id")} />}
         <TextField
           label="Orchestration"
           options={useQuery(names(hub)).data?.orchestrations.map(({ name }) => name)}
@@ -115,8 +115,8 @@ export function ScheduleForm({ hub, schedule, onClose }: { hub: string; schedule
         <TimeField label="End" {...bind("end")} />
       </div>
       <TextField
-        label="Instance id of all runs"
-        hint="With one id, runs cannot overlap. By default, each has its own."
+        label="Instance ID of all runs"
+        hint="With one ID, runs cannot overlap. By default, each has its own."
         {...bind("instanceId")}
       />
     </FormDialog>

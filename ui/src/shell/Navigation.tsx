@@ -36,7 +36,7 @@ const OF_WORK = [
 const OF_SERVER = [
   ["Task hubs", "/hubs", Layers],
   ["Cluster", "/cluster", Server],
-  ["Keys", "/keys", KeyRound],
+  ["API keys", "/keys", KeyRound],
   ["Connect", "/connect", Plug],
 ] as const;
 

@@ -34,8 +34,8 @@ export function Palette({ hub, onClose }: { hub: string; onClose: () => void }) 
         <Dialog aria-label="Go to" className="palette-dialog">
           {/* The items are already filtered, here or by the server, so the component must not filter them again. */}
           <Autocomplete filter={() => true} inputValue={typed} onInputChange={setTyped}>
-            <SearchField aria-label="Page, task hub or instance id" autoFocus className="palette">
-              <Input placeholder="Page, task hub or instance id" />
+            <SearchField aria-label="Page, task hub or instance ID" autoFocus className="palette">
+              <Input placeholder="Page, task hub or instance ID" />
             </SearchField>
             <Menu
               className="menu"

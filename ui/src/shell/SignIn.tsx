@@ -17,9 +17,7 @@ export function SignInForm({ issuer, onDone }: { issuer: string | undefined; onD
       await client.cancelQueries({ queryKey: session.queryKey });
       const caller = await client.fetchQuery({ ...session, staleTime: 0 });
       if (caller.subject === undefined)
-        throw new Error(
-          caller.problem ?? "The key is correct, but your browser has not kept the cookie of the session.",
-        );
+        throw new Error(caller.problem ?? "The key is correct, but your browser has not kept the session cookie.");
     },
     onSuccess: () => {
       void client.invalidateQueries();
@@ -39,7 +37,7 @@ export function SignInForm({ issuer, onDone }: { issuer: string | undefined; onD
         <Button
           type="submit"
           tone="primary"
-          reason={signIn.isPending ? "The key is being checked." : key.trim() === "" ? "Enter a key." : undefined}
+          reason={signIn.isPending ? "The key is being checked." : key.trim() === "" ? "Enter an API key." : undefined}
         >
           Sign in
         </Button>

@@ -10,7 +10,7 @@ const DRAG_LEAST = 0.01;
 
 const LEGEND: [title: string, kind: string, tone?: string][] = [
   ["Queued", "queued"],
-  ["At the worker", "", "completed"],
+  ["Executing", "", "completed"],
   ["Failed", "", "failed"],
   ["Timer", "pause"],
   ["Child", "child", "completed"],

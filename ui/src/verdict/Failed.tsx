@@ -50,7 +50,7 @@ export function Failed({ hub, instance, why, steps }: Props) {
         <>
           <Part kind="name" text={step ? titleOf(step) : instance.name} /> failed
           {mismatch
-            ? ", because its code does not fit its history"
+            ? ", because its code does not match its history"
             : step
               ? step.attempts > 1 && ` after ${count(step.attempts)} attempts`
               : isOwn && " in its own code"}
@@ -66,10 +66,10 @@ export function Failed({ hub, instance, why, steps }: Props) {
               <code>longhaul replay</code> checks new code beforehand.
             </>
           ) : (
-            "Remove the cause, then rewind."
+            "Fix the error, then rewind."
           )}
           <br />
-          {target !== id ? "Its ancestor has failed with it." : plan && effectOf(plan, step)}
+          {target !== id ? "Its ancestor also failed." : plan && effectOf(plan, step)}
         </>
       }
       button={
@@ -119,9 +119,7 @@ export function Failed({ hub, instance, why, steps }: Props) {
       more={
         failureDetails && {
           title:
-            wrappers > 0
-              ? plural(wrappers, "error that wraps this one", "errors that wrap this one")
-              : "The whole error",
+            wrappers > 0 ? plural(wrappers, "error that wraps this one", "errors that wrap this one") : "Full error",
           content: <FailureChain failure={failureDetails} />,
         }
       }

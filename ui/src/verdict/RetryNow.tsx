@@ -44,9 +44,9 @@ export function RetryNow({ hub, id }: { hub: string; id: string }) {
           onClose={() => setAsking(false)}
         >
           <p className="soft">
-            A timer has followed the failure, but it does not continue earlier pauses. If it belongs to a retry policy,
-            the next attempt begins now. If the code has handled the error, and sleeps or waits for an event with a
-            timeout, it continues too early.
+            A timer followed the failure, but it does not match an earlier retry backoff. If it belongs to a retry
+            policy, the next attempt starts now. If your code handled the error and is sleeping or waiting for an event
+            with a timeout, it will continue too early.
           </p>
         </FormDialog>
       )}

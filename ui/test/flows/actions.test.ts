@@ -19,7 +19,7 @@ test("disabled actions show the reason to mouse and keyboard users", async () =>
   await page.getByRole("button", { name: "Restart…" }).click({ force: true });
   expect(await page.getByRole("dialog").count()).toBe(0);
   await page.mouse.move(0, 0);
-  await page.getByRole("button", { name: "Copy instance id" }).focus();
+  await page.getByRole("button", { name: "Copy instance ID" }).focus();
   await page.keyboard.press("Tab");
   await page.getByRole("tooltip").getByText("A sub-orchestration is restarted by its parent.").waitFor();
   await page.getByRole("button", { name: "More" }).click();

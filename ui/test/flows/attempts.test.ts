@@ -15,13 +15,13 @@ async function openStep(id: string, event: number) {
 test("each attempt has its queue time and its time at the worker", async () => {
   const { attempts, times, close } = await openStep("order-48213", 5);
   await expect.poll(times).toEqual(["14 ms", "850 ms", "12 ms", "1.90 s"]);
-  expect(await attempts.locator("th.number").allTextContents()).toEqual(["Queued", "At worker"]);
+  expect(await attempts.locator("th.number").allTextContents()).toEqual(["Queued", "Execution"]);
   await close();
 });
 
 test("an attempt whose start is not known has only its whole time", async () => {
   const { times, close } = await openStep("ship-17", 2);
-  await expect.poll(times).toEqual(["905 ms in all"]);
+  await expect.poll(times).toEqual(["905 ms in total"]);
   await close();
 });
 
@@ -32,7 +32,7 @@ test("a finished attempt that an earlier worker has had has no queue time", asyn
   await expect.poll(times).toEqual(["9 ms", "64 ms"]);
   result.redelivered = true;
   await page.reload();
-  await expect.poll(times).toEqual(["73 ms in all"]);
+  await expect.poll(times).toEqual(["73 ms in total"]);
   await close();
 });
 
@@ -46,6 +46,6 @@ test.each([
   const { times, close } = await openStep("tenant-aurora", 5);
   await expect.poll(times).toHaveLength(2);
   Object.assign(item, doubt);
-  await expect.poll(times).toEqual([expect.stringMatching(/ in all$/)]);
+  await expect.poll(times).toEqual([expect.stringMatching(/ in total$/)]);
   await close();
 });

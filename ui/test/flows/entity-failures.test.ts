@@ -13,7 +13,7 @@ test("the overview leads to an entity that has dropped signals, whose page and r
     .getByRole("link", { name: /chat.* dropped 4 signals/ })
     .click();
   const dropped = page.getByRole("region", { name: "Dropped signals" });
-  await dropped.getByText("4 in all, last say").waitFor();
+  await dropped.getByText("4 in total, last say").waitFor();
   await dropped.getByText("entityState has 1100000 bytes").waitFor();
   await page.getByText("977 KiB of 1.0 MiB nearly full").waitFor();
   await page.goto("/hubs/default/entities");

@@ -63,7 +63,7 @@ test("lists, entities, schedules and the palette", async () => {
     await isHarmless(page);
   }
   await page.keyboard.press("Control+k");
-  await page.getByPlaceholder("Page, task hub or instance id").fill("hostile-1");
+  await page.getByPlaceholder("Page, task hub or instance ID").fill("hostile-1");
   await page.getByRole("menuitem", { name: "onerror" }).first().waitFor();
   await isHarmless(page);
 });

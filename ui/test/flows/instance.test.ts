@@ -40,7 +40,7 @@ test("shows the chain from an orchestration to the last cause", async () => {
 test("escaped texts are shown, searched and copied as text", async () => {
   const { page, close } = await visit(world.browser, world.server.url, at("ship-17", "?tab=history"));
   await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
-  await page.getByLabel("Search in the history").fill("東京");
+  await page.getByLabel("Search history").fill("東京");
   const row = page.getByRole("button", { name: /Activity scheduled.*BookCarrier/ });
   await row.getByText('{"city":"東京","note":"café 🚚"}').waitFor();
   await row.click();
@@ -55,7 +55,7 @@ test("two runs are compared from the page of one, and the page begins at the fir
   await page.getByRole("menuitem", { name: "Compare with…" }).click();
   const dialog = page.getByRole("dialog");
   await dialog.getByText("No other ChargeOrder has completed.").waitFor();
-  await dialog.getByLabel("Instance id").fill("order-48213");
+  await dialog.getByLabel("Instance ID").fill("order-48213");
   await dialog.getByRole("button", { name: "Compare" }).click();
   const current = page.locator(".steps [aria-current=step]");
   await current.getByText("ChargeCard").waitFor();

@@ -11,11 +11,11 @@ afterAll(() => world?.close());
 const LIST = "/hubs/default/orchestrations";
 const button = (name: string) => (page: Page) => page.getByRole("button", { name, exact: true }).first().click();
 const OPENED: [name: string, path: string, open: (page: Page) => Promise<unknown>, shows: string][] = [
-  ["start", LIST, button("Start…"), "Instance id"],
+  ["start", LIST, button("Start…"), "Instance ID"],
   ["range", LIST, (page) => page.getByLabel("Ended").selectOption("range…"), "Time in"],
   ["rewind of all", `${LIST}?q=status:failed`, button("Rewind all matches…"), "will be changed"],
   ["rewind", `${LIST}/charge-48199`, button("Rewind…"), "will run again"],
-  ["restart", `${LIST}/charge-48199`, button("Restart…"), "Use a new instance id"],
+  ["restart", `${LIST}/charge-48199`, button("Restart…"), "Use a new instance ID"],
   [
     "selection",
     LIST,

@@ -19,7 +19,7 @@ test("a locked entity links to the holder of its lock", async () => {
 test("the cluster's page shows how far the backup has got", async () => {
   const { page, close } = await visit(world.browser, world.server.url, "/cluster");
   const text = await page.getByRole("region", { name: "Backup" }).innerText();
-  expect(text).toMatch(/s3:\/\/acme-backups\/longhaul.*Safe until.*Restorable from.*41/is);
+  expect(text).toMatch(/s3:\/\/acme-backups\/longhaul.*Latest restorable time.*Restorable from.*41/is);
   await close();
 });
 

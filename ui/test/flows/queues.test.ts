@@ -28,7 +28,7 @@ test("a new task queue cannot overwrite one that exists", async () => {
   await row(page, /payments Active 20 of 20 61 of 100\/s – 1,204 .* concurrency/);
   await button(page, "New task queue…").click();
   await field(page, "Name").fill("Payments");
-  await page.getByText("There is a task queue with this name already.").waitFor();
+  await page.getByText("A task queue with this name already exists.").waitFor();
   expect(await button(page, "Create").getAttribute("aria-disabled")).toBe("true");
 });
 
@@ -38,10 +38,10 @@ test("a task queue shows its use and tenants, and partitions that have not confi
   await page.locator(".chart canvas").first().waitFor();
   const legend = () => page.locator(".chart", { hasText: "Backlog" }).locator("dd").allInnerTexts();
   await expect.poll(legend).toEqual(["5"]);
-  await page.getByText("14 of 50 instances have begun.").waitFor();
+  await page.getByText("14 of 50 instances in progress.").waitFor();
   const imports = world.server.shop.queues[0]!;
   imports.instances = 31;
-  await page.getByText("31 of 50 instances have begun.").waitFor();
+  await page.getByText("31 of 50 instances in progress.").waitFor();
   const json: QueuesChanged = {
     created: [],
     changed: ["imports"],

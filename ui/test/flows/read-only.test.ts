@@ -13,7 +13,7 @@ const HUB = "/hubs/default";
 const CHANGES: [path: string, buttons: string[]][] = [
   [`${HUB}/orchestrations`, ["Start…"]],
   [`${HUB}/orchestrations/order-48213`, ["Raise event…", "Suspend…", "Terminate…"]],
-  [`${HUB}/orchestrations/charge-48199`, ["Rewind…", "Restart…", "Purge…"]],
+  [`${HUB}/orchestrations/charge-48199`, ["Rewind…", "Restart…"]],
   [`${HUB}/entities?name=counter`, ["Delete all of this name…"]],
   [`${HUB}/entities/%40customer%40nordlicht-bikes`, ["Signal…"]],
   [`${HUB}/schedules`, ["Pause", "Resume", "Delete"]],
@@ -43,6 +43,11 @@ test("the rest of the menu, batch jobs and partitions", async () => {
   await page.getByRole("button", { name: "More" }).click();
   for (const item of await page.getByRole("menuitem").filter({ hasNotText: "Compare" }).all())
     expect(await item.getAttribute("aria-disabled")).toBe("true");
+  await page.goto(`${HUB}/orchestrations/charge-48199`);
+  await page.getByRole("button", { name: "More", exact: true }).click();
+  const purge = page.getByRole("menuitem", { name: "Purge" });
+  await purge.getByText("This server is read only.").waitFor();
+  expect(await purge.getAttribute("aria-disabled")).toBe("true");
   await page.goto(`${HUB}/orchestrations`);
   await page.getByRole("checkbox", { name: "Select tenant-aurora" }).check();
   const bulk = page.getByRole("region", { name: "Selected orchestrations" });

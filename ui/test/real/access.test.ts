@@ -202,8 +202,8 @@ test("a page of another origin changes nothing, although the browser sends it th
 
 test("the page for keys", async () => {
   const { page, complaints, close } = await openAs("admin", "/");
-  await page.getByRole("link", { name: "Keys" }).click();
-  await page.getByRole("button", { name: "New key…" }).click();
+  await page.getByRole("link", { name: "API keys" }).click();
+  await page.getByRole("button", { name: "New API key…" }).click();
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Name").fill("packer");
   await dialog.getByLabel("Role").selectOption("worker");
@@ -350,20 +350,20 @@ test("after another user has signed in, the page forgets the data of the first o
 });
 
 const MISSING: [path: string, button: string, reason: string][] = [
-  [LIST, "Start…", "This needs the right “start” in task hub default."],
+  [LIST, "Start…", "Requires the “start” permission on task hub default."],
   [`${LIST}/order-1`, "Suspend…", 'The key reader needs the "manage" permission on task hub "default"'],
   [`${LIST}/order-1`, "Raise event…", 'The key reader needs the "start" permission on task hub "default"'],
   [
     "/hubs/default/entities?name=counter",
     "Delete all of this name…",
-    "This needs the right “manage” in task hub default.",
+    "Requires the “manage” permission on task hub default.",
   ],
-  ["/hubs/default/entities/%40counter%40visits", "Signal…", "This needs the right “start”"],
-  ["/hubs/default/schedules", "Pause", "This needs the right “manage” in task hub default."],
-  ["/hubs/default/queues", "Pause imports", "This needs the right “manage” in task hub default, or “operate”."],
-  ["/hubs/default/queues", "New task queue…", "This needs the right “configure” in task hub default, or “operate”."],
-  ["/hubs", "New hub…", "This needs the right “operate”."],
-  ["/hubs", "Delete billing", "This needs the right “own”."],
+  ["/hubs/default/entities/%40counter%40visits", "Signal…", "Requires the “start” permission"],
+  ["/hubs/default/schedules", "Pause", "Requires the “manage” permission on task hub default."],
+  ["/hubs/default/queues", "Pause imports", "Requires the “manage” permission on task hub default, or “operate”."],
+  ["/hubs/default/queues", "New task queue…", "Requires the “configure” permission on task hub default, or “operate”."],
+  ["/hubs", "New hub…", "Requires the “operate” permission."],
+  ["/hubs", "Delete billing", "Requires the “own” permission."],
 ];
 
 test("buttons are disabled without the right, with the reason", async () => {
@@ -380,7 +380,7 @@ test("buttons are disabled without the right, with the reason", async () => {
   await page.getByRole("checkbox", { name: "Select invoices-1" }).check();
   const purge = page.getByRole("region", { name: "Selected orchestrations" }).getByRole("button", { name: "Purge" });
   expect(await purge.getAttribute("aria-disabled")).toBe("true");
-  expect(await page.getByRole("link", { name: "Keys" }).count()).toBe(0);
+  expect(await page.getByRole("link", { name: "API keys" }).count()).toBe(0);
   // Nothing asks for what this user may not see.
   expect(complaints).toEqual([]);
   await page.goto("/cluster");
@@ -472,7 +472,7 @@ test.each([
   ["reader", { Pause: false, Edit: false, Delete: false }, "acme"],
   ["contributor", { Pause: true, Edit: false, Delete: false }, "acme"],
   ["maintainer", { Pause: true, Edit: true, Delete: true }, "acme"],
-  ["operator", { Pause: true, Edit: true, Delete: true }, "This needs the right “read” in task hub default."],
+  ["operator", { Pause: true, Edit: true, Delete: true }, "Requires the “read” permission on task hub default."],
 ] as const)("the actions and tenants of a task queue for the role %s", async (role, allowed, tenants) => {
   const { page, complaints, close } = await openAs(role, "/hubs/default/queues/imports");
   await page.getByText(tenants).waitFor();

@@ -48,7 +48,7 @@ test("start", async () => {
   await page.getByRole("button", { name: "Start…" }).click();
   await submit(
     page.getByRole("dialog"),
-    { Name: "order_flow", Input: '{"items":["GX-29"]}', "Instance id": "started-here", Tags: "team=web" },
+    { Name: "order_flow", Input: '{"items":["GX-29"]}', "Instance ID": "started-here", Tags: "team=web" },
     "Start",
   );
   await page.getByRole("heading", { name: "order_flow", level: 1 }).waitFor();
@@ -70,7 +70,7 @@ test("start a copy of an orchestration with its input", async () => {
   await dialog.getByLabel("Input").fill("{oops");
   await dialog.getByText("This is not JSON").waitFor();
   await dialog.getByLabel("Input").fill('{"tenant":"boreas"}');
-  await dialog.getByLabel("Instance id").fill("tenant-boreas");
+  await dialog.getByLabel("Instance ID").fill("tenant-boreas");
   await dialog.getByRole("button", { name: "Start" }).click();
   await page.locator(".crumbs").getByText("tenant-boreas").waitFor();
   await page.getByRole("heading", { name: "stuck_flow", level: 1 }).waitFor();
@@ -83,7 +83,7 @@ test("an error of the server is shown with its message", async () => {
   const { page, close } = await visit(world.browser, world.server.url, `${LIST}?start=new`);
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Name").fill("X");
-  await dialog.getByLabel("Instance id").fill("invoices-1");
+  await dialog.getByLabel("Instance ID").fill("invoices-1");
   await dialog.getByRole("button", { name: "Start" }).click();
   await dialog.getByRole("alert").getByText("already exists with the id 'invoices-1' and is running").waitFor();
   await close();
@@ -168,7 +168,7 @@ test("restart, under a new id and under its own", async () => {
   const created = () => page.locator(".head-facts time").first().getAttribute("datetime");
   const before = await created();
   await page.getByRole("button", { name: "Restart" }).click();
-  await page.getByRole("dialog").getByLabel("Use a new instance id").uncheck();
+  await page.getByRole("dialog").getByLabel("Use a new instance ID").uncheck();
   await submit(page.getByRole("dialog"), {}, "Restart");
   await expect.poll(created).not.toBe(before);
   expect(page.url()).toContain("settle-1");
@@ -183,7 +183,9 @@ test("a purge whose answer is late shows no error, and Back does not return to i
   await page.goto(`${LIST}/${instanceId}`);
   await status(page, "Failed");
   await answerAfterReload(page, "**/purge");
-  await act("Purge");
+  await page.getByRole("button", { name: "More", exact: true }).click();
+  await page.getByRole("menuitem", { name: "Purge" }).click();
+  await submit(page.getByRole("dialog"), {}, "Purge");
   await page.getByRole("heading", { name: "Orchestrations" }).waitFor();
   await expect(world.ask(`orchestrations/${instanceId}`)).rejects.toThrow("404");
   calm();
@@ -239,7 +241,7 @@ test("create, edit and run a schedule", async () => {
   await page.goto("/hubs/default/schedules");
   await page.getByRole("button", { name: "New schedule…" }).click();
   const dialog = page.getByRole("dialog");
-  await submit(dialog, { "Schedule id": "hourly", Orchestration: "failing_flow", Input: "5" }, "Create");
+  await submit(dialog, { "Schedule ID": "hourly", Orchestration: "failing_flow", Input: "5" }, "Create");
   await page.getByRole("link", { name: "hourly" }).click();
   await page.getByRole("button", { name: "Edit…" }).click();
   await submit(dialog, { Every: "2" }, "Save");

@@ -115,7 +115,7 @@ test("the counts of the list, with and without a filter and sub-orchestrations",
 test("the server accepts each example of a term, and reads local times in the reader's zone", async () => {
   const { page, complaints, close } = await visit(world.browser, world.server.url, LIST, { zone: "Asia/Kathmandu" });
   const filter = page.getByLabel("Filter", { exact: true });
-  await page.getByRole("button", { name: "Terms" }).click();
+  await page.getByRole("button", { name: "Filter syntax" }).click();
   const examples = await page.getByRole("menuitem").locator(".mono").allInnerTexts();
   await page.getByRole("menuitem").first().click();
   expect(await filter.inputValue()).toBe(examples[0]);

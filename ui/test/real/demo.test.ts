@@ -33,7 +33,7 @@ test.each([
   ["session", `${HUB}/agents/%40dafxshopkeeper%40ada`, "look_up_price"],
   ["schedule", `${HUB}/schedules/clean-up`, "every minute"],
   ["worker", `${HUB}/workers/demo-shop`, "resize"],
-  ["task queue", `${HUB}/queues/payments`, "handed out"],
+  ["task queue", `${HUB}/queues/payments`, "dispatched"],
 ])("%s: accessible in both themes, and usable on a phone", async (_, path, shows) => {
   const { page, complaints, close } = await visit(browser, server.url, path);
   await expectUsable(page, shows);

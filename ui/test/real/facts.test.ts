@@ -1,4 +1,4 @@
-/** Tests with the demo what the pages say about a run's past and failure, about throughput and about nodes. */
+/** Tests with the demo what the pages say about a run's past and failure and about nodes. */
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { launch, visit } from "../support/browser";
@@ -27,7 +27,7 @@ async function open(path: string, width = 1440): Promise<Page> {
   return page;
 }
 
-const past = (page: Page) => expect.poll(() => page.getByRole("list", { name: "Its past" }).textContent());
+const past = (page: Page) => expect.poll(() => page.getByRole("list", { name: "Past changes" }).textContent());
 const verdict = (page: Page) => page.getByRole("region", { name: "Why it failed" });
 
 beforeAll(async () => {
@@ -49,7 +49,7 @@ test("an instance names the caller of its latest change, and the reason stays te
   const { secret } = await ask("/keys", { name: "on-call", role: "admin", hubs: [] });
   const page = await open(`${LIST}/audit`);
   await page.getByRole("region", { name: "Timeline" }).waitFor();
-  expect(await page.getByRole("list", { name: "Its past" }).count()).toBe(0);
+  expect(await page.getByRole("list", { name: "Past changes" }).count()).toBe(0);
 
   await ask(`${LIST}/audit/suspend`, { reason: "<img src=x> \u202e`lunch`" }, secret);
   await past(page).toMatch(/^It was suspended .* by .*on-call.*: <img src=x> \\u202e`lunch`$/);
@@ -99,17 +99,10 @@ test("the wheel with Ctrl zooms the timeline instead of the page", async () => {
   await page.getByLabel("Visible part").waitFor();
 });
 
-test("the bars above the list count the whole task hub since the server's start", async () => {
-  const page = await open(`${LIST}?q=name:unknown`);
-  await expect
-    .poll(() => page.getByRole("figure").innerText())
-    .toMatch(/^[1-9]\d* started\s+[1-9]\d* failed or terminated\s+Since [\d:]+\s+Whole task hub, not filtered/);
-});
-
 test("a node has a card with the use of its disk", async () => {
   const card = (await open("/cluster")).getByRole("region", { name: "Nodes" }).getByRole("listitem");
   const percent = await card.getByRole("meter").getAttribute("aria-valuenow");
-  expect(await card.innerText()).toMatch(new RegExp(`active\\s+Disk ${percent} %\\s+.* free of `));
+  expect(await card.innerText()).toMatch(new RegExp(`active\\s+Disk ${percent}%\\s+.* free of `));
 });
 
 test.each([

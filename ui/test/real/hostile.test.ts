@@ -73,7 +73,7 @@ test("lists, entities, the overview, workers and the palette", async () => {
   await page.locator(".steps").getByText("pwned()").first().waitFor();
   await isHarmless(page);
   await page.keyboard.press("Control+k");
-  await page.getByPlaceholder("Page, task hub or instance id").fill("hostile-1");
+  await page.getByPlaceholder("Page, task hub or instance ID").fill("hostile-1");
   await page.getByRole("menuitem", { name: "hostile-1" }).first().waitFor();
   await isHarmless(page);
 });

@@ -24,7 +24,7 @@ test.each([HOST_NAME, "localhost"])("changes and live events work with the host 
   await page.getByRole("button", { name: "Start…" }).click();
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Name").fill("order_flow");
-  await dialog.getByLabel("Instance id").fill(`from-${name}`);
+  await dialog.getByLabel("Instance ID").fill(`from-${name}`);
   await dialog.getByRole("button", { name: "Start", exact: true }).click();
   await page.getByRole("heading", { name: "order_flow", level: 1 }).waitFor();
   const heard = await page.evaluate(

@@ -51,7 +51,7 @@ test("an edit sends only the changes, and a refusal is shown in the form", async
   await field(page, "Rate").fill("fast");
   await submit(page);
   await page.getByRole("dialog").getByRole("alert").getByText("invalid rate").waitFor();
-  await page.locator(".field", { hasText: "The server has refused this" }).getByLabel("Rate").waitFor();
+  await page.locator(".field", { hasText: "The server rejected this" }).getByLabel("Rate").waitFor();
   expect(await findings(page)).toEqual([]);
   await field(page, "Rate").fill("100/s");
   await page.getByText("longhaul queue set payments --concurrency=40 --timeout=none --hub=default").waitFor();

@@ -31,7 +31,7 @@ test("a task queue holds work back until its limit is removed", async () => {
   await fill("Rate", "fast");
   await click("Create");
   await page.getByRole("dialog").getByRole("alert").getByText("such as 100/s").waitFor();
-  await page.locator(".field", { hasText: "The server has refused this" }).getByLabel("Rate").waitFor();
+  await page.locator(".field", { hasText: "The server rejected this" }).getByLabel("Rate").waitFor();
   await fill("Rate", "50/s");
   await submit();
 

@@ -66,7 +66,7 @@ test("the palette offers the exact id first, and finds entities", async () => {
   const { page, close } = await open("workers");
   await page.getByRole("heading", { level: 1 }).waitFor();
   await page.keyboard.press("Control+k");
-  const field = page.getByPlaceholder("Page, task hub or instance id");
+  const field = page.getByPlaceholder("Page, task hub or instance ID");
   await field.fill("@counter@visits");
   await page.getByRole("menuitem", { name: "@counter@visits" }).waitFor();
   await field.fill("order-1");

@@ -77,7 +77,7 @@ test("an instance whose code has changed has the whole error and its remedy", { 
   const { page, close } = await visit(world.browser, world.server.url, "/hubs/default/orchestrations/changed");
   const verdict = await page.getByRole("region", { name: "Why it failed" }).innerText();
   expect(verdict).toMatch(
-    /does not fit its history.*'reserve'.*to call charge.*started running.*Deploy the previous code, then rewind/s,
+    /does not match its history.*'reserve'.*to call charge.*started running.*Deploy the previous code, then rewind/s,
   );
   await expectUsable(page, "longhaul replay");
   await close();
