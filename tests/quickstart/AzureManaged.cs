@@ -1,10 +1,11 @@
 // Takes the place of the packages Microsoft.DurableTask.{Client,Worker}.AzureManaged where the registry lacks them, so that
-// the program of the page Connect is compiled and run there, too. For the server, its calls are the same.
+// the guides' examples and the program of the page Connect are compiled and run there, too. For the server, its calls are the same.
 using System.Data.Common;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Microsoft.DurableTask.Client;
 using Microsoft.DurableTask.Worker;
+using Microsoft.DurableTask.Worker.Grpc.Internal;
 
 static class StandIn
 {
@@ -37,7 +38,14 @@ namespace Microsoft.DurableTask.Worker.AzureManaged
 {
     static class Extensions
     {
-        public static void UseDurableTaskScheduler(this IDurableTaskWorkerBuilder worker, string connection) =>
-            worker.UseGrpc(StandIn.Open(connection));
+        public static void UseDurableTaskScheduler(this IDurableTaskWorkerBuilder worker, string connection)
+        {
+            worker.Configure(options => options.EnableEntitySupport = true);
+            worker.UseGrpc(options =>
+            {
+                options.Channel = StandIn.Open(connection);
+                options.ConfigureForAzureManaged();
+            });
+        }
     }
 }

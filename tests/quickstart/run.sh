@@ -2,8 +2,8 @@
 # Follows the instructions of README.md, docs/start/quickstart.md, the pages in docs/develop and the dashboard's page Connect, one
 # program after another, with a real server.
 #
-#   run.sh [PROGRAM...]      `README`, titles of sections in quickstart.md, pages with a section "A program", or languages of the
-#                            page Connect, e.g. `run.sh Go develop/errors Connect-python`; default: all
+#   run.sh [PROGRAM...]      `README`, titles of sections in quickstart.md, examples in the guides, or languages of the
+#                            page Connect, e.g. `run.sh Go develop/errors-csharp Connect-python`; default: all
 #   run.sh --without PROGRAM...
 #   run.sh PAGE              the section "Quickstart" of another page, e.g. `run.sh dotnet/DurableTask/README.md`
 #
@@ -12,6 +12,9 @@
 #   - after a line that ends with a file name in backticks and a colon, the block is that file;
 #   - `sh` blocks are commands: the last one runs the program, those before it fetch what it needs;
 #   - the `text` block has lines that the program prints, in their order.
+#
+# A guide's example is its section "Example: ...". It runs once for each of the subsections "C#" and "Python", without the other
+# one, in the project from docs/develop/setup.md and in its own task hub. Every `sh` block that installs no package is part of the run.
 #
 # There is one difference: `localhost:8080` becomes the address of a server that runs for this suite only. The
 # language's own tools download the packages and keep them in their caches. The SDK of .NET is that of
@@ -94,37 +97,68 @@ def file(path, body):
 sys.path.append(f"{root}/tests/sdk/python")
 from support.pages import blocks_of, sections_of
 
-sections = {"README": sections_of(Path(root, "README.md"))["A first program"], **sections_of(Path(root, "docs/start/quickstart.md"))}
-sections |= {page: sections_of(Path(root, page))["Quickstart"] for page in chosen if page.endswith(".md")}
-for page in sorted(Path(root, "docs/develop").glob("*.md")):
-    if section := sections_of(page).get("A program"):
-        sections[f"develop/{page.stem}"] = section
-programs = []
-for name, section in sections.items():
-    blocks = blocks_of(section)
-    if not blocks:
-        continue
-    programs.append(name)
-    commands = [body for _, kind, body in blocks if kind == "sh"]
-    expected = [body for _, kind, body in blocks if kind == "text"]
-    if not commands or len(expected) != 1:
-        sys.exit(f"{name}: a program needs `sh` blocks that run it and one `text` block with lines that it prints")
-    tools = sorted({line.split()[0] for line in "".join(commands).splitlines()})
-    steps = [f"type {shlex.join(tools)} >/dev/null || exit {no_tools}\n"]
-    if name.startswith("develop/"):
-        # These pages leave the installation of the SDK to the quickstart, and share its environment.
-        installed = shlex.quote(f"{scratch}/venv/has-sdk")
-        steps.append(f"if [ ! -e {installed} ]; then\n{blocks_of(sections['Python'])[0].body}touch {installed}\nfi\n")
+def steps_of(name, blocks):
+    """Returns shell commands that save the files and run the commands in these blocks."""
+    steps = []
     for before, kind, body in blocks:
         body = body.replace("localhost:8080", address)
         if kind == "sh":
-            steps += ["exec >../output\n"] * (body is commands[-1]) + [body]
+            steps.append(body)
         elif kind != "text":
             path = re.search(r"`([^`]+)`:$", before)
             if not path:
                 sys.exit(f"{name}: no file is named before the block that begins with {body.splitlines()[0]!r}")
             steps.append(file(path[1], body.rstrip("\n")))
+    return steps
+
+def add_program(name, blocks, setup=""):
+    """Adds the program in these blocks. Only the examples in the guides have `setup` commands."""
+    commands = [block for block in blocks if block.kind == "sh"]
+    expected = [body for _, kind, body in blocks if kind == "text"]
+    if not commands or len(expected) != 1:
+        sys.exit(f"{name}: a program needs `sh` blocks that run it and one `text` block with lines that it prints")
+    tools = sorted({line.split()[0] for block in commands for line in block.body.splitlines() if line})
+    runs = [it for it in commands if not it.body.startswith(("pip install", "dotnet add"))] if setup else commands[-1:]
+    start = blocks.index(runs[0])
+    steps = [f"type {shlex.join(tools)} >/dev/null || exit {no_tools}\n", setup]
+    output = shlex.quote(f"{scratch}/{name}/output")
+    steps += [*steps_of(name, blocks[:start]), f"exec >{output}\n", *steps_of(name, blocks[start:])]
+    programs.append(name)
     write(name, steps, expected[0])
+
+def guide_setup(language):
+    """Returns commands that follow setup.md on first use, and enter a clean copy of the resulting project."""
+    steps = "".join(steps_of("setup.md", blocks_of(sections_of(Path(root, "docs/develop/setup.md"))[language])))
+    fallback = f"cp {stand_in} .; sed -i s/AzureManaged/Grpc/ Examples.csproj; dotnet restore"
+    steps = steps.replace("dotnet restore\n", f"dotnet restore || {{ {fallback}; }}\n")
+    # Every example uses the same path, because NuGet restores a project again if it has moved.
+    project, template = shlex.quote(f"{scratch}/guide"), shlex.quote(f"{scratch}/setup-{GUIDE_LANGUAGES[language]}")
+    return f"""rm -rf {project}; mkdir {project}; cd {project}
+if [ -d {template} ]; then cp -a {template}/. .; else
+{steps}cp -a . {template}
+fi
+"""
+
+GUIDE_LANGUAGES = {"C#": "csharp", "Python": "python"}
+stand_in = shlex.quote(f"{root}/tests/quickstart/AzureManaged.cs")
+programs = []
+
+readme = sections_of(Path(root, "README.md"))["Your first workflow"]
+sections = {"README": readme, **sections_of(Path(root, "docs/start/quickstart.md"))}
+sections |= {page: sections_of(Path(root, page))["Quickstart"] for page in chosen if page.endswith(".md")}
+for name, section in sections.items():
+    if blocks := blocks_of(section):
+        add_program(name, blocks)
+
+for page in sorted(Path(root, "docs/develop").glob("*.md")):
+    for example in (text for title, text in sections_of(page).items() if title.startswith("Example")):
+        parts = {part.splitlines()[0]: part for part in example.split("\n### ")}
+        languages = [title for title in parts if title in GUIDE_LANGUAGES]
+        if not languages:
+            sys.exit(f"{page.name}: an example needs a subsection named {' or '.join(GUIDE_LANGUAGES)}")
+        for language in languages:
+            text = "\n".join(part for title, part in parts.items() if title == language or title not in languages)
+            add_program(f"develop/{page.stem}-{GUIDE_LANGUAGES[language]}", blocks_of(text), guide_setup(language))
 
 # The page Connect names packages, and leaves the rest to the reader: this has it. tests/sdk/go runs the program in Go.
 def maven(install):
@@ -146,7 +180,6 @@ def nuget(install):
   </PropertyGroup>
   <ItemGroup>{references}</ItemGroup>
 </Project>"""
-    stand_in = shlex.quote(f"{root}/tests/quickstart/AzureManaged.cs")
     grpc = project(lambda name: (name.replace("AzureManaged", "Grpc"), "10.0.15" if "Hosting" in name else "1.28.0"))
     whole = project(lambda name: (name, "*"))
     return file("order.csproj", whole) + f"dotnet restore || {{ cp {stand_in} .\n{file('order.csproj', grpc)}}}\n"
@@ -177,7 +210,7 @@ PYTHON
 follow() {
     local dotnet
     case "$1" in
-    README | Python | Connect-python | develop/*)
+    README | Python | Connect-python | develop/*-python)
         [ -e "$scratch/venv" ] || python3 -m venv "$scratch/venv"
         export PATH="$scratch/venv/bin:$PATH"
         ;;
@@ -185,23 +218,26 @@ follow() {
         # The directory has the dependencies that tests/sdk/rust has compiled.
         export LONGHAUL="$root" CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$root/target}/new-project"
         ;;
-    .NET | dotnet/* | Connect-dotnet)
+    .NET | dotnet/* | Connect-dotnet | develop/*-csharp)
         # If this fails, the tool is missing, which `steps` reports.
         ! dotnet="$("$root/tests/sdk/dotnet/dotnet.sh")" || export PATH="${dotnet%/*}:$PATH"
         ;;
     esac
     if [[ "$1" == develop/* ]]; then
-        ln -sf "$(realpath "$(command -v "$(binary)")")" "$scratch/venv/bin/longhaul"
-        export LONGHAUL_ENDPOINT="http://$address"
+        mkdir -p "$scratch/bin"
+        ln -sf "$(realpath "$(command -v "$(binary)")")" "$scratch/bin/longhaul"
+        export PATH="$scratch/bin:$PATH" LONGHAUL_ENDPOINT="http://$address" LONGHAUL_HUB="${1#*/}" TASKHUB="${1#*/}"
         unset ENDPOINT
     fi
     cd "$scratch/$1/order"
     exec timeout --kill-after=10 "$PROGRAM_WITHIN_S" bash -e ../steps
 }
 
-export PYTHONDONTWRITEBYTECODE=1 npm_config_prefer_offline=true
+export NO_COLOR=1 PYTHONDONTWRITEBYTECODE=1 npm_config_prefer_offline=true
 # Prevents builds of .NET from leaving processes behind that wait for the next build.
 export MSBUILDDISABLENODEREUSE=1 UseSharedCompilation=false DOTNET_CLI_TELEMETRY_OPTOUT=1
+# Saves CPU time in the many short .NET builds: no analyzers, and little optimization of code that is about to exit.
+export RunAnalyzers=false DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=ffff DOTNET_gcServer=0
 
 passed=0 failed=0 skipped=0
 start_server
