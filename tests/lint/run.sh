@@ -47,7 +47,10 @@ vet() { # FILES
 }
 
 # Without this, a failure of git would look like a checkout without new files.
-git ls-files --error-unmatch tests/lint/older-files.txt >/dev/null
+if ! git ls-files --error-unmatch tests/lint/older-files.txt >/dev/null; then
+    echo "the linters need a Git clone; they cannot run in a source archive" >&2
+    exit 1
+fi
 
 python="$(tests/sdk/python/venv.sh "$here/requirements.txt")"
 check ruff on_files "$(new_files '*.py')" "$python" -m ruff check --no-cache --config "$here/ruff.toml"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the dashboard: types, unit tests, the build, and flows in Chromium with a fake server and with a real one.
+# Tests the dashboard: unit tests, the build, and flows in Chromium with a fake server and with a real one.
 # LONGHAUL_BIN is the binary of the real server. Default: this checkout's release build, else its debug build.
 # Arguments are passed to vitest, e.g. `-t "bulk"`. CHROMIUM_PATH is a
 # browser that is not on PATH. The last line of the output is "N passed, M failed".

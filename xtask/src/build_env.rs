@@ -3,12 +3,51 @@
 use std::{
     env,
     ffi::OsString,
+    num::NonZero,
     path::{Path, PathBuf},
     process::Command,
+    thread,
 };
+
+use longhaul_build_support::jobs;
 
 /// The package of the server binary.
 pub(crate) const SERVER_PACKAGE: &str = "longhaul-server";
+
+/// Selects the packages and features of the unoptimized build. The server and the tests use the same selection, so that they share
+/// every compiled crate. The only default feature in the workspace is jemalloc.
+pub(crate) const QUICK_SELECTION: [&str; 2] = ["--workspace", "--no-default-features"];
+
+/// A Cargo profile, as described in `Cargo.toml`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Profile {
+    /// Unoptimized.
+    Dev,
+    /// Lightly optimized, with assertions.
+    Ci,
+    /// Optimized.
+    Release,
+}
+
+impl Profile {
+    /// Returns the Cargo option that selects the profile.
+    pub(crate) fn option(self) -> &'static str {
+        match self {
+            Self::Dev => "--profile=dev",
+            Self::Ci => "--profile=ci",
+            Self::Release => "--profile=release",
+        }
+    }
+
+    /// Returns its directory below the target directory.
+    pub(crate) fn dir(self) -> &'static str {
+        match self {
+            Self::Dev => "debug",
+            Self::Ci => "ci",
+            Self::Release => "release",
+        }
+    }
+}
 
 /// Runs cargo in such a way that nothing is compiled twice.
 #[derive(Clone, Debug)]
@@ -28,12 +67,14 @@ impl BuildEnv {
 
     /// Builds into `target`.
     pub(crate) fn with_target(root: &Path, target: PathBuf) -> Self {
+        let jobs = jobs::limit_below(cores()).map(|jobs| jobs.to_string());
         Self {
             root: root.to_owned(),
             target,
             variables: Vec::new(),
             is_in_background: false,
         }
+        .with_default("CARGO_BUILD_JOBS", jobs.as_deref())
     }
 
     /// Returns this environment for programs that get only the CPU time which others leave.
@@ -88,14 +129,15 @@ impl BuildEnv {
         command
     }
 
-    /// Returns the command that builds the optimised server binary for this machine. It leaves out link-time
-    /// optimisation and debug information, which only packages and profilers need: they double the time of the build.
-    pub(crate) fn optimised_server(&self) -> Command {
-        let mut cargo = self.cargo(&["build", "--release", "--package", SERVER_PACKAGE]);
-        cargo
-            .env("CARGO_PROFILE_RELEASE_LTO", "off")
-            .env("CARGO_PROFILE_RELEASE_DEBUG", "0")
-            .env("CARGO_PROFILE_RELEASE_SPLIT_DEBUGINFO", "off");
+    /// Returns the command that builds the server for this machine.
+    pub(crate) fn build_server(&self, profile: Profile) -> Command {
+        let mut cargo = self.cargo(&["build", "--bin=longhaul", profile.option()]);
+        match profile {
+            Profile::Dev => cargo.args(QUICK_SELECTION),
+            // With the features of the tests, to share the compiled crates with the simulation.
+            Profile::Ci => cargo.arg("--workspace"),
+            Profile::Release => cargo.args(["--package", SERVER_PACKAGE]),
+        };
         cargo
     }
 
@@ -109,15 +151,15 @@ impl BuildEnv {
         &self.target
     }
 
-    /// Returns the path of the optimised server binary, which may not be built yet.
-    pub(crate) fn binary(&self) -> PathBuf {
-        self.target.join("release/longhaul")
+    /// Returns the path of the server binary, which may not be built yet.
+    pub(crate) fn server(&self, profile: Profile) -> PathBuf {
+        self.target.join(profile.dir()).join("longhaul")
     }
+}
 
-    /// Returns the path of the server binary with assertions, which the build of the tests leaves.
-    pub(crate) fn debug_binary(&self) -> PathBuf {
-        self.target.join("debug/longhaul")
-    }
+/// Returns the number of cores that this process can use.
+pub(crate) fn cores() -> usize {
+    thread::available_parallelism().map_or(1, NonZero::get)
 }
 
 /// Returns the cargo that runs this program.

@@ -5,7 +5,7 @@ use std::{ffi::OsStr, path::Path, process::Command};
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    build_env::{BuildEnv, SERVER_PACKAGE},
+    build_env::{BuildEnv, Profile, SERVER_PACKAGE},
     setup,
 };
 
@@ -23,12 +23,6 @@ pub(crate) struct Options {
     run: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Profile {
-    Release,
-    Debug,
-}
-
 impl Options {
     /// Parses the arguments after `chaos`.
     pub(crate) fn parse(args: &[&str]) -> Result<Self> {
@@ -40,7 +34,7 @@ impl Options {
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             match *arg {
-                "--debug" => options.profile = Profile::Debug,
+                "--debug" => options.profile = Profile::Ci,
                 "--bin" => {
                     let binary = args.next().context("--bin needs a path")?;
                     options.binary = Some((*binary).to_owned());
@@ -56,33 +50,29 @@ impl Options {
 pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
     setup::prepare()?;
     let build = BuildEnv::of_checkout(root);
-    let (profile, directory) = match options.profile {
-        Profile::Release => ("--profile=release", "release"),
-        Profile::Debug => ("--profile=dev", "debug"),
-    };
-    let mut cargo = build.cargo(&["build", profile, "--package", PACKAGE]);
+    let profile = options.profile;
+    let mut cargo = build.cargo(&["build", profile.option(), "--package", PACKAGE]);
     let binary = match &options.binary {
         Some(binary) => std::path::absolute(binary)?,
         None => {
             cargo.args(["--package", SERVER_PACKAGE]);
-            build.target().join(directory).join("longhaul")
+            build.server(profile)
         }
     };
     ensure!(cargo.status()?.success(), "the build failed");
-    let status = command(&build, directory, &binary, &options.run).status()?;
+    let status = command(&build, profile, &binary, &options.run).status()?;
     ensure!(status.success(), "the run failed");
     Ok(())
 }
 
-/// Returns the command that injects faults into nodes of `binary`. `directory` is that of the profile in which the
-/// program for it was built.
+/// Returns the command that injects faults into nodes of `binary`. `profile` is that of the chaos tool.
 pub(crate) fn command(
     build: &BuildEnv,
-    directory: &str,
+    profile: Profile,
     binary: &Path,
     args: impl IntoIterator<Item: AsRef<OsStr>>,
 ) -> Command {
-    let mut command = build.command(build.target().join(directory).join(PACKAGE));
+    let mut command = build.command(build.target().join(profile.dir()).join(PACKAGE));
     command
         .arg("run")
         .args(args)
@@ -101,7 +91,7 @@ mod tests {
     fn what_is_not_ours_is_passed_on() {
         let line = ["K1", "--rounds", "30", "--debug", "--bin", "longhaul"];
         let options = Options::parse(&line).expect("valid");
-        assert_eq!(options.profile, Profile::Debug);
+        assert_eq!(options.profile, Profile::Ci);
         assert_eq!(options.binary.as_deref(), Some("longhaul"));
         assert_eq!(options.run, ["K1", "--rounds", "30"]);
         let options = Options::parse(&["short"]).expect("valid");

@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Result, ensure};
 
-use crate::setup;
+use crate::{progress, setup};
 
 /// Programs that its build needs. Without them, the server shows a notice instead of the dashboard.
 pub(crate) const NEEDS: &[&str] = &["node", "npm"];
@@ -28,7 +28,7 @@ pub(crate) fn build(root: &Path) -> Result<()> {
         );
     }
     ensure!(
-        command(root).status()?.success(),
+        progress::during("building the dashboard", || command(root).status())?.success(),
         "the dashboard's build failed"
     );
     Ok(())

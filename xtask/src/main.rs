@@ -3,7 +3,7 @@
 //! ```text
 //! setup                   installs the requirements of the build
 //!    │
-//!    ├─► dev              optimised build, then `longhaul dev`
+//!    ├─► dev              builds the server, then runs `longhaul dev`
 //!    ├─► test, soak       the phases of `test_run/phases.rs`
 //!    └─► dist, image      the packages of a release
 //!           └─► release   publishes them, and installs what it has published
@@ -25,6 +25,8 @@ mod generate;
 mod image;
 mod licenses;
 mod optimisation_profile;
+mod prebuilt_rocksdb;
+mod progress;
 mod release;
 mod release_binary;
 mod released_builds;
@@ -53,9 +55,10 @@ const USAGE: &str = "\
 usage: cargo xtask <command>
 
   setup               install the build's requirements, or list them
-  dev [-- ARGS]       build the optimised binary and run `longhaul dev ARGS`
-  test                the quick tests: lints, Rust tests, the README's program, a failover of real nodes
-  test --rest         the SDKs, and the suites whose inputs differ from the last complete run; .ci/run runs both
+  dev [ARGS]          build the optimized server and run `longhaul dev ARGS`
+  dev --quick [ARGS]  the same with an unoptimized server, which builds in a quarter of the time
+  test                the quick tests: formatting, Rust tests, the README's program, a failover of real nodes
+  test --rest         Clippy, the SDKs, and the suites whose inputs differ from the last complete run; .ci/run runs both
   test --all          the complete run: also browsers, packages, proxies and Kubernetes, with the optimised server,
                       or with the one that --binary PATH names
   test PHASE...       only these phases; --list names them; --optimised before them tests the optimised server
@@ -99,7 +102,7 @@ fn run() -> Result<ExitCode> {
 enum Task<'a> {
     Help,
     Setup,
-    Dev(&'a [&'a str]),
+    Dev(dev::Options<'a>),
     Dist(dist::Options<'a>),
     Image(image::Options<'a>),
     Release(release::Task<'a>),
@@ -116,7 +119,7 @@ enum Task<'a> {
 impl<'a> Task<'a> {
     fn parse(args: &'a [&'a str]) -> Result<Self> {
         Ok(match args {
-            ["dev", rest @ ..] => Self::Dev(rest.strip_prefix(&["--"]).unwrap_or(rest)),
+            ["dev", rest @ ..] => Self::Dev(dev::Options::parse(rest)),
             [] | ["help"] | [.., "-h" | "--help"] => Self::Help,
             ["setup"] => Self::Setup,
             ["dist", rest @ ..] => Self::Dist(dist::Options::parse(rest)?),
@@ -138,10 +141,17 @@ impl<'a> Task<'a> {
     fn run(&self, root: &Path) -> Result<ExitCode> {
         match self {
             Self::Help => print!("{USAGE}"),
-            Self::Setup => setup::prepare()?,
-            Self::Dev(args) => dev::run(root, args)?,
-            Self::Dist(options) => dist::run(root, options)?,
-            Self::Image(options) => image::run(root, options)?,
+            Self::Setup => {
+                setup::prepare()?;
+                prebuilt_rocksdb::provide();
+            }
+            Self::Dev(options) => dev::run(root, options)?,
+            Self::Dist(options) => {
+                progress::during("building the packages", || dist::run(root, options))?
+            }
+            Self::Image(options) => {
+                progress::during("building the image", || image::run(root, options))?
+            }
             Self::Release(task) => task.run(&Runner::new(root))?,
             Self::ReleasedBuilds => released_builds::run(root)?,
             Self::ListPhases => test_run::list(root)?,

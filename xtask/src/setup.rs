@@ -8,6 +8,8 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::progress;
+
 /// A program or library of the operating system that the build needs.
 struct Requirement {
     what: &'static str,
@@ -41,7 +43,7 @@ pub(crate) fn prepare() -> Result<()> {
         if !can_apt_install() {
             bail!("{}", instructions(&missing));
         }
-        apt_install(&missing)?;
+        progress::during("installing packages", || apt_install(&missing))?;
         ensure!(
             self::missing().is_empty(),
             "{}",
@@ -158,7 +160,11 @@ fn apt_install(missing: &[&Requirement]) -> Result<()> {
     eprintln!("installing {}", packages.join(" "));
     for args in [
         ["update"].as_slice(),
-        &[&["install", "-y"], packages.as_slice()].concat(),
+        &[
+            &["install", "-y", "--no-install-recommends"],
+            packages.as_slice(),
+        ]
+        .concat(),
     ] {
         let status = Command::new("apt-get")
             .args(args)

@@ -6,6 +6,7 @@
 //! selection  which phases a command line selects, and with which server
 //! schedule   which phase starts next
 //! log        the output of one phase, and the counts in it
+//! status     the progress of a running phase
 //! verdict    whether a phase passed: no failure, enough checks, and in CI no unexpected skip
 //! report     the summary
 //! ```
@@ -13,6 +14,7 @@
 mod changes;
 mod child;
 mod counts;
+mod features;
 mod log;
 mod phase;
 mod phases;
@@ -22,12 +24,12 @@ mod schedule;
 mod selection;
 mod shared_target;
 mod source_copy;
+mod status;
 mod verdict;
 mod work;
 
 use std::{
     env, fs,
-    num::NonZero,
     path::{Path, PathBuf},
     process::{Command, ExitCode},
     sync::mpsc,
@@ -35,7 +37,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 pub(crate) use self::selection::Selection;
 use self::{
@@ -49,7 +51,10 @@ use self::{
     shared_target::SharedTarget,
     verdict::{ExpectedSkips, Verdict},
 };
-use crate::{build_env::BuildEnv, cache, released_builds, setup};
+use crate::{
+    build_env::{self, BuildEnv, Profile},
+    cache, prebuilt_rocksdb, progress, released_builds, setup,
+};
 
 /// Lists the skips that CI accepts.
 const EXPECTED_SKIPS: &str = ".ci/expected-skips";
@@ -59,10 +64,12 @@ struct Run {
     root: PathBuf,
     /// Runs tests and scripts, in the checkout.
     checkout: BuildEnv,
-    /// Compiles, in the [copy of the sources](source_copy) and with the lowest priority.
-    copy: BuildEnv,
+    /// Compiles, with the lowest priority: in CI from a [copy of the sources](source_copy), elsewhere in the checkout.
+    build: BuildEnv,
     /// The server that the suites test.
     server: PathBuf,
+    /// The server that the quick phases test.
+    quick_server: PathBuf,
     cores: usize,
     /// In CI and in the soak, only these skips pass. Elsewhere all do, because a contributor need not have every language.
     expected_skips: Option<ExpectedSkips>,
@@ -70,6 +77,11 @@ struct Run {
 
 /// Runs the selected phases. A failed phase stops only those that need it, so that one run shows all failures.
 pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
+    ensure!(
+        root.join(".git").exists(),
+        "the tests need a Git clone with its history, and this is a source archive; run `git clone {}`",
+        env!("CARGO_PKG_REPOSITORY")
+    );
     selection::check_variables(|name| env::var_os(name).is_some())?;
     let changes = Changes::of(root);
     let plan = selection.plan(PHASES, &changes)?;
@@ -86,31 +98,42 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
     let expected_skips = fs::read_to_string(root.join(EXPECTED_SKIPS)).context(EXPECTED_SKIPS)?;
     let expected_skips = ExpectedSkips::parse(&expected_skips);
     setup::prepare()?;
-    let target = SharedTarget::claim(cache::dir()?.join("test-target"))?;
-    target.make_room()?;
-    let tested_commit = changes::clean_head(root);
+    prebuilt_rocksdb::provide();
     let in_ci = env::var_os("CI").is_some_and(|value| !value.is_empty());
+    let (checkout, build, _shared_target) = if in_ci {
+        let target = SharedTarget::claim(cache::dir()?.join("test-target"))?;
+        target.make_room()?;
+        let build = BuildEnv::with_target(&target.sources(), target.dir().to_owned())
+            // For `longhaul version`, because the copy is not a repository.
+            .with_default("LONGHAUL_COMMIT", changes::head(root).as_deref())
+            // Most runs find the previous commit's build here.
+            .with_default("CARGO_PROFILE_DEV_INCREMENTAL", Some("true"));
+        let checkout = BuildEnv::with_target(root, target.dir().to_owned());
+        (checkout, build, Some(target))
+    } else {
+        (
+            BuildEnv::of_checkout(root),
+            BuildEnv::of_checkout(root),
+            None,
+        )
+    };
+    let tested_commit = changes::clean_head(root);
     let is_soak = plan.phases.iter().any(|phase| phase.tier == Tier::Soak);
-    let checkout = BuildEnv::with_target(root, target.dir().to_owned());
-    let server = match (selection, plan.server) {
+    let server = |usual| match (selection, plan.server) {
         (Selection::CompleteWith(binary), _) => binary.clone(),
-        (_, Server::OfTests) => checkout.debug_binary(),
-        (_, Server::Optimised) => checkout.binary(),
+        (_, Server::Optimised) => checkout.server(Profile::Release),
+        _ => checkout.server(usual),
     };
     let run = Run {
         root: root.to_owned(),
+        server: server(Profile::Ci),
+        quick_server: server(Profile::Dev),
         checkout,
-        copy: BuildEnv::with_target(&target.sources(), target.dir().to_owned())
-            .in_background()
-            // For `longhaul version`, because the copy is not a repository.
-            .with_default("LONGHAUL_COMMIT", changes::head(root).as_deref())
-            // Line tables take time to compile and link, and a panic names its line without them.
-            .with_default("CARGO_PROFILE_DEV_DEBUG", Some("0")),
-        server,
-        cores: thread::available_parallelism().map_or(1, NonZero::get),
+        build: build.in_background(),
+        cores: build_env::cores(),
         expected_skips: (in_ci || is_soak).then(|| expected_skips.clone()),
     };
-    fs::create_dir_all(run.logs())?;
+    let _logs = cache::claim(&run.logs())?;
     println!("the output of each phase is in {}", run.logs().display());
     let report = run.all(plan);
     if *selection == Selection::Complete && report.has_passed() {
@@ -171,7 +194,7 @@ impl Run {
         bash.args(command)
             .env("LONGHAUL_BIN", &self.server)
             .env("LONGHAUL_RELEASED_BUILD", released)
-            // `cargo xtask` in a script would compile it again, in the shared target directory.
+            // In CI, `cargo xtask` in a script would compile it again, in the shared target directory.
             .env("XTASK", env::current_exe()?);
         Ok(bash)
     }
@@ -180,10 +203,12 @@ impl Run {
         let mut report = Report::new(plan.left_out);
         let (finished, results) = mpsc::sync_channel(plan.phases.len());
         let mut schedule = Schedule::new(plan.phases, plan.server, self.cores);
+        let mut running = Vec::new();
         thread::scope(|scope| {
             loop {
                 while let Some(phase) = schedule.start_next() {
                     println!("=== {}: {}", phase.name, phase.about);
+                    running.push((phase.name, Instant::now()));
                     let finished = finished.clone();
                     scope.spawn(move || {
                         let started = Instant::now();
@@ -197,7 +222,11 @@ impl Run {
                 if !schedule.is_running() {
                     break;
                 }
-                let (phase, verdict, times) = results.recv().expect("this function has a sender");
+                let Ok((phase, verdict, times)) = results.recv_timeout(progress::INTERVAL) else {
+                    self.print_status(&running);
+                    continue;
+                };
+                running.retain(|(name, _)| *name != phase.name);
                 schedule.finish(phase, verdict.has_passed());
                 report.add(phase.name, verdict, times);
             }
@@ -208,10 +237,23 @@ impl Run {
         report
     }
 
+    fn print_status(&self, running: &[(&str, Instant)]) {
+        for (name, started) in running {
+            let status = status::summarize(&log::read_with_parts(&self.log_of(name)));
+            println!(
+                "    {name} ({}): {status}",
+                progress::clock(started.elapsed())
+            );
+        }
+    }
+
+    fn log_of(&self, phase: &str) -> PathBuf {
+        self.logs().join(format!("{phase}.log"))
+    }
+
     /// Runs a phase, and returns its verdict and its CPU time.
     fn one(&self, phase: &Phase) -> Result<(Verdict, Duration)> {
-        let path = self.logs().join(format!("{}.log", phase.name));
-        let mut log = Log::create(path, phase.time_limit())?;
+        let mut log = Log::create(self.log_of(phase.name), phase.time_limit())?;
         let counts = phase.run(self, &mut log);
         let expected = self.expected_skips.as_ref();
         let verdict = Verdict::of(phase, counts, &log.read()?, expected);

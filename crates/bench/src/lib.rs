@@ -64,6 +64,7 @@ use std::{future::Future, process::ExitCode};
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
+use longhaul_types::build::{FULL_SPEED_ADVICE, IS_UNOPTIMIZED};
 use tokio::runtime::{self, Runtime};
 
 /// Arguments of `longhaul bench`.
@@ -113,6 +114,11 @@ enum Command {
 /// # Errors
 /// Fails if there is no report, for example because the server did not start or the benchmark was interrupted.
 pub fn run(args: BenchArgs) -> anyhow::Result<ExitCode> {
+    if IS_UNOPTIMIZED && !matches!(args.command, Command::EmptyServer(_)) {
+        eprintln!(
+            "warning: this build is unoptimized, so the results are not representative; {FULL_SPEED_ADVICE}"
+        );
+    }
     let runtime = args.command.runtime()?;
     let outcome = runtime.block_on(async {
         match args.command {

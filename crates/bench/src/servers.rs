@@ -12,16 +12,19 @@ use std::{net::TcpStream, time::Duration};
 use anyhow::Context;
 use clap::Args;
 use longhaul_client::{Client, Endpoint};
+use longhaul_http_types::About;
 use longhaul_process::Process;
+use longhaul_types::build::FULL_SPEED_ADVICE;
 use tokio::time::timeout;
 
 use own_hub::OwnHub;
 pub(super) use scratch::{ScratchArgs, ScratchServer, Stop, free_port};
 
-use longhaul_cli::SignInArgs;
+use longhaul_cli::{SignInArgs, manage::Api};
 
 const DEFAULT_ENDPOINT: &str = "http://localhost:8080";
 const HELLO_MAX: Duration = Duration::from_secs(10);
+const ABOUT_MAX: Duration = Duration::from_secs(3);
 
 /// Arguments that select the server to measure.
 #[derive(Debug, Args)]
@@ -110,6 +113,11 @@ impl Target {
             .and_then(|answer| answer.map_err(anyhow::Error::from))
             .with_context(|| format!("{} does not respond to Hello", endpoint.url()))?;
         eprintln!("using the server at {}", endpoint.url());
+        if is_unoptimized(&endpoint).await == Some(true) {
+            eprintln!(
+                "warning: the server is unoptimized, so the results are not representative; {FULL_SPEED_ADVICE}"
+            );
+        }
         let process = match args.server_pid {
             Some(pid) => Some(Process { pid }),
             None => local_port(endpoint.url()).and_then(Process::listening_on),
@@ -159,6 +167,13 @@ impl TargetArgs {
             None => endpoint,
         }
     }
+}
+
+/// Returns `None` if the server does not say, as other implementations of the protocol will not.
+async fn is_unoptimized(endpoint: &Endpoint) -> Option<bool> {
+    let api = Api::of(endpoint).ok()?;
+    let about = timeout(ABOUT_MAX, api.get::<About>("/api/v1/about", &[])).await;
+    about.ok()?.ok()?.unoptimized
 }
 
 fn is_listening(endpoint: &Endpoint) -> bool {

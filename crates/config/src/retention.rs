@@ -3,8 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use longhaul_partition::{RetentionAges, RetentionPolicy};
-use longhaul_types::{HubId, HubName};
+use longhaul_types::{HubId, HubName, RetentionAges, RetentionPolicy};
 use toml::de::{DeTable, DeValue};
 
 use super::Retention;
@@ -273,7 +272,7 @@ impl Value for HubAges {
 
 #[cfg(test)]
 mod tests {
-    use longhaul_engine::Status;
+    use longhaul_types::Status;
 
     use super::*;
     use crate::Config;

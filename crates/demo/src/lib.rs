@@ -27,21 +27,32 @@ use crate::stock::Stock;
 /// The task hub of the demo. It has its own, so that the user's workers get none of its work.
 pub const HUB: &str = "demo";
 
-/// The first things to try.
-pub const GUIDE: &str = "  A demo shop runs in the task hub demo. Open that hub in the dashboard, or try in another terminal:
+/// The first things to try, each with its subcommand.
+#[rustfmt::skip]
+const SUGGESTIONS: [(&str, &str); 9] = [
+    ("Watch orders come and go", "tail"),
+    ("Ask why an order waits", "instance why order-1"),
+    ("Approve it", "instance raise-event order-1 approval --input true"),
+    ("See why orders have failed", "instance causes"),
+    ("Rewind them", "batch create --op rewind -q 'name:order status:failed' --yes --wait"),
+    ("Find the missing worker", "instance why audit"),
+    ("See the limits for the bank", "queue list"),
+    ("Follow a failure to its step", "instance why import"),
+    ("Read an agent's conversation", "agent get @dafxshopkeeper@ada"),
+];
 
-  1. Watch orders come and go        longhaul tail -H demo
-  2. Ask why an order waits          longhaul instance why order-1 -H demo
-  3. Approve it                      longhaul instance raise-event order-1 approval --input true -H demo
-  4. See why orders have failed      longhaul instance causes -H demo
-  5. Rewind them                     longhaul batch create --op rewind -q 'name:order status:failed' --yes --wait -H demo
-  6. Find the missing worker         longhaul instance why audit -H demo
-  7. See the limits for the bank     longhaul queue list -H demo
-  8. Follow a failure to its step    longhaul instance why import -H demo
-  9. Read an agent's conversation    longhaul agent get @dafxshopkeeper@ada -H demo
-
-  Then kill the server and start it again: unless it is --ephemeral, every order continues where it was.
-";
+/// Returns the first things to try. Each command starts with `program` and ends with `options`.
+#[must_use]
+pub fn guide(program: &str, options: &str) -> String {
+    let steps = (1..).zip(SUGGESTIONS).map(|(number, (purpose, command))| {
+        format!("  {number}. {purpose:<32}{program} {command} -H {HUB}{options}\n")
+    });
+    format!(
+        "  A demo shop is running in the task hub {HUB}. Open it in the dashboard, or try these in another terminal:\n\n{}\n  \
+         Then kill the server and start it again: unless it is --ephemeral, every order resumes where it left off.\n",
+        String::from_iter(steps)
+    )
+}
 
 /// Runs the shop with the node at `url` until the future is dropped. Several nodes can run it together.
 pub async fn run(url: String) {

@@ -28,7 +28,7 @@ mod metadata;
 mod meters;
 mod paging;
 mod rpc;
-pub mod spans;
+mod spans;
 mod status;
 mod task_hub_service;
 #[cfg(test)]

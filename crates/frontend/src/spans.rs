@@ -11,19 +11,10 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::dispatch::Turn;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, OrchestrationTraceContext, TraceContext};
+use longhaul_types::span_targets::{CALLER, DELIVERED};
 use prost::Message;
 use prost_types::Timestamp;
 use tracing::Level;
-
-/// Target of the span around a call. The server that hosts the gRPC service creates it.
-pub const CALL: &str = "longhaul::spans::call";
-
-/// Target of the event that reports the trace context in the message of the current call, as `traceparent`.
-pub const CALLER: &str = "longhaul::spans::caller";
-
-/// Target of the event that reports a work item on its way to a worker. Its fields describe the item, the time at which
-/// it was queued, as `queued_nanos` since 1970, and the trace context to which it belongs, as `traceparent`.
-pub const DELIVERED: &str = "longhaul::spans::delivered";
 
 /// Reports the trace context in the message of the current call.
 pub(crate) fn caller(context: Option<&TraceContext>) {

@@ -12,11 +12,11 @@ use longhaul_http_types::{
     OverviewPoint, Severity, StatusCounts, Time, phrase,
 };
 use longhaul_limiter::{Change, HubQueues};
-use longhaul_partition::{Clock, RetentionAges};
+use longhaul_partition::Clock;
 use longhaul_proto::admin::v1 as admin;
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use longhaul_routing::{ReadError, Router};
-use longhaul_types::{HubId, HubName, InstanceId};
+use longhaul_types::{HubId, HubName, InstanceId, RetentionAges};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;

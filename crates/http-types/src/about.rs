@@ -13,6 +13,8 @@ pub struct About {
     pub product: String,
     /// Release of the server.
     pub version: String,
+    /// True for a development build, which is several times slower. Absent otherwise.
+    pub unoptimized: Option<bool>,
     /// Id of the cluster: 32 hex digits.
     pub cluster_id: String,
     /// The node that returned this response.

@@ -312,7 +312,7 @@ impl Partition {
         load.unwrap_or_default()
     }
 
-    /// Drains these streams of other nodes, because their workers are about to disconnect.
+    /// Releases idle extended sessions, and removes task queue lanes that have stayed empty.
     pub(crate) fn release_idle(&self) {
         self.with_deliveries(|dispatcher, _, now| {
             dispatcher.release_idle(now.at);

@@ -66,7 +66,6 @@ pub use memory::{Budget, FullBudget, Memory};
 pub use outbox::OutboxTransport;
 pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
-pub use retention::{RetentionAges, RetentionPolicy};
 pub use task_queues::{
     Definitions, LimiterFigures, LimiterTransport, TaskQueueFigures, TaskQueues, limiter_hash,
 };

@@ -129,6 +129,7 @@ fn vote(message: &proto::Vote) -> Vote {
 fn payload_message(payload: &EntryPayload) -> proto::EntryPayload {
     let payload = match payload {
         EntryPayload::Blank => None,
+        EntryPayload::Normal(Content::InLog) => unreachable!("only the state machine gets these"),
         EntryPayload::Normal(Content::Commands(commands)) => {
             Some(proto::entry_payload::Payload::Commands(commands.clone()))
         }
@@ -215,6 +216,11 @@ fn membership_message(membership: &Membership) -> proto::Membership {
 }
 
 fn membership(message: proto::Membership) -> Result<Membership, DecodeFault> {
+    if message.voter_sets.iter().any(|it| it.node_ids.is_empty()) {
+        return Err(DecodeFault::Membership(
+            "a set of voters is empty".to_owned(),
+        ));
+    }
     let voter_sets = message.voter_sets.into_iter();
     let voter_sets = voter_sets
         .map(|voters| voters.node_ids.into_iter().map(NodeId).collect())

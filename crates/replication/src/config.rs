@@ -94,20 +94,21 @@ impl GroupConfig {
             max_payload_entries: self.entries_per_message_max,
             // Retry every 100 ms, because a follower that returns may be needed for a majority at once. openraft's
             // default can take a second.
-            backoff: "100ms 100ms 100ms".to_owned(),
+            backoff: Some("100ms 100ms 100ms".to_owned()),
             // `Group::checkpoint` decides when there are checkpoints, and what is purged after each.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
-            // A leader that restarts must be elected again. A term thus stands for one leadership of one process, and
-            // the leader knows everything that was committed before it serves.
+            // A leader that restarts would otherwise campaign at once, without a pre-vote and past the election guard.
             enable_leader_restore: Some(false),
-            // `ReplicaMonitor` turns both on once the group has another member, unless the network runs heartbeats and
-            // elections. Later versions of openraft hold elections back with the second setting only.
+            // openraft's timers for heartbeats and for elections stay off. The network triggers both, for all groups at
+            // once, and asks the election guard first.
             enable_tick: false,
             enable_elect: false,
             ..Config::default()
         }
         .validate()
+        // `QuietPeriods` applies the interval. openraft only checks it against the timeouts.
+        .map(|config| Config { quorum_loss_probe_interval: None, ..config })
     }
 }
 

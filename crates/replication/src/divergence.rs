@@ -137,6 +137,7 @@ pub(crate) fn digest_of(payload: &EntryPayload) -> u64 {
     match payload {
         EntryPayload::Normal(Content::Commands(commands)) => xxh3_64_with_seed(commands, 1),
         EntryPayload::Normal(Content::Check(check)) => check.digest,
+        EntryPayload::Normal(Content::InLog) => unreachable!("the commands have been loaded"),
         EntryPayload::Blank => 2,
         EntryPayload::Membership(_) => 3,
     }

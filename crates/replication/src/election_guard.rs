@@ -106,15 +106,24 @@ impl ElectionGuard {
         })
     }
 
+    /// Handles a request for a vote.
+    ///
+    /// openraft lets a transfer of leadership override only the lease of the leader that it names. Here it overrides
+    /// any lease: a fast election needs that from its second attempt on, and no read relies on a lease.
     pub(crate) async fn vote(
         &self,
         raft: &Raft,
-        request: VoteRequest<TypeConfig>,
+        mut request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, String> {
-        match self.refusal(raft, &request) {
-            Some(refusal) => Ok(refusal),
-            None => raft.vote(request).await.map_err(|fatal| fatal.to_string()),
+        if let Some(refusal) = self.refusal(raft, &request) {
+            return Ok(refusal);
         }
+        if let Some(leader) = &mut request.leadership_transfer_from {
+            // Not from the metrics, which lag while a vote is being saved.
+            let current = raft.with_raft_state(|state| *state.vote_ref()).await;
+            *leader = current.map_err(|fatal| fatal.to_string())?;
+        }
+        raft.vote(request).await.map_err(|fatal| fatal.to_string())
     }
 
     pub(crate) async fn pre_vote(

@@ -38,6 +38,7 @@ use crate::{
     log_store::LogStore,
     machine::Machine,
     network::{Attached, MatchIndexes, Network},
+    quiet_periods::QuietPeriods,
     replica_record::ReplicaRecord,
     single_voter::SingleVoter,
     state_machine::{MachineProgress, StateMachine},
@@ -55,6 +56,7 @@ struct Replica {
     raft: Raft,
     log: LogStore,
     guard: ElectionGuard,
+    quiet: QuietPeriods,
     solo: SingleVoter,
     rounds: ReadIndexBatches,
     machine: watch::Receiver<MachineProgress>,
@@ -235,7 +237,10 @@ impl Group {
                 return Err(StartError::Diverged(diverged.to_string()));
             }
             let guard = ElectionGuard::new(note.previous_end);
-            let log = LogStore::new(log, solo.clone(), matched.clone(), faults.clone());
+            let quiet = QuietPeriods::new(&config);
+            let mut log = LogStore::new(log, solo.clone(), matched.clone(), faults.clone());
+            log.recall_leader(node)
+                .map_err(|error| StartError::Recovery(error.into()))?;
             let staging = machine.staging();
             let mut machine = StateMachine::new(
                 machine,
@@ -276,12 +281,14 @@ impl Group {
                     Attached::new(
                         raft.clone(),
                         guard.clone(),
+                        quiet.clone(),
                         staging,
                         log.clone(),
                         finished.clone(),
                     ),
                 ),
                 guard: guard.clone(),
+                stored_leader: log.stored_leader(),
                 given_up: None,
             };
             tokio::spawn(follow.run());
@@ -300,6 +307,7 @@ impl Group {
                 raft,
                 log,
                 guard,
+                quiet,
                 solo,
                 rounds: ReadIndexBatches::default(),
                 machine: progress,
@@ -362,9 +370,12 @@ impl Group {
             Err(RaftError::APIError(InitializeError::NotInMembers(refused))) => {
                 unreachable!("this node is one of the voters, but {refused}")
             }
+            Err(RaftError::APIError(InitializeError::InvalidMembership(refused))) => {
+                unreachable!("any set of voters with this node is valid, but {refused}")
+            }
             Err(RaftError::Fatal(_)) => return Err(Stopped),
         }
-        // openraft returns as soon as the first entry is written, even if it is not durable yet.
+        // If a concurrent call has initialized the group, the first entry may not be durable yet.
         self.0.log.flush().await.map_err(|_| Stopped)
     }
 
@@ -433,7 +444,7 @@ impl Group {
         if self.0.solo.leads() {
             return Ok(());
         }
-        if self.is_cut_off() {
+        if self.is_cut_off() || self.0.quiet.is_quiet(&self.0.raft) {
             return Err(ReadError::RetryHere);
         }
         // Boxed, because the future of every call would otherwise have room for this one.

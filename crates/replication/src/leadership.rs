@@ -10,6 +10,7 @@ use crate::{
     election_guard::ElectionGuard,
     fault::{Faults, GroupFault},
     network::Attachment,
+    server_state::{ServerWatch, StoredLeader},
     single_voter::SingleVoter,
     state_machine::MachineProgress,
     types::{NodeId, Raft, TypeConfig},
@@ -39,16 +40,17 @@ pub(crate) struct ReplicaMonitor {
     pub(crate) stop: watch::Receiver<bool>,
     pub(crate) attachment: Attachment,
     pub(crate) guard: ElectionGuard,
+    pub(crate) stored_leader: StoredLeader,
     /// The last term in which this replica stepped down because its log had stalled.
     pub(crate) given_up: Option<u64>,
 }
 
 impl ReplicaMonitor {
     pub(crate) async fn run(mut self) {
-        let mut server = self.raft.server_metrics();
+        let mut server = ServerWatch::new(&self.raft);
         let mut faulty = self.faults.watch();
         loop {
-            let seen = server.borrow_watched().clone();
+            let seen = server.current().clone();
             let alone = self.is_alone(&seen);
             self.step_down_if_stalled(&seen, alone);
             if alone {
@@ -58,7 +60,7 @@ impl ReplicaMonitor {
             tokio::select! {
                 _ = self.stop.wait_for(|stop| *stop) => break,
                 _ = faulty.wait_for(|faulty| *faulty) => break,
-                changed = WatchReceiver::changed(&mut server) => if changed.is_err() { break },
+                changed = server.changed() => if changed.is_err() { break },
                 changed = self.machine.changed() => if changed.is_err() { break },
                 () = self.guard.changed() => {}
             }
@@ -107,7 +109,6 @@ impl ReplicaMonitor {
         }
         let silent = leads && self.given_up == Some(term);
         self.guard.set_silent(silent);
-        self.raft.runtime_config().heartbeat(!silent);
     }
 
     /// Returns the other voter that has the most entries of this replica's log.
@@ -136,8 +137,9 @@ impl ReplicaMonitor {
         let given_up = self.given_up == Some(term);
         let next = Leadership {
             term,
-            leader: seen
-                .current_leader
+            leader: self
+                .stored_leader
+                .current_leader(seen)
                 .filter(|leader| *leader != self.node || !given_up),
             is_leader: elected
                 && !given_up

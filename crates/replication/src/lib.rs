@@ -28,7 +28,9 @@ mod leadership;
 mod log_store;
 mod machine;
 mod network;
+mod quiet_periods;
 mod replica_record;
+mod server_state;
 mod single_voter;
 mod state_machine;
 #[cfg(test)]

@@ -21,7 +21,7 @@ use openraft::{
     entry::RaftEntry,
     storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage},
 };
-use tokio::{sync::oneshot, time::Instant};
+use tokio::{sync::oneshot, task::coop, time::Instant};
 
 use crate::{
     codec,
@@ -29,8 +29,9 @@ use crate::{
     fault::{Faults, RolledBack},
     network::MatchIndexes,
     replica_record::ReplicaRecord,
+    server_state::StoredLeader,
     single_voter::SingleVoter,
-    types::{Entry, LogId, TypeConfig, Vote},
+    types::{Content, Entry, LogId, NodeId, TypeConfig, Vote},
 };
 
 /// The log counts as stalled when it has completed no operation for this long, although some are waiting.
@@ -54,6 +55,7 @@ pub(crate) struct LogStore {
     faults: Faults,
     sync_time: SyncTime,
     is_saving_vote: Arc<AtomicBool>,
+    stored_leader: StoredLeader,
 }
 
 /// The shortest of the recent times from an append until it was durable, in microseconds. It follows a shorter time at once
@@ -84,7 +86,19 @@ impl LogStore {
             faults,
             sync_time: SyncTime::default(),
             is_saving_vote: Arc::default(),
+            stored_leader: StoredLeader::default(),
         }
+    }
+
+    /// Finds the leader that the replica on `node` followed before it started. Must be called before the log is cloned.
+    pub(crate) fn recall_leader(&mut self, node: NodeId) -> io::Result<()> {
+        let vote = self.stored(self.log.vote(), codec::decode_vote)?;
+        self.stored_leader = StoredLeader::new(node, vote);
+        Ok(())
+    }
+
+    pub(crate) fn stored_leader(&self) -> StoredLeader {
+        self.stored_leader
     }
 
     /// Estimates how long a sync of the log takes.
@@ -206,7 +220,7 @@ impl LogStore {
     }
 
     /// Returns the entries from `start` up to, but not including, `end` in order. Reads them a few at a time.
-    fn stream(
+    pub(crate) fn stream(
         self,
         start: u64,
         end: u64,
@@ -223,6 +237,20 @@ impl LogStore {
             future::ready(part)
         });
         parts.try_flatten()
+    }
+
+    /// Returns the entry with its commands, if they were left in the log. They are still there, because committed
+    /// entries are purged only after a checkpoint or snapshot, and both wait until earlier entries have been applied.
+    pub(crate) fn load(&self, entry: Entry) -> io::Result<Entry> {
+        let EntryPayload::Normal(Content::InLog) = entry.payload else {
+            return Ok(entry);
+        };
+        let id = entry.log_id;
+        let found = self.read_first(id.index(), id.index() + 1)?.pop();
+        found.filter(|found| found.log_id == id).ok_or_else(|| {
+            let missing = format!("entry {id} was removed before it was applied");
+            self.faults.report_log(io::Error::other(missing))
+        })
     }
 
     fn stored<T>(
@@ -247,6 +275,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
             .map_err(|error| self.faults.report_log(error))
     }
 
+    /// Returns entries for the state machine without their commands, which it gets from [`LogStore::load`]. openraft
+    /// collects the whole range and reads up to 1,024 entries ahead, however large they are.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -264,7 +294,16 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(index) => *index,
             Bound::Unbounded => u64::MAX,
         };
-        self.clone().stream(start, end)
+        self.clone()
+            .stream(start, end)
+            .and_then(|mut entry| async move {
+                if let EntryPayload::Normal(content @ Content::Commands(_)) = &mut entry.payload {
+                    *content = Content::InLog;
+                }
+                // The range can be very long, and other tasks need this thread.
+                coop::consume_budget().await;
+                Ok(entry)
+            })
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -272,7 +311,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        self.stored(self.log.vote(), codec::decode_vote)
+        let vote = self.stored(self.log.vote(), codec::decode_vote)?;
+        Ok(vote.map(|vote| self.stored_leader.without_lease(vote)))
     }
 }
 

@@ -5,9 +5,7 @@ use std::{io, thread};
 use futures::{Stream, TryStreamExt};
 use openraft::{
     EntryPayload, OptionalSend,
-    storage::{
-        EntryResponder, RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine,
-    },
+    storage::{EntryResponder, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine},
     type_config::alias::SnapshotOf,
 };
 use parking_lot::Mutex;
@@ -104,7 +102,7 @@ impl StateMachine {
         if purged.is_some_and(|purged| purged.index() >= next) {
             return Ok(());
         }
-        let entries = log.entries_stream(next..=committed.index()).await;
+        let entries = log.stream(next, committed.index() + 1);
         self.apply(Box::pin(entries.map_ok(|entry| (entry, None))))
             .await
     }
@@ -123,6 +121,7 @@ impl StateMachine {
                 machine.apply(position, commands)?;
                 outcome = machine.outcome();
             }
+            EntryPayload::Normal(Content::InLog) => unreachable!("the commands have been loaded"),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(id), membership);
                 machine.apply_membership(position, codec::encode_membership(&self.membership))?;
@@ -184,6 +183,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     .await
                     .map_err(|fault| self.faults.report_machine(fault))?;
             }
+            let entry = self.log.load(entry)?;
             self.apply_entry(entry)
                 .map_err(|fault| self.faults.report_machine(fault))?;
             if let Some(rest) = self.machine.get_mut().rest_of_entry() {

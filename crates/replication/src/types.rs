@@ -26,6 +26,8 @@ pub(crate) enum Content {
     Commands(Bytes),
     /// The digest that a majority of the voters computed for a range of the log.
     Check(Check),
+    /// Stands in for the commands of an entry that waits to be applied. Never stored or sent.
+    InLog,
 }
 
 openraft::declare_raft_types!(
@@ -75,6 +77,7 @@ impl fmt::Debug for Content {
         match self {
             Self::Commands(commands) => write!(f, "{} bytes", commands.len()),
             Self::Check(check) => write!(f, "check through {}", check.through),
+            Self::InLog => f.write_str("commands in the log"),
         }
     }
 }

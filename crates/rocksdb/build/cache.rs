@@ -1,7 +1,6 @@
 //! Files that are made once per machine and used by all checkouts and profiles.
 
 use std::{
-    env,
     fs::{self, File},
     io,
     path::{Path, PathBuf},
@@ -17,7 +16,7 @@ pub(crate) struct Entry {
 
 /// Waits until no other process uses an entry. Returns `None` if the user has no cache directory that can be written.
 pub(crate) fn entry(name: &str) -> Option<Entry> {
-    let dir = dir()?.join(name);
+    let dir = longhaul_build_support::cache::dir()?.join(name);
     fs::create_dir_all(&dir).ok()?;
     let lock = File::create(dir.join("in-use.lock")).ok()?;
     flock(&lock, FlockOperation::LockExclusive).ok()?;
@@ -39,17 +38,4 @@ impl Entry {
             self.dir.join(file.file_name().unwrap_or_default()),
         )
     }
-}
-
-/// Returns `$LONGHAUL_CACHE`, or `longhaul` in the user's cache directory.
-fn dir() -> Option<PathBuf> {
-    println!("cargo::rerun-if-env-changed=LONGHAUL_CACHE");
-    let set = |name: &str| {
-        let value = env::var_os(name).filter(|value| !value.is_empty());
-        value.map(PathBuf::from)
-    };
-    set("LONGHAUL_CACHE").or_else(|| {
-        let user = set("XDG_CACHE_HOME").or_else(|| Some(set("HOME")?.join(".cache")));
-        Some(user?.join("longhaul"))
-    })
 }

@@ -5,6 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use longhaul_build_support::jobs;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{Result, cache};
@@ -62,8 +63,14 @@ pub(crate) fn link(sources: &Path, out: &Path) -> Result<()> {
 
 fn compile(mut build: cc::Build, sources: &Path, out: &Path) -> Result<()> {
     let units = write_units(sources, &out.join("units"))?;
-    build.files(units).cargo_metadata(false).out_dir(out);
-    Ok(build.try_compile("rocksdb")?)
+    build.cargo_metadata(false).out_dir(out);
+    // `cc` runs as many compilers as Cargo allows. If they would not fit in memory, it gets fewer files at a time.
+    let batch_size = jobs::limit_below(env::var("NUM_JOBS")?.parse()?).unwrap_or(units.len());
+    let mut objects = Vec::new();
+    for batch in units.chunks(batch_size) {
+        objects.extend(build.clone().files(batch).try_compile_intermediates()?);
+    }
+    Ok(build.objects(objects).try_compile("rocksdb")?)
 }
 
 /// Returns the compiler's settings, which do not depend on cargo's profile, so that all profiles share the library.
@@ -148,7 +155,7 @@ fn key(build: &cc::Build, sources: &Path) -> Result<String> {
 }
 
 /// Links the C++ standard library, statically if the compiler has it so, because servers often lack it.
-fn link_standard_library() {
+pub(crate) fn link_standard_library() {
     let compiler = cc::Build::new().cpp(true).get_compiler();
     let found = compiler
         .to_command()

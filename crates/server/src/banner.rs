@@ -4,6 +4,9 @@ use std::fmt;
 use std::path::PathBuf;
 
 use longhaul_http_api::trust;
+use longhaul_types::build::{FULL_SPEED_ADVICE, IS_UNOPTIMIZED};
+
+use crate::invocation::Invocation;
 
 /// The values in the text.
 #[derive(Debug)]
@@ -31,6 +34,23 @@ const CLIENTS: [(&str, &str); 5] = [
     (".NET, Go", "go"),
     ("Command line", "cli"),
 ];
+
+/// Returns the lines that end the banner, for one node or several.
+pub(crate) fn closing_lines() -> String {
+    let mut lines = Vec::new();
+    if let Some(export) = Invocation::of_process().export_path {
+        lines.push(("Add CLI to PATH", export));
+    }
+    if IS_UNOPTIMIZED {
+        lines.push(("Build", format!("unoptimized; {FULL_SPEED_ADVICE}")));
+    }
+    lines.push(("Stop", "Ctrl-C".to_owned()));
+    String::from_iter(
+        lines
+            .iter()
+            .map(|(label, value)| format!("  {label:<19}{value}\n")),
+    )
+}
 
 impl fmt::Display for Banner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -66,7 +86,7 @@ impl fmt::Display for Banner {
                 &format!("localhost:{port}, their default"),
             )?;
         }
-        line("Stop", &"Ctrl-C")?;
+        f.write_str(&closing_lines())?;
         if let Some(ca) = &self.authority {
             writeln!(
                 f,

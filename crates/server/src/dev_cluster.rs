@@ -26,7 +26,9 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 use crate::args::DevArgs;
+use crate::banner::closing_lines;
 use crate::demo;
+use crate::invocation::{Invocation, quoted};
 use crate::server::STOP_MARGIN;
 use crate::shutdown::StopSignals;
 
@@ -77,12 +79,13 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
         if args.demo {
             demo::start(configs.iter().map(|config| &config.listen.grpc));
         }
+        let program = Invocation::of_process().program;
         loop {
             tokio::select! {
                 _ = signals.next() => break,
                 Some((name, status)) = ends.next() => print(&format!(
-                    "{name} has ended: {status}; the other nodes keep running. To start it again, run\n  longhaul server --config {}\n",
-                    file_of(&dir, &name).display()
+                    "{name} has ended: {status}; the other nodes keep running. To start it again, run\n  {program} server --config {}\n",
+                    quoted(&absolute(&file_of(&dir, &name)))
                 )),
             }
         }
@@ -295,8 +298,7 @@ fn banner(dir: &Path, configs: &[Config]) -> String {
             );
         }
     }
-    text.push_str("  Stop               Ctrl-C\n\n");
-    text
+    text + &closing_lines() + "\n"
 }
 
 fn print(text: &str) {

@@ -15,9 +15,8 @@ use longhaul_limiter::{Change, HubQueues};
 use longhaul_node::Node;
 use longhaul_node::data_dir::hex;
 use longhaul_node::hubs::{HubError, HubRegistry};
-use longhaul_partition::RetentionAges;
 use longhaul_telemetry::logs;
-use longhaul_types::{HubId, HubName};
+use longhaul_types::{HubId, HubName, RetentionAges};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -109,6 +108,7 @@ fn about(config: &Config, node: &Node, gateway: &Gateway) -> api::About {
     api::About {
         product: "Longhaul".to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        unoptimized: longhaul_types::build::IS_UNOPTIMIZED.then_some(true),
         cluster_id: hex(&spec.cluster_id),
         node: api::NodeName {
             id: node.id().0,

@@ -19,6 +19,7 @@ mod dev_cluster;
 mod generated_files;
 mod http_api;
 mod hub_change;
+pub mod invocation;
 pub mod kubernetes_credentials;
 mod other_clusters;
 pub mod recover_command;

@@ -4,33 +4,44 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 use longhaul_backup::Place;
 use longhaul_cli::{kubernetes, manage, operate, probe};
 use longhaul_server::args::{
     Cli, ClusterCommand, Command, ConfigCommand, KubernetesCommand, VERSION,
 };
 use longhaul_server::{
-    cluster_init, kubernetes_credentials, recover_command, restore_command, run, standby_command,
+    cluster_init, invocation, kubernetes_credentials, recover_command, restore_command, run,
+    standby_command,
 };
+use longhaul_types::build::{FULL_SPEED_ADVICE, IS_UNOPTIMIZED};
 use longhaul_types::excerpt;
 
 /// Buffers are often allocated on one thread and freed on another. With glibc's malloc, this causes contention and
 /// memory that is never returned to the system.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    let cli = Cli::try_parse().unwrap_or_else(|error| shortened(error).exit());
+    let cli = longhaul_server::args::command()
+        .try_get_matches()
+        .and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches))
+        .unwrap_or_else(|error| shortened(error).exit());
+    let is_node = matches!(cli.command, Command::Dev(_) | Command::Server(_));
     let executed = execute(cli.command);
     longhaul_telemetry::log_queue::flush();
-    match executed {
+    let code = match executed {
         Ok(code) => code,
         Err(error) => {
             eprintln!("longhaul: {error:#}");
             ExitCode::FAILURE
         }
+    };
+    if !is_node {
+        invocation::print_path_hint();
     }
+    code
 }
 
 /// Returns the error with only the beginning of the word that was refused.
@@ -125,7 +136,12 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
             print(&String::from_utf8_lossy(&script))?;
         }
         Command::Man { dir } => clap_mangen::generate_to(Cli::command(), dir)?,
-        Command::Version => print(&format!("longhaul {VERSION}\n"))?,
+        Command::Version => {
+            print(&format!("longhaul {VERSION}\n"))?;
+            if IS_UNOPTIMIZED {
+                eprintln!("this build is unoptimized; {FULL_SPEED_ADVICE}");
+            }
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

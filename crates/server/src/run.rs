@@ -15,6 +15,7 @@ use longhaul_node::memory::arenas;
 use longhaul_telemetry::logs;
 use longhaul_telemetry::metrics::MetricsPage;
 use longhaul_telemetry::traces::{self, Exporter, Traces};
+use longhaul_types::build::{FULL_SPEED_ADVICE, IS_UNOPTIMIZED};
 use tokio::time::timeout;
 
 use crate::args::{DevArgs, NodeArgs};
@@ -141,6 +142,9 @@ fn run(
     descriptors::raise_limit();
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
+    }
+    if IS_UNOPTIMIZED && !is_for_development {
+        tracing::info!("this build is unoptimized; {FULL_SPEED_ADVICE}");
     }
     let setup = ServerSetup {
         // Nodes for development stop together, so there is no other node that clients could move to.

@@ -16,7 +16,7 @@ mod link;
 #[cfg(test)]
 mod tests;
 
-use longhaul_frontend::spans;
+use longhaul_types::span_targets;
 use tokio::sync::mpsc;
 use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
@@ -46,9 +46,9 @@ where
     let (sender, spans) = mpsc::channel(QUEUE_SPANS);
     let layer = SpanLayer::new(Queue::new(sender), config.trace_percent);
     let targets = Targets::new()
-        .with_target(spans::CALL, LevelFilter::TRACE)
-        .with_target(spans::CALLER, LevelFilter::TRACE)
-        .with_target(spans::DELIVERED, LevelFilter::TRACE);
+        .with_target(span_targets::CALL, LevelFilter::TRACE)
+        .with_target(span_targets::CALLER, LevelFilter::TRACE)
+        .with_target(span_targets::DELIVERED, LevelFilter::TRACE);
     Some((
         layer.with_filter(targets),
         Exporter::new(endpoint, over_http, spans),

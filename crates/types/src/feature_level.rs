@@ -18,7 +18,7 @@ impl FeatureLevel {
     pub const V0_3: Self = Self(Release::V0_3.protocol());
 
     /// The level of release 0.4.
-    pub const V0_4: Self = Self(Feature::DataFormat4.protocol());
+    pub const V0_4: Self = Self(Release::V0_4.protocol());
 
     /// The level with all features of this build.
     pub const CURRENT: Self = Self(Release::Current.protocol());

@@ -1,7 +1,7 @@
 //! The table of features that a cluster may use only once all of its nodes know them.
 //!
 //! A new feature is one row. Its protocol version is that of the unreleased features, or one more than the last release speaks.
-//! The versions that nodes offer, the [`FeatureLevel`], the error text and the lists in `docs/operate/upgrades.md` follow from the
+//! The versions that nodes offer, the [`FeatureLevel`], the error text and the lists in `docs/reference/releases.md` follow from the
 //! rows.
 
 use crate::{FeatureLevel, Release};
@@ -62,93 +62,97 @@ macro_rules! features {
 // name: protocol version, evidence, the words after "cannot" in an error, what users notice until then;
 features! {
     RewindKeepsHandledFailures: 2, Links, "keep handled failures in a rewind",
-        "A rewind works as in 0.1.0: it also removes failures that were handled.";
+        "A rewind also removes handled failures, as it does in 0.1.0.";
     LeaseTakeover: 3, Links, "keep leases when a leader or a worker's node changes",
-        "A new leader does not learn which activities are running, so they may run a second time.";
+        "A new leader does not know which activities are running, so they may run twice.";
     RememberedPurges: 3, Links, "repeat the reply to a purge";
     RealTime: 3, Links, "tell the time of a partition from the real time",
-        "After a clock was [ahead](failures.md#a-wrong-clock), new instances get a time that is ahead, too.";
+        "After a [clock has run ahead](../operate/failures.md#a-wrong-clock), new instances also get timestamps in the future.";
     Keys: 4, Links, "store keys or end all sessions",
-        "Keys cannot be created in the cluster. Keys in files work.";
+        "You cannot create API keys in the cluster. Keys defined in files still work.";
     RewindFromStep: 5, Links, "rewind from a step",
-        "A rewind from a chosen step is refused.";
+        "You cannot rewind from a specific step.";
 
     DataFormat3: 6, Catalog, "write data format 3",
-        "Data directories keep format 2, and backups stay readable for the earlier releases.";
+        "Data directories keep format 2, and backups remain readable by earlier releases.";
     ContinuousBackup: 6, Catalog, "upload the continuous backup",
-        "A [continuous backup](backups.md#continuous-backup) uploads nothing, and health reports `backup-waits-for-upgrade`. \
-         Keep taking single backups.";
+        "[Continuous backup](../operate/backups.md#continuous-backup) uploads nothing, and health checks report \
+         `backup-waits-for-upgrade`. Keep taking on-demand backups.";
     Seals: 6, Catalog, "be sealed",
-        "`cluster seal` is refused.";
+        "`cluster seal` is unavailable.";
     LockOuts: 6, Catalog, "lock out a caller",
-        "A [lock-out](security.md#lock-outs) is refused. Remove the grant instead, or end all sessions.";
+        "[Lock-outs](../operate/security.md#lock-outs) are unavailable. Remove the grant or end all sessions instead.";
     SignOuts: 6, Catalog, "end a session on the server",
-        "Signing out only removes the cookie from the browser. A copy of it stays valid until the session expires.";
+        "Signing out only removes the cookie from the browser. A copy of the cookie stays valid until the session expires.";
     HubSettings: 6, Catalog, "change the settings of a task hub",
-        "[`hub set`](cluster.md#settings-of-one-task-hub) is refused, and a backup that a node of an earlier release takes has no keys.";
+        "[`hub set`](../operate/cluster.md#settings-of-one-task-hub) is unavailable, and backups taken by older nodes contain no \
+         API keys.";
     TaskQueues: 6, Catalog, "change task queues or pauses",
-        "[`queue set`, `queue apply` and pauses](task-queues.md) are refused. A node of an earlier release ignores the tag \
-         `longhaul.priority`.";
+        "[`queue set`, `queue apply` and pauses](../operate/task-queues.md) are unavailable. Older nodes ignore the \
+         `longhaul.priority` tag.";
     Splits: 6, Catalog, "split partitions",
-        "No partition is [split](growing.md#splits), and `partition split` is refused.";
+        "Partitions do not [split](../operate/growing.md#splits), and `partition split` is unavailable.";
     AttentionFilter: 6, Links, "find the instances that need attention",
-        "The [filter](../reference/filters.md) `attention` is refused.";
+        "The `attention` [filter](filters.md) is unavailable.";
     SearchConditions: 6, Links, "search the inputs of instances",
-        "The [filter](../reference/filters.md) `input` is refused.";
+        "The `input` [filter](filters.md) is unavailable.";
     SpilledLists: 6, Catalog, "keep long lists in rows of their own",
-        "Each message costs more, the more wait at its instance or entity, and all of them are in memory.";
+        "All messages waiting for an instance or entity stay in memory, and each message gets more expensive as that queue grows.";
     TerminationWithoutWorker: 6, Catalog, "terminate an instance without a worker",
-        "An instance that has begun needs a worker to be [terminated](../develop/compatibility.md#termination). If none ends it \
-         within 3 s, the dashboard, the command line and batch jobs report an error. The termination is stored, and takes effect \
-         after the upgrade.";
+        "[Terminating](../develop/compatibility.md#termination) a started instance requires a worker. If no worker terminates it \
+         within 3 seconds, the dashboard, the CLI and batch jobs report an error. The request is stored and takes effect after the \
+         upgrade.";
     IncrementalPlacement: 6, Catalog, "place replicas starting from where they are",
-        "A node that joins or leaves moves up to three times as many replicas.";
+        "Adding or removing a node moves up to three times as many replicas.";
     NeighbourPings: 6, Catalog, "limit the pings of a node to its neighbours",
-        "All nodes ping each other.";
+        "Every node pings every other node.";
     EarlyTurns: 6, Catalog, "hand out a turn before its message is committed",
-        "Each step of an orchestration waits for two syncs instead of one, because there are no early turns.";
+        "Each orchestration step waits for two disk syncs instead of one, because `work_items.early_turns` has no effect.";
     CombinedAcks: 6, Catalog, "acknowledge the messages to several partitions in one command";
     RewindAfterRetries: 6, Catalog, "rewind past the last timer of a retry policy",
-        "A rewind repeats nothing after a retry policy of .NET or Durable Functions has given up. Rewind from that step instead.";
+        "A rewind reruns nothing after a .NET or Durable Functions retry policy is exhausted. Rewind from the failed step instead.";
     OrderedPreservedEvents: 6, Catalog, "keep the events of Durable Functions in order over continue-as-new",
-        "In Durable Functions, new events can overtake those that continue-as-new preserves.";
+        "In Durable Functions, new events can overtake events preserved by continue-as-new.";
     HistoryReceipts: 6, Catalog, "notice a broken download of a history",
-        "A broken download of a long history can still fail an orchestration.";
+        "An interrupted download of a long history can fail the orchestration.";
     BlobPurge: 6, Catalog, "purge blobs",
         "Calls that [purge blobs](../develop/compatibility.md#large-payloads) fail with `FAILED_PRECONDITION`.";
 
     DataFormat4: 7, Catalog, "write data format 4",
-        "Data directories and backups stay readable for 0.3.0.";
+        "Data directories and backups remain readable by 0.3.0.";
     RewindKeepsCompletedChildren: 7, Catalog, "keep completed sub-orchestrations in a rewind",
-        "A rewind that would start a completed sub-orchestration again is refused. Activities that succeed after their \
-         orchestration has failed run again in a rewind.";
+        "A rewind is rejected if it would restart a completed sub-orchestration. Activities that succeeded after their \
+         orchestration failed run again in a rewind.";
     MaintainerKeys: 7, Catalog, "store keys with the role maintainer",
-        "Keys with the [role](../reference/rights.md) `maintainer` cannot be created in the cluster.";
+        "You cannot create API keys with the `maintainer` [role](rights.md) in the cluster.";
     EntityFailures: 7, Catalog, "keep the failures of entities",
-        "An entity does not keep its last failure.";
+        "Entities do not record their last failure.";
     TaskAliases: 7, Catalog, "recognise the results of activities from workers without tokens",
-        "With [Go 0.6 and Java 1.5](../develop/compatibility.md#workers-without-tokens), the late result of an activity can count for \
-         an activity of a later instance with the same id.";
+        "With [Go 0.6 and Java 1.5](../develop/compatibility.md#workers-without-tokens), a late activity result can be applied to a \
+         later instance with the same ID.";
     RelayedLinks: 7, Links, "relay the links between two nodes",
-        "If two nodes [do not reach each other](failures.md#a-cut-link), the workers of each get no work of the other's partitions.";
+        "If two nodes [cannot reach each other](../operate/failures.md#a-cut-link), workers connected to one get no work from the \
+         other's partitions.";
     PlaceHolders: 7, Catalog, "look for the holders of a task queue's places",
-        "A [deadlock](task-queues.md#deadlocks) on the places of a task queue is neither ended nor reported, and `why` does not name \
-         the activities that use up a concurrency.";
+        "[Deadlocks](../operate/task-queues.md#deadlocks) on a task queue's instance slots are not resolved or reported, and `why` \
+         does not list the activities that use up a concurrency limit.";
     CheckedBackup: 7, Catalog, "check the continuous backup or renew its bases",
-        "The safe time is what the nodes have uploaded. No node [checks the bucket](backups.md#how-the-cluster-checks-it), and \
-         `backup renew` is refused.";
+        "The latest restorable time is based on uploads alone. Nodes do not [verify the \
+         bucket](../operate/backups.md#how-the-cluster-checks-it), and `backup renew` is unavailable.";
     UnsharedBlobs: 7, Catalog, "record that no instance shares a blob any more",
-        "With a continuous backup, upgraded nodes do not tell workers to delete [blobs](backups.md#what-the-bucket-holds).";
+        "With a continuous backup, upgraded nodes do not tell workers to delete \
+         [blobs](../operate/backups.md#what-the-bucket-holds).";
     WaitingIndex: 7, Catalog, "keep waiting work on disk",
-        "Leaders keep all [waiting work](sizing.md#waiting-work) in memory, and refuse new instances once it has used up `memory.waiting`.";
+        "Leaders keep the whole [backlog](../operate/sizing.md#waiting-work) in memory, and reject new instances once it fills \
+         `memory.waiting`.";
     RetryNow: 7, Catalog, "retry a step before its time",
-        "[Retry now](attention.md#retry-now) is refused.";
+        "[Retry now](../operate/attention.md#retry-now) is unavailable.";
     NamedCallers: 7, Catalog, "record who has changed an instance",
-        "An instance does not record who has terminated, suspended, resumed or rewound it.";
+        "Instances do not record who terminated, suspended, resumed or rewound them.";
     LeasedItems: 7, Links, "list the work items of a worker",
-        "The page of a worker does not list what it runs.";
+        "The dashboard does not list a worker's running work items.";
     OpenVersions: 7, Catalog, "count open instances by version",
-        "`instance versions` is refused, and the dashboard shows no counts by version.";
+        "`instance versions` is unavailable, and the dashboard shows no counts by version.";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.
@@ -221,7 +225,7 @@ mod tests {
             let features = Feature::ALL.iter();
             features.filter(|it| it.protocol() == version).count()
         };
-        assert_eq!([1, 2, 3, 4, 5, 6].map(count), [0, 1, 3, 1, 1, 20]);
+        assert_eq!([1, 2, 3, 4, 5, 6, 7].map(count), [0, 1, 3, 1, 1, 20, 14]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Parse, order, hash and print; no other behaviour. No clock, no randomness, no I/O.
 
+pub mod build;
 pub mod duration;
 pub mod excerpt;
 mod feature_level;
@@ -14,6 +15,9 @@ mod node;
 mod partition;
 mod partition_map;
 mod release;
+mod retention;
+pub mod span_targets;
+mod status;
 pub mod text;
 mod timestamp;
 mod work_kind;
@@ -27,5 +31,7 @@ pub use node::NodeId;
 pub use partition::{PartitionCount, PartitionId};
 pub use partition_map::PartitionMap;
 pub use release::Release;
+pub use retention::{RetentionAges, RetentionPolicy};
+pub use status::Status;
 pub use timestamp::Timestamp;
 pub use work_kind::WorkKind;

@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     io::{self, Write},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
     time::Duration,
 };
@@ -25,6 +25,10 @@ pub(super) struct Log {
 impl Log {
     /// Creates an empty log.
     pub(super) fn create(path: PathBuf, time_limit: Duration) -> Result<Self> {
+        let parts = path.with_extension("");
+        if parts.is_dir() {
+            fs::remove_dir_all(parts)?;
+        }
         let file =
             File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(Self {
@@ -121,6 +125,14 @@ impl Log {
             .status
             .with_context(|| format!("was killed after {minutes} minutes"))
     }
+}
+
+/// Returns what a running phase has written so far, including its [parts](Log::part).
+pub(super) fn read_with_parts(path: &Path) -> String {
+    let parts = fs::read_dir(path.with_extension("")).into_iter().flatten();
+    let files = parts.flatten().map(|part| part.path()).chain([path.into()]);
+    let contents = Vec::from_iter(files.filter_map(|file| fs::read(file).ok()));
+    String::from_utf8_lossy(&contents.concat()).into_owned()
 }
 
 impl Write for Log {

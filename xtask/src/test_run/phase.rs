@@ -52,8 +52,10 @@ pub(super) enum Tier {
 /// The binary that the suites of a run test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Server {
-    /// The one that the build of the tests leaves. It checks the engine's invariants.
-    OfTests,
+    /// One that checks the engine's invariants: unoptimized for the quick phases, and lightly optimized for the others.
+    WithAssertions,
+    /// The one that `--binary` names.
+    Given,
     /// The one that `cargo xtask dev` runs.
     Optimised,
 }
@@ -128,7 +130,8 @@ impl Phase {
     /// Returns the phases that must have passed before this one starts, in a run with this server.
     pub(super) fn prerequisites(&self, server: Server) -> impl Iterator<Item = &str> {
         self.after.iter().map(move |name| match (*name, server) {
-            (SERVER, Server::OfTests) => "build",
+            (SERVER, Server::WithAssertions) if self.tier != Tier::Quick => "ci-server",
+            (SERVER, Server::WithAssertions | Server::Given) => "build",
             (SERVER, Server::Optimised) => "release",
             (name, _) => name,
         })
@@ -159,7 +162,7 @@ impl Phase {
             return log.skip(&format!("{program} is not installed"));
         }
         match self.work {
-            Work::Cargo(args) => log.check(run.copy.cargo(args)),
+            Work::Cargo(args) => log.check(run.build.cargo(args)),
             Work::Suite(command) => log.suite(run.script(command)?),
             Work::Call(work) => work(run, log),
         }

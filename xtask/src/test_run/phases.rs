@@ -3,6 +3,7 @@
 //! Phases start in the order of the table, as far as their prerequisites and the machine allow. So long phases come first.
 
 use super::{
+    features,
     phase::{
         Load::{self, Alone, Background, Compiles, Computes, Waits},
         Phase, SERVER,
@@ -11,7 +12,7 @@ use super::{
     },
     rust_tests, work,
 };
-use crate::dashboard;
+use crate::{build_env::QUICK_SELECTION, dashboard};
 
 const NODE: &[&str] = dashboard::NEEDS;
 const PYTHON: &[&str] = &["python3"];
@@ -22,14 +23,17 @@ const PYTHON_SUPPORT: &str = "tests/sdk/python/support/";
 #[rustfmt::skip]
 pub(super) const PHASES: &[Phase] = &[
     Phase::new(Quick, "pages", Waits, "builds the dashboard, which the server embeds", Call(work::pages)).needs(NODE),
+    Phase::new(Quick, "typescript", Waits, "type-checks the dashboard", Call(work::typescript)).after(&["pages"]).needs(NODE),
     Phase::new(Quick, "tidy", Waits, "structure, wording and links", Call(work::tidy)).checks(13),
     Phase::new(Quick, "format", Waits, "rustfmt", Call(work::format)),
-    Phase::new(Quick, "sources", Waits, "copies the changed sources to where they are compiled", Call(work::sources)).after(&["pages"]),
-    Phase::new(Quick, "build", Compiles, "compiles the Rust tests and a server with assertions", Call(rust_tests::build)).after(&["sources"]),
+    Phase::new(Quick, "sources", Waits, "in CI, copies the changed sources to the build cache", Call(work::sources)).after(&["pages"]),
+    Phase::new(Quick, "build", Compiles, "compiles the Rust tests and an unoptimized server", Call(rust_tests::build)).after(&["sources"]),
+    Phase::new(Prerequisite, "ci-server", Compiles, "compiles a lightly optimized server with assertions", Call(work::ci_server)).after(&["sources"]),
     Phase::new(Prerequisite, "release", Compiles, "compiles the optimised server", Call(work::release)).after(&["sources"]),
     Phase::new(Prerequisite, "released-builds", Compiles, "finds or compiles the servers of earlier releases", Call(work::released_builds)),
+    Phase::new(Prerequisite, "ci-chaos", Compiles, "compiles the chaos tool with light optimization", Call(work::ci_chaos)).after(&["sources"]),
+    Phase::new(Prerequisite, "ci-simulation", Compiles, "compiles the simulation with light optimization", Call(work::ci_simulation)).after(&["sources"]),
     Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2590),
-    Phase::new(Quick, "clippy", Compiles, "lints of Rust", Cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(7),
     Phase::new(Quick, "readme", Waits, "the README's program", Call(work::readme)).after(&[SERVER]).needs(PYTHON),
     Phase::new(Quick, "failover", Waits, "three real nodes, of which one is killed", Call(work::failover)).after(&["build", SERVER]),
@@ -59,7 +63,7 @@ pub(super) const PHASES: &[Phase] = &[
         .inputs(&["crates/replay/", "crates/cli/src/manage/replay", "crates/sdk/", "crates/http-api/src/history/", "crates/http-api/src/routes/history.rs",
             "crates/http-types/src/history.rs", "docs/develop/replay.md", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod",
             "tests/sdk/go/replay_worker/", "tests/sdk/javascript/support/sdk.mjs", "tests/sdk/dotnet/Scenarios.csproj", PYTHON_SUPPORT]),
-    suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(18)
+    suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(30)
         .inputs(&["docs/start/quickstart.md", "docs/develop/", "crates/cli/src/manage/", "crates/sdk/", "crates/http-api/src/routes/connect", "crates/http-api/src/connecting.rs", "dotnet/", PYTHON_SUPPORT]),
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27)
         .inputs(&["crates/auth/", "crates/gateway/", "crates/http-client/", "docs/operate/issuers.md", "docs/operate/security.md", PYTHON_SUPPORT]),
@@ -72,26 +76,29 @@ pub(super) const PHASES: &[Phase] = &[
     suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(98)
         .inputs(&["deploy/chart/", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
-    Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["build", SERVER]).needs(PYTHON),
-    Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["build", SERVER]).checks(4),
-    Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["build"]).checks(16),
-    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["build"]).checks(52)
+    Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["ci-chaos", SERVER]).needs(PYTHON),
+    Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["ci-chaos", SERVER]).checks(4),
+    Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["ci-simulation"]).checks(16),
+    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["ci-simulation"]).checks(52)
         .inputs(&["chaos/sim/"]),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27)
         .inputs(&["proto/", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),
     suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(89).inputs(&["deploy/chart/monitoring/"]),
     suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript, Go and workflows; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(11),
+    Phase::new(Always, "allocator", Waits, "the server uses jemalloc with its settings", Call(work::allocator)).after(&[SERVER]),
+    Phase::new(Always, "features", Waits, "all test builds share their compiled crates", Call(features::check)).checks(42),
+    Phase::new(Always, "clippy", Compiles, "lints of Rust", Cargo(&["clippy", "--workspace", "--no-default-features", "--all-targets", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Always, "server-alone", Compiles, "lints the server as users build it, without the features for tests", Cargo(&["clippy", "--package=longhaul-server", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Always, "published-docs", Compiles, "the documentation of the published crates, and its examples", Call(work::published_docs)).after(&["build"]).checks(12),
-    Phase::new(Optional, "rustdoc", Compiles, "the documentation of all crates", Call(|run, log| work::rustdoc(run, log, &["--workspace"]))).after(&["sources"]),
+    Phase::new(Optional, "rustdoc", Compiles, "the documentation of all crates", Call(|run, log| work::rustdoc(run, log, &QUICK_SELECTION))).after(&["sources"]),
 
     Phase::new(Soak, "soak-simulation", Alone, "10,000 seeds of a node", Call(work::soak_node)).after(&["sources"]).checks(20),
     Phase::new(Soak, "soak-cluster", Alone, "2,000 seeds of a cluster, and further ones with task queues, backups and workers without tokens", Call(work::soak_cluster)).after(&["sources"]).checks(8),
     Phase::new(Soak, "soak-long-faults", Alone, "10,000 seeds with faults that last for minutes", Call(work::soak_long_faults)).after(&["sources"]).checks(10),
-    Phase::new(Soak, "soak-properties", Alone, "20,000 cases of each property of the engine, the store and the log; 500 with RocksDB", Call(work::soak_properties)).after(&["build"]).checks(470),
-    Phase::new(Soak, "soak-limiter", Alone, "2,000 seeds of the limiter's model", Call(work::soak_limiter)).after(&["build"]),
-    Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, "all --minutes 60"))).after(&["build", SERVER]).checks(22),
-    Phase::new(Soak, "soak-crash", Alone, "one node that is killed 500 times", Call(work::soak_crash)).after(&["build", SERVER]).needs(PYTHON),
+    Phase::new(Soak, "soak-properties", Alone, "20,000 cases of each property of the engine, the store and the log; 500 with RocksDB", Call(work::soak_properties)).after(&["sources"]).checks(470),
+    Phase::new(Soak, "soak-limiter", Alone, "2,000 seeds of the limiter's model", Call(work::soak_limiter)).after(&["sources"]),
+    Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, "all --minutes 60"))).after(&["ci-chaos", SERVER]).checks(22),
+    Phase::new(Soak, "soak-crash", Alone, "one node that is killed 500 times", Call(work::soak_crash)).after(&["ci-chaos", SERVER]).needs(PYTHON),
     Phase::new(Soak, "soak-fuzz", Alone, "five minutes of search with each fuzz target", Call(work::soak_fuzz)).needs(&["cargo-fuzz"]),
     Phase::new(Soak, "soak-instructions", Alone, "the instructions of a hello5, on one node and on three", Call(work::soak_instructions)).after(&[SERVER]).needs(&["valgrind"]),
     Phase::new(Soak, "soak-benchmarks", Alone, "the benchmarks of one node", Call(work::soak_benchmarks)).after(&[SERVER]),
@@ -125,7 +132,7 @@ mod tests {
         for (index, phase) in PHASES.iter().enumerate() {
             let earlier = |name: &str| PHASES[..index].iter().find(|other| other.name == name);
             assert!(earlier(phase.name).is_none(), "{} stands twice", phase.name);
-            for name in phase.prerequisites(Server::OfTests) {
+            for name in phase.prerequisites(Server::WithAssertions) {
                 let needed = earlier(name).unwrap_or_else(|| panic!("{} needs {name}", phase.name));
                 assert!(
                     phase.tier != Quick || needed.tier == Quick,

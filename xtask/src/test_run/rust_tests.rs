@@ -15,9 +15,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::{Run, counts::Counts, log::Log};
-
-/// Cargo's messages about the built files, in the directory of the logs.
-const MESSAGES: &str = "build.json";
+use crate::build_env::{Profile, QUICK_SELECTION};
 
 /// Threads of each test program for each core. Many tests wait for timers.
 const THREADS_PER_CORE: usize = 2;
@@ -34,6 +32,7 @@ struct Program {
 
 /// A choice among the built tests.
 pub(super) struct Tests<'a> {
+    pub(super) profile: Profile,
     /// Selects the programs by their names, such as `server/suite`.
     pub(super) programs: fn(&str) -> bool,
     /// Arguments of each program, such as filters.
@@ -43,22 +42,35 @@ pub(super) struct Tests<'a> {
     pub(super) in_background: bool,
 }
 
-/// Builds all test programs, and with them the server and the chaos tool.
+/// Builds all test programs without optimization, and with them the server and the chaos tool.
 pub(super) fn build(run: &Run, log: &mut Log) -> Result<Counts> {
-    let args = [
-        "test",
-        "--workspace",
-        "--no-run",
-        "--message-format=json-render-diagnostics",
-    ];
-    let mut cargo = run.copy.cargo(&args);
-    cargo.stdout(File::create(run.logs().join(MESSAGES))?);
+    build_selected(run, log, Profile::Dev, &QUICK_SELECTION)
+}
+
+/// Builds some test programs. [`Tests`] chooses among those of a profile's latest build.
+pub(super) fn build_selected(
+    run: &Run,
+    log: &mut Log,
+    profile: Profile,
+    selection: &[&str],
+) -> Result<Counts> {
+    let mut cargo = run.build.cargo(&["test", "--no-run", profile.option()]);
+    cargo
+        .args(selection)
+        .arg("--message-format=json-render-diagnostics")
+        .stdout(File::create(messages_file(run, profile))?);
     log.check_errors_of(cargo)
+}
+
+/// Returns the file with Cargo's messages about the built programs.
+fn messages_file(run: &Run, profile: Profile) -> PathBuf {
+    run.logs().join(format!("build-{}.json", profile.dir()))
 }
 
 impl Tests<'_> {
     /// All tests of all programs.
     pub(super) const ALL: Self = Self {
+        profile: Profile::Dev,
         programs: |_| true,
         args: &[],
         variables: &[],
@@ -67,8 +79,8 @@ impl Tests<'_> {
 
     /// Runs the tests, and appends the output of each program to the log.
     pub(super) fn run(&self, run: &Run, log: &mut Log) -> Result<Counts> {
-        let messages = fs::read_to_string(run.logs().join(MESSAGES))?;
-        let mut programs = programs(&messages, &run.copy.root().canonicalize()?);
+        let messages = fs::read_to_string(messages_file(run, self.profile))?;
+        let mut programs = programs(&messages, &run.build.root().canonicalize()?);
         programs.retain(|program| (self.programs)(&program.name));
         // The largest programs tend to run longest. They begin first, so that none runs alone at the end.
         programs.sort_by_cached_key(|program| {

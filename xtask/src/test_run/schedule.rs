@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn phases_of_different_loads_run_side_by_side() {
         let table = table();
-        let mut schedule = Schedule::new(table.iter().collect(), Server::OfTests, 2);
+        let mut schedule = Schedule::new(table.iter().collect(), Server::WithAssertions, 2);
         assert_eq!(started(&mut schedule), "build");
         schedule.finish(&table[0], true);
         assert_eq!(started(&mut schedule), "clippy rust proxies");
@@ -128,14 +128,14 @@ mod tests {
             load,
             ..example(name)
         });
-        let mut schedule = Schedule::new(table.iter().collect(), Server::OfTests, 2);
+        let mut schedule = Schedule::new(table.iter().collect(), Server::WithAssertions, 2);
         assert_eq!(started(&mut schedule), "seeds java");
     }
 
     #[test]
     fn failed_phase_stops_only_those_that_need_it() {
         let table = table();
-        let mut schedule = Schedule::new(table.iter().collect(), Server::OfTests, 2);
+        let mut schedule = Schedule::new(table.iter().collect(), Server::WithAssertions, 2);
         assert_eq!(started(&mut schedule), "build");
         schedule.finish(&table[0], false);
         assert_eq!(started(&mut schedule), "clippy");

@@ -61,10 +61,10 @@ impl Selection {
                 .map(Self::CompleteWith)
                 .with_context(|| format!("cannot find the binary {path}")),
             ["--rest"] => Ok(Self::Rest),
-            ["--optimised", names @ ..] if !names.is_empty() => {
+            ["--optimised" | "--optimized", names @ ..] if !names.is_empty() => {
                 Self::named(names, "", Server::Optimised)
             }
-            names => Self::named(names, "", Server::OfTests),
+            names => Self::named(names, "", Server::WithAssertions),
         }
     }
 
@@ -96,7 +96,7 @@ impl Selection {
         };
         let mut left_out = Vec::new();
         let (names, server) = match self {
-            Self::Quick => (of_tiers(&[Tier::Quick]), Server::OfTests),
+            Self::Quick => (of_tiers(&[Tier::Quick]), Server::WithAssertions),
             Self::Rest => {
                 let mut names = of_tiers(&[Tier::Always]);
                 for phase in table.iter().filter(|phase| phase.tier == Tier::Optional) {
@@ -105,10 +105,10 @@ impl Selection {
                         None => names.push(phase.name),
                     }
                 }
-                (names, Server::OfTests)
+                (names, Server::WithAssertions)
             }
             Self::Complete => (of_tiers(&COMPLETE), Server::Optimised),
-            Self::CompleteWith(_) => (of_tiers(&COMPLETE), Server::OfTests),
+            Self::CompleteWith(_) => (of_tiers(&COMPLETE), Server::Given),
             Self::Soak => (of_tiers(&[Tier::Soak]), Server::Optimised),
             Self::Named(names, server) => (names.iter().map(String::as_str).collect(), *server),
         };
@@ -157,7 +157,7 @@ mod tests {
         *,
     };
 
-    fn table() -> [Phase; 7] {
+    fn table() -> [Phase; 8] {
         let phase = |name, tier, after| Phase {
             tier,
             after,
@@ -165,6 +165,7 @@ mod tests {
         };
         [
             phase("build", Tier::Quick, &[]),
+            phase("ci-server", Tier::Prerequisite, &[]),
             phase("release", Tier::Prerequisite, &[]),
             phase("rust", Tier::Quick, &["build"]),
             phase("java", Tier::Always, &[SERVER]),
@@ -195,14 +196,14 @@ mod tests {
         let changes = changed("proxy/nginx.conf");
         for (args, expected) in [
             ("", Some("build rust")),
-            ("--rest", Some("build java proxies -alerts")),
+            ("--rest", Some("ci-server java proxies -alerts")),
             ("--all", Some("build release rust java proxies alerts")),
             (
                 "--all --binary /bin/sh",
                 Some("build rust java proxies alerts"),
             ),
             ("--all --binary /missing", None),
-            ("alerts java", Some("build java alerts")),
+            ("alerts java", Some("ci-server java alerts")),
             ("--optimised java", Some("release java")),
             ("--optimised", None),
             ("jav", None),
@@ -223,9 +224,12 @@ mod tests {
     fn optional_phases_run_if_their_inputs_may_have_changed() {
         let reason = "there is no record".to_owned();
         for (changes, expected) in [
-            (changed("README.md"), "build java -proxies -alerts"),
-            (changed("alerts/rules.yml"), "build java alerts -proxies"),
-            (Changes::All { reason }, "build java proxies alerts"),
+            (changed("README.md"), "ci-server java -proxies -alerts"),
+            (
+                changed("alerts/rules.yml"),
+                "ci-server java alerts -proxies",
+            ),
+            (Changes::All { reason }, "ci-server java proxies alerts"),
         ] {
             let planned = planned(Ok(Selection::Rest), &changes);
             assert_eq!(planned.as_deref(), Some(expected));

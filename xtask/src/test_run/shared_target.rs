@@ -1,4 +1,4 @@
-//! One target directory for the test runs of all checkouts on a machine.
+//! One target directory for all CI runs on a machine.
 //!
 //! Without it, a fresh clone would compile some hundred dependencies again. Cargo detects changes by modification times
 //! alone, so it would take the output of another checkout for its own. Therefore, everything in this directory is compiled

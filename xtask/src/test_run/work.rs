@@ -1,11 +1,22 @@
 //! The work of the phases that are more than one script or one call of cargo.
 
-use std::env;
+use std::{env, io::Write};
 
 use anyhow::Result;
 
-use super::{Run, counts::Counts, log::Log, rust_tests::Tests, source_copy};
-use crate::{chaos, dashboard, release::names::CRATES, tidy};
+use super::{
+    Run,
+    counts::Counts,
+    log::Log,
+    rust_tests::{self, Tests},
+    source_copy,
+};
+use crate::{
+    build_env::{Profile, QUICK_SELECTION},
+    chaos, dashboard,
+    release::names::CRATES,
+    tidy,
+};
 
 /// Seeds of each simulation in the quick tier.
 const QUICK_SEEDS: &str = "2";
@@ -27,6 +38,7 @@ const SEARCH: &str = "every_promise";
 const PLANTED_BUGS: &str = "sabotage::";
 
 const SIMULATION_TESTS: Tests = Tests {
+    profile: Profile::Ci,
     programs: |name| name == SIMULATION,
     ..Tests::ALL
 };
@@ -38,8 +50,16 @@ pub(super) fn pages(run: &Run, log: &mut Log) -> Result<Counts> {
     log.check(dashboard::command(&run.root))
 }
 
+pub(super) fn typescript(run: &Run, log: &mut Log) -> Result<Counts> {
+    let mut npm = run.checkout.command("npm");
+    npm.args(["--prefix=ui", "run", "check"]);
+    log.check(npm)
+}
+
 pub(super) fn sources(run: &Run, _: &mut Log) -> Result<Counts> {
-    source_copy::update(&run.root, run.copy.root())?;
+    if run.build.root() != run.root {
+        source_copy::update(&run.root, run.build.root())?;
+    }
     Ok(Counts::of_check(true))
 }
 
@@ -55,7 +75,39 @@ pub(super) fn format(run: &Run, log: &mut Log) -> Result<Counts> {
 }
 
 pub(super) fn release(run: &Run, log: &mut Log) -> Result<Counts> {
-    log.check(run.copy.optimised_server())
+    log.check(run.build.build_server(Profile::Release))
+}
+
+pub(super) fn ci_server(run: &Run, log: &mut Log) -> Result<Counts> {
+    log.check(run.build.build_server(Profile::Ci))
+}
+
+pub(super) fn ci_chaos(run: &Run, log: &mut Log) -> Result<Counts> {
+    let args = ["build", "--workspace", "--bin=longhaul-chaos"];
+    let mut cargo = run.build.cargo(&args);
+    cargo.arg(Profile::Ci.option());
+    log.check(cargo)
+}
+
+pub(super) fn ci_simulation(run: &Run, log: &mut Log) -> Result<Counts> {
+    let selection = ["--package=longhaul-sim", "--test=suite"];
+    rust_tests::build_selected(run, log, Profile::Ci, &selection)
+}
+
+/// Checks that the server uses jemalloc, and that jemalloc finds the settings in the binary.
+pub(super) fn allocator(run: &Run, log: &mut Log) -> Result<Counts> {
+    let mut server = run.checkout.command(&run.server);
+    server
+        .arg("version")
+        .env("_RJEM_MALLOC_CONF", "confirm_conf:true");
+    let printed = String::from_utf8(server.output()?.stderr)?;
+    writeln!(
+        log,
+        "expecting the settings of crates/server/src/allocator.c in:\n{printed}"
+    )?;
+    Ok(Counts::of_check(printed.lines().any(|line| {
+        line.contains("global variable malloc_conf)") && line.contains("oversize_threshold")
+    })))
 }
 
 pub(super) fn released_builds(run: &Run, log: &mut Log) -> Result<Counts> {
@@ -74,6 +126,7 @@ pub(super) fn rust(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn seeds(run: &Run, log: &mut Log) -> Result<Counts> {
     let tests = Tests {
+        profile: Profile::Dev,
         args: &[SEARCH],
         variables: &[("LONGHAUL_SIM_SEEDS", QUICK_SEEDS)],
         ..SIMULATION_TESTS
@@ -96,7 +149,7 @@ pub(super) fn simulation(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn planted_bugs(run: &Run, log: &mut Log) -> Result<Counts> {
     let tests = Tests {
-        args: &[PLANTED_BUGS],
+        args: &["--include-ignored", PLANTED_BUGS],
         in_background: true,
         ..SIMULATION_TESTS
     };
@@ -104,11 +157,19 @@ pub(super) fn planted_bugs(run: &Run, log: &mut Log) -> Result<Counts> {
 }
 
 pub(super) fn readme(run: &Run, log: &mut Log) -> Result<Counts> {
-    log.suite(run.script(&["tests/quickstart/run.sh", "README"])?)
+    let mut script = run.script(&["tests/quickstart/run.sh", "README"])?;
+    script.env("LONGHAUL_BIN", &run.quick_server);
+    log.suite(script)
 }
 
 pub(super) fn failover(run: &Run, log: &mut Log) -> Result<Counts> {
-    faults(run, log, "K1 --rounds 1 --brief --plain")
+    let args = "K1 --rounds 1 --brief --plain".split(' ');
+    log.suite(chaos::command(
+        &run.checkout,
+        Profile::Dev,
+        &run.quick_server,
+        args,
+    ))
 }
 
 pub(super) fn crash(run: &Run, log: &mut Log) -> Result<Counts> {
@@ -125,19 +186,24 @@ pub(super) fn soak_crash(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn faults(run: &Run, log: &mut Log, args: &str) -> Result<Counts> {
     let args = args.split(' ');
-    log.suite(chaos::command(&run.checkout, "debug", &run.server, args))
+    log.suite(chaos::command(
+        &run.checkout,
+        Profile::Ci,
+        &run.server,
+        args,
+    ))
 }
 
 pub(super) fn published_docs(run: &Run, log: &mut Log) -> Result<Counts> {
-    let examples = ["test", "--workspace", "--doc", "--no-fail-fast"];
-    let examples = run.copy.cargo(&examples);
+    let mut examples = run.build.cargo(&["test", "--doc", "--no-fail-fast"]);
+    examples.args(QUICK_SELECTION);
     let published = CRATES.map(|name| ["--package", name]);
     Ok(rustdoc(run, log, published.as_flattened())? + log.rust_tests(examples)?)
 }
 
 pub(super) fn rustdoc(run: &Run, log: &mut Log, packages: &[&str]) -> Result<Counts> {
     let args = ["doc", "--lib", "--no-deps", "--keep-going"];
-    let mut cargo = run.copy.cargo(&args);
+    let mut cargo = run.build.cargo(&args);
     cargo.args(packages).env("RUSTDOCFLAGS", "--deny warnings");
     log.check(cargo)
 }
@@ -158,7 +224,7 @@ pub(super) fn soak_long_faults(run: &Run, log: &mut Log) -> Result<Counts> {
 fn soak_seeds(run: &Run, log: &mut Log, module: &str, seeds: usize) -> Result<Counts> {
     let mut counts = Counts::default();
     for first in (0..seeds).step_by(SOAK_SEEDS_OF_PROCESS) {
-        let mut cargo = run.copy.cargo(&["test", "--profile=soak"]);
+        let mut cargo = run.build.cargo(&["test", "--profile=soak"]);
         cargo
             .args(["--package=longhaul-sim", "--test=suite"])
             .arg(format!("{module}::{SEARCH}"))
@@ -170,31 +236,30 @@ fn soak_seeds(run: &Run, log: &mut Log, module: &str, seeds: usize) -> Result<Co
 }
 
 pub(super) fn soak_properties(run: &Run, log: &mut Log) -> Result<Counts> {
-    let in_memory = Tests {
-        programs: |name| {
-            let packages = ["engine/", "storage/", "wal/"];
-            packages.iter().any(|package| name.starts_with(package))
-        },
-        args: &["--skip", "on_disk"],
-        variables: &[("PROPTEST_CASES", "20000")],
-        ..Tests::ALL
-    };
-    // Each of these cases opens RocksDB, so 20,000 would take hours.
-    let on_disk = Tests {
-        args: &["on_disk"],
-        variables: &[("PROPTEST_CASES", "500")],
-        ..in_memory
-    };
-    Ok(in_memory.run(run, log)? + on_disk.run(run, log)?)
+    let mut counts = Counts::default();
+    // Each case on disk opens RocksDB, so 20,000 of those would take hours.
+    for (filter, cases) in [("--skip=on_disk", "20000"), ("on_disk", "500")] {
+        let mut cargo = run
+            .build
+            .cargo(&["test", "--no-fail-fast", Profile::Ci.option()]);
+        cargo
+            .args(["engine", "storage", "wal"].map(|it| format!("--package=longhaul-{it}")))
+            .args(["--", filter])
+            .env("PROPTEST_CASES", cases);
+        counts = counts + log.rust_tests(cargo)?;
+    }
+    Ok(counts)
 }
 
 pub(super) fn soak_limiter(run: &Run, log: &mut Log) -> Result<Counts> {
-    let tests = Tests {
-        programs: |name| name == "limiter/suite",
-        args: &["--ignored"],
-        ..Tests::ALL
-    };
-    tests.run(run, log)
+    let mut cargo = run.build.cargo(&["test", Profile::Ci.option()]);
+    cargo.args([
+        "--package=longhaul-limiter",
+        "--test=suite",
+        "--",
+        "--ignored",
+    ]);
+    log.rust_tests(cargo)
 }
 
 pub(super) fn soak_fuzz(run: &Run, log: &mut Log) -> Result<Counts> {

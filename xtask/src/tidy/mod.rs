@@ -3,6 +3,7 @@
 //! Each rule looks at the whole checkout and returns one line per violation.
 
 pub(crate) mod code_map;
+mod crates;
 mod dependencies;
 mod links;
 mod manual;
@@ -25,10 +26,11 @@ use crate::{build_env, files};
 pub(crate) fn check(root: &Path, out: &mut impl Write) -> Result<Vec<bool>> {
     let sources = read_texts(root)?;
     let metadata = metadata(root)?;
+    let crates = crates::parse(&metadata)?;
     let rules = [
         (
-            "crates depend only on what they may see",
-            dependencies::violations(&metadata)?,
+            "dependencies respect the layers and bans",
+            dependencies::violations(&crates),
         ),
         (
             "every module opens with what it is",
@@ -64,7 +66,10 @@ pub(crate) fn check(root: &Path, out: &mut impl Write) -> Result<Vec<bool>> {
             "every alert has a remedy",
             manual::alerts_without_remedy(&sources),
         ),
-        ("the code map is up to date", code_map::outdated(root)?),
+        (
+            "the code map is up to date",
+            code_map::outdated(root, &crates)?,
+        ),
         ("the licence is there", missing_licence(root)),
     ];
     let mut held = Vec::new();

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use longhaul_engine::Status;
-use longhaul_partition::{Clock, RetentionAges, RetentionPolicy};
+use longhaul_partition::Clock;
 use longhaul_routing::Router;
+use longhaul_types::{RetentionAges, RetentionPolicy};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::Client;

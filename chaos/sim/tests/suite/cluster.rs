@@ -4,7 +4,7 @@ use longhaul_sim::{Sabotage, cluster};
 
 use crate::common::{chosen_seed, expect_kept, seeds};
 
-/// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
+/// A search of at least this many seeds must produce every expected kind of event.
 const SEEDS: u64 = 200;
 
 /// One seed in this many also runs with a task queue. It is odd, because a seed's remainder of 4 selects the kind of limit.
@@ -98,7 +98,7 @@ fn one_seed_gives_the_same_bytes_twice() {
 
 #[test]
 fn every_promise_is_kept() {
-    let mut seeds = seeds(SEEDS);
+    let mut seeds = seeds();
     if std::env::var_os("LONGHAUL_SIM_SPLITS").is_some() {
         seeds.retain(|seed| cluster::has_trouble(*seed, &[cluster::Trouble::Split]));
     }
@@ -113,7 +113,7 @@ fn every_promise_is_kept_in_a_task_queue() {
         "killed",
         "isolated",
     ];
-    let mut seeds = seeds(SEEDS);
+    let mut seeds = seeds();
     seeds.retain(|seed| seed % LIMITED_SHARE == 0 || chosen_seed().is_some());
     expect_kept(
         cluster::run_limited,
@@ -135,7 +135,7 @@ fn every_promise_is_kept_with_a_backup() {
         "killed",
         "clock of a node set",
     ];
-    let mut seeds = seeds(SEEDS);
+    let mut seeds = seeds();
     seeds.retain(|seed| seed % BACKUP_SHARE == 1 || chosen_seed().is_some());
     expect_kept(
         cluster::run_with_backup,
@@ -154,7 +154,7 @@ fn every_promise_is_kept_without_tokens() {
         "partition split",
         "links broken",
     ];
-    let mut seeds = seeds(SEEDS);
+    let mut seeds = seeds();
     seeds.retain(|seed| seed % TOKENLESS_SHARE == 2 || chosen_seed().is_some());
     expect_kept(
         cluster::run_without_tokens,

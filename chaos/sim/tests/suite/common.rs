@@ -9,14 +9,17 @@ use longhaul_sim::{Outcome, Sabotage};
 /// A search uses several cores only if each gets this many seeds. Shorter ones run beside other tests.
 const SEEDS_OF_THREAD_MIN: usize = 250;
 
+/// Enough for one seed of each variant. CI and the soak ask for more.
+const DEFAULT_SEEDS: u64 = 3;
+
 /// Returns the one seed to run, with a trace: `LONGHAUL_SIM_SEED`.
 pub(crate) fn chosen_seed() -> Option<u64> {
     number("LONGHAUL_SIM_SEED")
 }
 
 /// Returns the number of seeds to run: `LONGHAUL_SIM_SEEDS`.
-fn seed_count(default: u64) -> u64 {
-    number("LONGHAUL_SIM_SEEDS").unwrap_or(default)
+fn seed_count() -> u64 {
+    number("LONGHAUL_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS)
 }
 
 /// Returns the first seed: `LONGHAUL_SIM_FIRST`, so that a long search can be divided.
@@ -25,10 +28,10 @@ fn first_seed() -> u64 {
 }
 
 /// Returns the seeds to run: the chosen one, or else the requested number of seeds.
-pub(crate) fn seeds(default: u64) -> Vec<u64> {
+pub(crate) fn seeds() -> Vec<u64> {
     let first = first_seed();
     chosen_seed().map_or_else(
-        || (first..first + seed_count(default)).collect(),
+        || (first..first + seed_count()).collect(),
         |seed| vec![seed],
     )
 }

@@ -5,7 +5,7 @@ use longhaul_sim::cluster::run_long;
 
 use crate::common::{chosen_seed, expect_kept, seeds};
 
-/// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
+/// A search of at least this many seeds must produce every expected kind of event.
 const SEEDS: u64 = 200;
 
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
@@ -57,7 +57,7 @@ fn one_seed_gives_the_same_bytes_twice() {
 
 #[test]
 fn every_promise_is_kept() {
-    expect_kept(run_long, &seeds(SEEDS), SEEDS, &MUST_HAPPEN);
+    expect_kept(run_long, &seeds(), SEEDS, &MUST_HAPPEN);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use longhaul_sim::{Sabotage, run, run_without_tokens};
 
 use crate::common::{chosen_seed, expect_kept, seeds};
 
-/// Number of seeds, unless `LONGHAUL_SIM_SEEDS` is set.
+/// A search of at least this many seeds must produce every expected kind of event.
 const SEEDS: u64 = 300;
 
 /// One seed in this many also runs with workers that echo no tokens.
@@ -69,7 +69,7 @@ fn one_seed_gives_the_same_bytes_twice() {
 
 #[test]
 fn every_promise_is_kept() {
-    expect_kept(run, &seeds(SEEDS), SEEDS, &MUST_HAPPEN);
+    expect_kept(run, &seeds(), SEEDS, &MUST_HAPPEN);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn every_promise_is_kept_without_tokens() {
         "restarted",
         "rewound",
     ];
-    let mut seeds = seeds(SEEDS);
+    let mut seeds = seeds();
     seeds.retain(|seed| seed % TOKENLESS_SHARE == 0 || chosen_seed().is_some());
     expect_kept(
         run_without_tokens,

@@ -10,9 +10,8 @@ use longhaul_http_types::{
     Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, Phrase, Retention,
     RetentionAge, Status, StatusCounts, phrase,
 };
-use longhaul_partition::RetentionAges;
 use longhaul_proto::admin::v1 as admin;
-use longhaul_types::{HubId, HubName};
+use longhaul_types::{HubId, HubName, RetentionAges};
 use longhaul_work_reports::streams::without_placeholders;
 
 use super::{Answer, Done, answer, overview};

@@ -5,9 +5,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_partition::RetentionPolicy;
 use longhaul_telemetry::unix_seconds;
-use longhaul_types::HubId;
+use longhaul_types::{HubId, RetentionPolicy};
 use metrics::gauge;
 use tokio::sync::watch;
 

@@ -235,3 +235,12 @@ proptest! {
         let _ = decode_membership(bytes);
     }
 }
+
+#[test]
+fn an_empty_set_of_voters_is_refused() {
+    let message = proto::Membership {
+        voter_sets: vec![proto::VoterSet::default()],
+        node_ids: vec![1],
+    };
+    membership(message).expect_err("it has no majority");
+}

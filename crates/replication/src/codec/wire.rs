@@ -10,8 +10,8 @@ use longhaul_wal::GroupId;
 use openraft::{
     entry::RaftEntry,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError,
+        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use prost::Message;
@@ -58,6 +58,26 @@ pub(crate) struct Arrived {
     pub(crate) group: GroupId,
     pub(crate) number: u64,
     pub(crate) call: Result<Call, DecodeFault>,
+}
+
+/// The answer to an append request. A replica appends all entries of a request or none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AppendOutcome {
+    Success,
+    /// The replica lacks the entry that precedes those of the request.
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl From<AppendResult<TypeConfig>> for AppendOutcome {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            // The hint is not sent. The leader finds the last common entry with a binary search.
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
 }
 
 /// A part of a snapshot that is being sent.
@@ -180,35 +200,27 @@ fn consecutive(previous: Option<LogId>, entries: Vec<Entry>) -> Result<Vec<Entry
     Ok(entries)
 }
 
-pub(crate) fn append_answer(
-    previous: Option<&LogId>,
-    response: &AppendEntriesResponse<TypeConfig>,
-) -> answer::Body {
+pub(crate) fn append_answer(previous: Option<&LogId>, response: &AppendOutcome) -> answer::Body {
     use proto::append_answer::Outcome;
     let outcome = match response {
-        AppendEntriesResponse::Success => Outcome::Appended(proto::Appended {}),
-        AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(vote_message(vote)),
-        // A replica appends all entries of a request or none.
-        AppendEntriesResponse::PartialSuccess(_) | AppendEntriesResponse::Conflict => {
-            Outcome::Conflict(proto::Conflict {
-                position: previous.map(log_position),
-            })
-        }
+        AppendOutcome::Success => Outcome::Appended(proto::Appended {}),
+        AppendOutcome::HigherVote(vote) => Outcome::HigherVote(vote_message(vote)),
+        AppendOutcome::Conflict => Outcome::Conflict(proto::Conflict {
+            position: previous.map(log_position),
+        }),
     };
     answer::Body::Append(proto::AppendAnswer {
         outcome: Some(outcome),
     })
 }
 
-pub(crate) fn append_response(
-    message: &proto::AppendAnswer,
-) -> Result<AppendEntriesResponse<TypeConfig>, DecodeFault> {
+pub(crate) fn append_response(message: &proto::AppendAnswer) -> Result<AppendOutcome, DecodeFault> {
     use proto::append_answer::Outcome;
     let outcome = message.outcome.as_ref();
     Ok(match outcome.ok_or(missing("an answer", "outcome"))? {
-        Outcome::Appended(proto::Appended {}) => AppendEntriesResponse::Success,
-        Outcome::Conflict(_) => AppendEntriesResponse::Conflict,
-        Outcome::HigherVote(higher) => AppendEntriesResponse::HigherVote(vote(higher)),
+        Outcome::Appended(proto::Appended {}) => AppendOutcome::Success,
+        Outcome::Conflict(_) => AppendOutcome::Conflict,
+        Outcome::HigherVote(higher) => AppendOutcome::HigherVote(vote(higher)),
     })
 }
 
@@ -216,14 +228,15 @@ pub(crate) fn vote_message_of(request: &VoteRequest<TypeConfig>) -> proto::VoteC
     proto::VoteCall {
         vote: Some(vote_message(&request.vote)),
         last: request.last_log_id.as_ref().map(log_position),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
 fn vote_call(message: &proto::VoteCall) -> Result<VoteRequest<TypeConfig>, DecodeFault> {
     let asked = some_vote(VOTE, message.vote.as_ref())?;
     let mut request = VoteRequest::new(asked, message.last.map(log_id));
-    request.leadership_transfer = message.leadership_transfer;
+    // The message does not name the leader that is replaced. `ElectionGuard::vote` fills it in.
+    request.leadership_transfer_from = message.leadership_transfer.then_some(asked);
     Ok(request)
 }
 

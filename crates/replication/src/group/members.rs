@@ -23,8 +23,8 @@ const FIRST_CAMPAIGN_PAUSE: std::time::Duration = std::time::Duration::from_mill
 pub struct Membership {
     /// The members with a vote. While a change is in progress, those that will be voters after it.
     pub voters: BTreeSet<NodeId>,
-    /// Whether a change is in progress. It is committed only if majorities of both the old and the new voters agree. If
-    /// the leader fails in between, [`Group::change_voters`] on the next leader completes the change.
+    /// Whether a change is in progress. If the leader fails meanwhile, [`Group::change_voters`] on the next leader
+    /// completes the change.
     pub changing: bool,
     /// The members without a vote, which receive all entries, and how many entries each is behind. Only the leader
     /// knows that number, and only for learners that it has heard from.
@@ -73,7 +73,7 @@ impl Group {
             let last = data.last_log.as_ref().map_or(0, |last| last.index());
             Some(last.saturating_sub(matched.index()))
         };
-        let learners = stored.membership().learner_ids();
+        let learners = stored.membership().non_write_voter_ids();
         Membership {
             voters: configs.last().cloned().unwrap_or_default(),
             changing: configs.len() > 1 || uncommitted,
@@ -103,9 +103,10 @@ impl Group {
             .await
     }
 
-    /// Replaces the voters. All new voters must be members already, and should have caught up. Until the change is
-    /// complete, every decision needs majorities of both the old and the new voters. Afterwards, voters that were
-    /// replaced are no longer members. If the leader is among them, it hands leadership over by itself.
+    /// Replaces the voters. All new voters must be members already, and should have caught up. If every old majority
+    /// overlaps every new one, this takes one entry. Otherwise it takes two, and every decision in between needs
+    /// majorities of both the old and the new voters. Afterwards, voters that were replaced are no longer members.
+    /// If the leader is among them, it hands leadership over by itself.
     ///
     /// The change can remain half done if the caller stops waiting or the leader fails. Calling this again, on the next
     /// leader, completes it.
@@ -209,6 +210,10 @@ impl From<ClientWriteError<TypeConfig>> for ChangeError {
                 ChangeMembershipError::InProgress(_)
                 | ChangeMembershipError::UncommittedLeaderLog(_)
                 | ChangeMembershipError::UnsupportedMembershipTransition(_) => Self::RetryHere,
+                // Only custom kinds of membership get these errors, before anything is appended.
+                ChangeMembershipError::UnprovenReadWriteIntersection(_)
+                | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+                | ChangeMembershipError::UserDefined(_) => Self::RetryHere,
             },
             // A new term has begun, or another caller has changed the members, perhaps between the two steps of this
             // change.

@@ -214,10 +214,35 @@ async fn large_entries_are_read_a_few_at_a_time() {
     for _ in 0..2 {
         let first = log.limited_get_log_entries(0, 5).await.expect("readable");
         assert_eq!(first.len(), 2);
-        let all = log.entries_stream(1..=4).await;
+        let all = log.clone().stream(1, 5);
         let all: Vec<Entry> = all.try_collect().await.expect("readable");
         assert!(all.into_iter().eq((1..5).map(large)));
         disk.crash();
         log = open(&disk).0;
     }
+}
+
+/// openraft collects all entries that wait to be applied.
+#[tokio::test]
+async fn commands_stay_in_the_log_until_they_are_applied() {
+    let (mut log, fault) = open(&LogDisk::default());
+    let indexes = 0..3 * READ_ENTRIES;
+    append(&mut log, indexes.clone().map(|index| entry(1, index))).await;
+    let waiting = log.entries_stream(..).await;
+    let waiting: Vec<Entry> = waiting.try_collect().await.expect("readable");
+    assert!(
+        waiting
+            .iter()
+            .all(|it| it.payload == EntryPayload::Normal(Content::InLog))
+    );
+    let loaded = waiting
+        .iter()
+        .map(|it| log.load(it.clone()).expect("readable"));
+    assert!(loaded.eq(indexes.map(|index| entry(1, index))));
+
+    log.truncate_after(None).await.expect("enqueued");
+    append(&mut log, [entry(2, 0)]).await;
+    log.load(waiting[0].clone()).expect_err("replaced");
+    log.load(waiting[1].clone()).expect_err("removed");
+    assert!(fault.lock().is_some());
 }

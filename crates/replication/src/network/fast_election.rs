@@ -24,7 +24,10 @@ use openraft::{
 use tokio::{sync::Notify, time};
 
 use super::Attached;
-use crate::types::{NodeId, TypeConfig, Vote};
+use crate::{
+    server_state::ServerWatch,
+    types::{NodeId, TypeConfig, Vote},
+};
 
 /// Delay between the campaigns of two followers that are next to each other in the order of campaigns.
 const CAMPAIGN_STAGGER: Duration = Duration::from_millis(150);
@@ -96,17 +99,24 @@ impl Attached {
         // The calls below fail only if the replica has stopped.
         if seen.state == ServerState::Leader {
             quiet.store(0, Ordering::Relaxed);
-            if heartbeat && !self.guard.is_silent() {
+            if heartbeat && !self.guard.is_silent() && !self.quiet.is_quiet(&self.raft) {
                 drop(self.raft.trigger().heartbeat().await);
             }
             return;
         }
-        let limit = match seen.current_leader {
+        let limit = match self.log.stored_leader().current_leader(&seen) {
             Some(leader) if leader != me => LEADER_QUIET,
             _ => LEADERLESS,
         };
         let quiet = quiet.fetch_add(1, Ordering::Relaxed);
-        let Some(turn) = turn(group, &voters, NodeId(u64::MAX), me) else {
+        // A voter whose removal is not committed campaigns last. The others may need its vote, and have shorter logs.
+        let leaving = || {
+            let mut committed = seen.committed_membership_config.voter_ids();
+            u32::try_from(voters.len())
+                .ok()
+                .filter(|_| committed.any(|it| it == me))
+        };
+        let Some(turn) = turn(group, &voters, NodeId(u64::MAX), me).or_else(leaving) else {
             return;
         };
         let last = self.raft.data_metrics().borrow_watched().last_log;
@@ -127,7 +137,11 @@ impl Attached {
             let seen = self.raft.server_metrics().borrow_watched().clone();
             let voters = seen.membership_config.membership().voter_ids().collect();
             let turn = turn(group, &voters, gone, *self.raft.node_id());
-            (seen.vote.leader_id().term, seen.current_leader, turn)
+            (
+                seen.vote.leader_id().term,
+                self.log.stored_leader().current_leader(&seen),
+                turn,
+            )
         };
         let Some(turn) = turn.filter(|_| leader == Some(gone)) else {
             return;
@@ -143,7 +157,7 @@ impl Attached {
         answer: &VoteResponse<TypeConfig>,
     ) {
         if answer.vote_granted
-            || !asked.leadership_transfer
+            || asked.leadership_transfer_from.is_none()
             || asked.last_log_id >= answer.last_log_id
         {
             return;
@@ -177,11 +191,11 @@ impl Attached {
     /// Waits until there is a leader of a term later than `term`, and returns `true`. Returns `false` if this replica
     /// should campaign: because nothing has changed for `timeout`, or because it was notified.
     async fn is_settled(&self, term: u64, mut timeout: Duration) -> bool {
-        let mut seen = self.raft.server_metrics();
+        let mut seen = ServerWatch::new(&self.raft);
         loop {
             {
                 // The wait below ends with the next change after this.
-                let now = WatchReceiver::borrow_and_update(&mut seen);
+                let now = seen.current();
                 if now.current_leader.is_some() && now.vote.leader_id().term > term {
                     return true;
                 }
@@ -189,7 +203,7 @@ impl Attached {
             tokio::select! {
                 biased;
                 () = self.candidacy.0.now.notified() => return false,
-                changed = time::timeout(timeout, WatchReceiver::changed(&mut seen)) => match changed {
+                changed = time::timeout(timeout, seen.changed()) => match changed {
                     // Another replica campaigns. Votes take a while.
                     Ok(Ok(())) => timeout = timeout.max(2 * CAMPAIGN_STAGGER),
                     // The replica has stopped.
@@ -212,14 +226,13 @@ impl Attached {
             if !self.guard.may_campaign(last.as_ref()) {
                 return;
             }
-            let mut seen = self.raft.server_metrics();
             // The next change is this replica's new vote.
-            drop(WatchReceiver::borrow_and_update(&mut seen));
+            let mut seen = ServerWatch::new(&self.raft);
             let request = TransferLeaderRequest::new(vote, *self.raft.node_id(), None);
             // This fails only if the replica has stopped.
             drop(self.raft.handle_transfer_leader(request).await);
-            let asked = time::timeout(TIMEOUT, WatchReceiver::changed(&mut seen)).await;
-            let term = seen.borrow_watched().vote.leader_id().term;
+            let asked = time::timeout(TIMEOUT, seen.changed()).await;
+            let term = seen.current().vote.leader_id().term;
             if !matches!(asked, Ok(Ok(()))) || term > self.candidacy.0.spent.load(Ordering::Relaxed)
             {
                 return;

@@ -1,8 +1,8 @@
 //! Removes commits from append requests that the requests' leader cannot know of.
 //!
 //! The entries of a leader are of its own term or of earlier ones, and so is the last that it has committed. But when a
-//! node leads for a second time, openraft 0.10.0-alpha.37 can send a request of its first leadership with the commit of
-//! the second. A follower that still has uncommitted entries of the first one would apply them.
+//! node leads for a second time, the openraft of older releases can send a request of its first leadership with the
+//! commit of the second. A follower that still has uncommitted entries of the first one would apply them.
 //!
 //! Both ends check, because the nodes of a cluster may run different versions.
 

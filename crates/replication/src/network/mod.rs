@@ -23,6 +23,7 @@ use crate::{
     followers::SentSnapshots,
     log_store::LogStore,
     machine::Staging,
+    quiet_periods::QuietPeriods,
     types::{NodeId, Raft, TypeConfig, Vote},
 };
 
@@ -56,6 +57,7 @@ impl fmt::Debug for Network {
 pub(crate) struct Attached {
     pub(crate) raft: Raft,
     pub(crate) guard: ElectionGuard,
+    quiet: QuietPeriods,
     pub(crate) staging: Arc<dyn Staging>,
     pub(crate) log: LogStore,
     finished: watch::Receiver<Finished>,
@@ -66,6 +68,7 @@ impl Attached {
     pub(crate) fn new(
         raft: Raft,
         guard: ElectionGuard,
+        quiet: QuietPeriods,
         staging: Arc<dyn Staging>,
         log: LogStore,
         finished: watch::Receiver<Finished>,
@@ -73,6 +76,7 @@ impl Attached {
         Self {
             raft,
             guard,
+            quiet,
             staging,
             log,
             finished,

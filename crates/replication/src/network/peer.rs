@@ -14,7 +14,7 @@ use openraft::{
         Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
     },
     raft::{
-        AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
     type_config::alias::SnapshotOf,
@@ -31,10 +31,11 @@ use crate::{
 pub(crate) type Answer<'a, T> = BoxFuture<'a, Result<T, RPCError<TypeConfig>>>;
 pub(crate) type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 pub(crate) type Responses<'a> =
-    BoxStream<'a, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+    BoxStream<'a, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 pub(crate) type StateSnapshot = SnapshotOf<TypeConfig, SnapshotContent>;
 
 /// A connection to one replica. A call that has no response when its timeout expires fails as unreachable.
+/// openraft relies on that: it does not cancel calls that take too long.
 pub(crate) trait Peer: Send + Sync + 'static {
     /// Appends entries, with many requests in flight. Responses come in the order of the requests. The timeout applies
     /// to requests without entries. Others may take as long as the follower needs to write them.
@@ -103,8 +104,7 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // Take the first request before connecting. openraft delays its next attempt only when it creates a
-            // request, so a connection that failed without taking one would be retried at once, in an endless loop.
+            // Take the first request before connecting, because the checks below need the leader's term.
             match requests.next().await {
                 Some(first) => {
                     let term = first.vote.leader_id().term;

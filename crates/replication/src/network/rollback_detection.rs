@@ -16,7 +16,7 @@ use std::{
 
 use openraft::{
     errors::RPCError,
-    raft::{StreamAppendError, StreamAppendResult},
+    raft::{AppendError, AppendResult},
     storage::{RaftLogReader, RaftLogStorage},
 };
 use parking_lot::Mutex;
@@ -80,8 +80,8 @@ impl MatchIndexes {
         &self,
         follower: NodeId,
         term: u64,
-        answer: StreamAppendResult<TypeConfig>,
-    ) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        answer: AppendResult<TypeConfig>,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let mut known = self.0.lock();
         let known = known.followers.entry(follower).or_default();
         if known.term != term {
@@ -95,7 +95,7 @@ impl MatchIndexes {
                 known.last = (*last).max(known.last);
                 known.found_lacking = 0;
             }
-            Err(StreamAppendError::Conflict(at)) if known.last.as_ref() >= Some(at) => {
+            Err(AppendError::Conflict { log_id: at, .. }) if known.last.as_ref() >= Some(at) => {
                 known.found_lacking = known.found_lacking.saturating_add(1);
                 if known.found_lacking == SET_BACK {
                     tracing::error!(
@@ -163,12 +163,15 @@ mod tests {
         LogId::new_term_index(term, index)
     }
 
-    fn has(index: u64) -> StreamAppendResult<TypeConfig> {
+    fn has(index: u64) -> AppendResult<TypeConfig> {
         Ok(Some(id(1, index)))
     }
 
-    fn lacks(index: u64) -> StreamAppendResult<TypeConfig> {
-        Err(StreamAppendError::Conflict(id(1, index)))
+    fn lacks(index: u64) -> AppendResult<TypeConfig> {
+        Err(AppendError::Conflict {
+            log_id: id(1, index),
+            hint: None,
+        })
     }
 
     #[test]

@@ -1,11 +1,11 @@
-//! Creates a span for each call if a subscriber has enabled [`spans::CALL`]. Otherwise, calls cost nothing more.
+//! Creates a span for each call if a subscriber has enabled [`span_targets::CALL`]. Otherwise, calls cost nothing more.
 
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use http::{HeaderMap, Request, Response};
-use longhaul_frontend::spans;
+use longhaul_types::span_targets;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
@@ -34,7 +34,7 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let listening = tracing::span_enabled!(target: spans::CALL, Level::TRACE);
+        let listening = tracing::span_enabled!(target: span_targets::CALL, Level::TRACE);
         let span = listening.then(|| span_of(request.uri().path(), request.headers()));
         TracedAnswer {
             answer: self.0.call(request),
@@ -77,7 +77,7 @@ fn span_of(path: &str, headers: &HeaderMap) -> Span {
         .unwrap_or(("", path));
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     tracing::trace_span!(
-        target: spans::CALL,
+        target: span_targets::CALL,
         "call",
         rpc.system = "grpc",
         rpc.service = service,

@@ -2,15 +2,15 @@
 //!
 //! | target | becomes |
 //! |---|---|
-//! | [`spans::CALL`] | a span with the same start and end |
-//! | [`spans::CALLER`] | a link of the span of the enclosing call |
-//! | [`spans::DELIVERED`] | a span that starts when the work item was queued, and ends at the event |
+//! | [`span_targets::CALL`] | a span with the same start and end |
+//! | [`span_targets::CALLER`] | a link of the span of the enclosing call |
+//! | [`span_targets::DELIVERED`] | a span that starts when the work item was queued, and ends at the event |
 
 use std::borrow::Cow;
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use longhaul_frontend::spans;
+use longhaul_types::span_targets;
 use metrics::{Counter, counter};
 use opentelemetry::trace::{
     Link, SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceId, TraceState,
@@ -209,7 +209,7 @@ where
     fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
         let mut fields = SpanFields::default();
         event.record(&mut fields);
-        if event.metadata().target() == spans::DELIVERED {
+        if event.metadata().target() == span_targets::DELIVERED {
             return self.delivered(fields);
         }
         if let Some(span) = ctx.event_span(event)

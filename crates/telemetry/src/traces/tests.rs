@@ -72,7 +72,7 @@ impl Service<Request<()>> for Answers {
         async move {
             // Recorded in the second poll, as when a body is read.
             futures::pending!();
-            tracing::trace!(target: spans::CALLER, traceparent = SDK);
+            tracing::trace!(target: span_targets::CALLER, traceparent = SDK);
             Ok(answer)
         }
         .boxed()
@@ -143,7 +143,7 @@ fn call_that_its_caller_gave_up_is_a_span_without_a_code() {
 /// Records the event of a work item that is sent to a worker, with the trace context `traceparent`.
 fn deliver(traceparent: Option<&str>) {
     tracing::trace!(
-        target: spans::DELIVERED,
+        target: span_targets::DELIVERED,
         traceparent,
         queued_nanos = 1_500_000_000_i64,
         "durabletask.type" = "activity",

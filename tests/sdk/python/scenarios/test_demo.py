@@ -2,6 +2,7 @@
 
 import json
 import re
+import subprocess
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -27,15 +28,21 @@ def test_the_guide(tmp_path: Path):
     server = Demo(tmp_path).start()
     hub = Hub(server.address, "demo")
 
+    def paste(command: str) -> str:
+        """Runs a command as in a new terminal: in another directory, and without the binary on the PATH."""
+        return subprocess.run(command, shell=True, cwd="/", env={"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)},
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120, check=False).stdout
+
     def prints(command: str, text: str) -> None:
-        eventually(lambda: text in server.cli(command).stdout, what=f"{text} from {command}", every=0.5, within=60)
+        eventually(lambda: text in paste(command), what=f"{text} from {command}", every=0.5, within=60)
 
     try:
         eventually(lambda: "Then kill the server" in server.log_tail(), what="the guide")
-        steps = re.findall(r"^  \d\. .*  (longhaul .*)$", server.log_tail(), re.MULTILINE)
+        steps = re.findall(r"^  \d\. .*  (\S.*)$", server.log.read_text(), re.MULTILINE)
         _, why, approve, causes, retry, stuck, limits, failure, agent = steps
         prints(causes, "no free truck")
-        prints("longhaul instance get order-1 -H demo", "waiting for the event")
+        exports = "; ".join(re.findall(r"export .*", server.log.read_text()))
+        prints(f"{exports}; longhaul instance get order-1 -H demo", "waiting for the event")
         prints(why, "event")
         prints(stuck, "count_shelves")
         prints(limits, "payments")
@@ -51,7 +58,7 @@ def test_the_guide(tmp_path: Path):
         assert hub.completed("order-1") == "parcel 1 to Nairobi"
 
         def is_repaired() -> bool:
-            server.cli(retry)
+            paste(retry)
             return hub.ended("order-2").failure_details is None
 
         eventually(is_repaired, what="a successful retry", every=2, within=60)

@@ -53,22 +53,26 @@ fn check_moves(sabotage: Sabotage, promises: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_disk_that_only_says_it_syncs() {
     check(Sabotage::DeafDisk, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_answer_before_the_commit() {
     check(Sabotage::EarlyAnswer, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_activity_that_runs_before_the_turn_that_schedules_it_is_committed() {
     let promises = ["results of activities are those that workers sent"];
     check(Sabotage::EarlyActivity, &promises);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_answer_that_is_taken_for_another_delivery() {
     // A promise about leaders may be broken first, because the other lease may be that of a deposed leader.
     let promises = [
@@ -79,6 +83,7 @@ fn an_answer_that_is_taken_for_another_delivery() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
     let promise = "an answer counts only for the work that it answers";
     expect_caught(
@@ -90,52 +95,62 @@ fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_turn_that_is_committed_in_part() {
     check(Sabotage::TornTurn, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_read_of_a_replica_that_does_not_lead() {
     check(Sabotage::LocalRead, &["acknowledged starts are never lost"]);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_clock_that_is_ahead() {
     check(Sabotage::HastyClock, &["nothing happens before its time"]);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn messages_that_are_delivered_twice() {
     check(Sabotage::SentAgain, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn messages_that_are_acknowledged_and_thrown_away() {
     check(Sabotage::NeverSent, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn messages_that_overtake_each_other() {
     check(Sabotage::SentInReverse, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_node_that_comes_back_without_what_it_had() {
     let forgotten = [&LOSS[..], &["nothing panics"]].concat();
     check(Sabotage::ReusedNodeId, &forgotten);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn replicas_that_do_not_know_of_each_other() {
     check(Sabotage::ClustersOfOne, &["a term has one leader"]);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn half_a_snapshot_that_is_taken_for_a_whole() {
     check_moves(Sabotage::HalfSnapshot, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_snapshot_without_what_is_due_later() {
     // The assertions of the storage may notice the loss first.
     let promises = [&LOSS[..], &["nothing panics"]].concat();
@@ -154,21 +169,25 @@ fn check_splits(sabotage: Sabotage) {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_delivery_that_is_accepted_after_a_split() {
     check_splits(Sabotage::OutdatedDelivery);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_child_that_forgets_what_its_parent_has_received() {
     check_splits(Sabotage::ChildForgetsReceived);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_child_with_rows_that_were_removed() {
     check_splits(Sabotage::ChildKeepsRemovedRows);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_result_that_is_taken_and_thrown_away() {
     check(Sabotage::LostResult, &LOSS);
 }
@@ -181,21 +200,25 @@ fn check_controller(sabotage: Sabotage, trouble: Trouble) {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_controller_that_ends_a_move_before_the_voters_have_changed() {
     check_controller(Sabotage::MoveEndsEarly, Trouble::Move);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_controller_that_never_replaces_a_lost_node() {
     check_controller(Sabotage::LostNodeIsKept, Trouble::Loss);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_controller_that_lets_a_draining_node_lead() {
     check_controller(Sabotage::DrainIsIgnored, Trouble::Drain);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_controller_that_never_lets_a_node_leave() {
     check_controller(Sabotage::NodeNeverLeaves, Trouble::Move);
 }
@@ -207,18 +230,21 @@ fn check_limit(sabotage: Sabotage, counted: Counted, promise: &str) {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_leader_that_hides_its_activities_from_the_limiter() {
     let promise = "the concurrency of a task queue holds";
     check_limit(Sabotage::SessionOpensEmpty, Counted::Concurrency, promise);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_leader_that_hides_its_instances_from_the_limiter() {
     let promise = "the limit for the instances of a task queue holds";
     check_limit(Sabotage::SessionOpensEmpty, Counted::Instances, promise);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn permits_that_are_used_twice() {
     let promise = "the rate of a task queue holds";
     check_limit(Sabotage::PermitsTwice, Counted::Rate, promise);
@@ -232,21 +258,25 @@ fn check_cut(sabotage: Sabotage) {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_restore_that_cuts_by_time_alone() {
     check_cut(Sabotage::CutByTimeAlone);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_restore_that_delivers_messages_before_they_are_sent() {
     check_cut(Sabotage::CutIgnoresSenders);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_restore_that_acknowledges_messages_before_they_are_received() {
     check_cut(Sabotage::CutIgnoresReceivers);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_safe_time_that_is_not_checked() {
     let sabotage = Sabotage::SafeTimeFromUploads;
     let seeds = seeds_for(sabotage).filter(|seed| cluster::loses_objects(*seed));

@@ -28,11 +28,13 @@ fn check(sabotage: Sabotage, promises: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_disk_that_only_says_it_syncs() {
     check(Sabotage::DeafDisk, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_store_that_loses_rows() {
     // The engine's own assertions may notice the loss first.
     check(
@@ -49,36 +51,43 @@ const WRONG_INDEX: [&str; 3] = [
 ];
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_index_that_lacks_alarms() {
     check(Sabotage::LostAlarms, &WRONG_INDEX);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_index_that_lacks_ready_work() {
     check(Sabotage::LostReadyRows, &WRONG_INDEX);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_index_that_keeps_ended_work() {
     check(Sabotage::KeptReadyRows, &WRONG_INDEX);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_index_with_stale_counts() {
     check(Sabotage::StaleClassCounts, &WRONG_INDEX);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_store_that_is_durable_in_word_only() {
     check(Sabotage::LazyStore, &LOSS);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_clock_that_is_ahead() {
     check(Sabotage::HastyClock, &["nothing happens before its time"]);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn randomness_that_repeats_itself() {
     check(
         Sabotage::StuckRandomness,
@@ -87,6 +96,7 @@ fn randomness_that_repeats_itself() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_answer_before_the_commit() {
     check(
         Sabotage::EarlyAnswer,
@@ -98,6 +108,7 @@ fn an_answer_before_the_commit() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_result_that_is_taken_and_thrown_away() {
     check(
         Sabotage::LostResult,
@@ -109,6 +120,7 @@ fn a_result_that_is_taken_and_thrown_away() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
     let promise = "an answer counts only for the work that it answers";
     expect_caught(
@@ -120,6 +132,7 @@ fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_late_result_without_a_token_that_counts_for_a_later_activity() {
     let promise = "an answer counts only for the work that it answers";
     expect_caught(
@@ -131,6 +144,7 @@ fn a_late_result_without_a_token_that_counts_for_a_later_activity() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_batch_that_is_taken_and_thrown_away() {
     check(
         Sabotage::LostBatch,
@@ -139,6 +153,7 @@ fn a_batch_that_is_taken_and_thrown_away() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_answer_that_no_worker_gave() {
     check(
         Sabotage::WrongAnswer,
@@ -147,6 +162,7 @@ fn an_answer_that_no_worker_gave() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_entity_whose_record_is_an_older_one() {
     check(
         Sabotage::StaleEntities,
@@ -160,6 +176,7 @@ fn an_entity_whose_record_is_an_older_one() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_acknowledged_signal_that_is_lost() {
     check(
         Sabotage::LostSignal,
@@ -168,6 +185,7 @@ fn an_acknowledged_signal_that_is_lost() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_signal_that_is_done_again_when_it_is_sent_again() {
     check(
         Sabotage::ForgottenRequest,
@@ -176,11 +194,13 @@ fn a_signal_that_is_done_again_when_it_is_sent_again() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_signal_that_does_not_wait_for_its_time() {
     check(Sabotage::HastySignal, &["nothing happens before its time"]);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_critical_section_that_is_open_to_others() {
     check(
         Sabotage::LooseLock,
@@ -189,11 +209,13 @@ fn a_critical_section_that_is_open_to_others() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_row_that_a_query_leaves_out() {
     check(Sabotage::SkippedRow, &["queries find what they should"]);
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn retention_that_does_not_wait() {
     check(
         Sabotage::HastyRetention,
@@ -202,6 +224,7 @@ fn retention_that_does_not_wait() {
 }
 
 #[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_early_turn_that_is_applied_to_another_message() {
     // Only one seed in twenty has a stale early turn.
     expect_caught(

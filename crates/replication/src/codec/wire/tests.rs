@@ -69,9 +69,9 @@ proptest! {
     #[test]
     fn answers_to_appends_come_back(higher in votes(), previous in option::of(log_ids())) {
         for sent in [
-            AppendEntriesResponse::Success,
-            AppendEntriesResponse::Conflict,
-            AppendEntriesResponse::HigherVote(higher),
+            AppendOutcome::Success,
+            AppendOutcome::Conflict,
+            AppendOutcome::HigherVote(higher),
         ] {
             let answer::Body::Append(arrived) = answered(append_answer(previous.as_ref(), &sent)) else {
                 panic!("not an answer to an append")
@@ -87,7 +87,7 @@ proptest! {
         flag in any::<bool>(),
     ) {
         let mut sent = VoteRequest::new(vote, last);
-        sent.leadership_transfer = flag;
+        sent.leadership_transfer_from = flag.then_some(vote);
         let Call::Vote(arrived) = there_and_back(request::Body::Vote(vote_message_of(&sent))) else {
             panic!("not a vote")
         };

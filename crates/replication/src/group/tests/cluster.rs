@@ -23,6 +23,7 @@ fn network(links: &MemoryLinks, node: u64) -> Network {
 
 mod bootstrap;
 mod divergence;
+mod elections;
 mod gray;
 mod held_log;
 mod known_commit;

@@ -17,7 +17,7 @@ use longhaul_wal::GroupId;
 use openraft::{
     entry::RaftEntry,
     errors::RPCError,
-    raft::{AppendEntriesRequest, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
 use tokio::{
     sync::mpsc,
@@ -30,7 +30,7 @@ use super::{
     unexpected,
 };
 use crate::{
-    codec::wire::{self, answer},
+    codec::wire::{self, AppendOutcome, answer},
     types::{Content, Entry, EntryPayload, LogId, TypeConfig},
 };
 
@@ -75,7 +75,7 @@ pub(super) fn pipeline<'a>(
     };
     // Yields only the error that ends it, if any.
     let pump = stream::once(pump.run(requests)).filter_map(|ended| ready(ended.err().map(Err)));
-    let both: BoxStream<'a, Result<StreamAppendResult<TypeConfig>>> =
+    let both: BoxStream<'a, Result<AppendResult<TypeConfig>>> =
         Box::pin(stream::select(answers(waiting), pump));
     let until_failure = both.scan(false, |over, response| {
         let last = mem::replace(over, !matches!(response, Ok(Ok(_))));
@@ -192,9 +192,7 @@ impl Pump {
 }
 
 /// Returns one response for each request.
-fn answers<'a>(
-    waiting: mpsc::Receiver<Sent>,
-) -> BoxStream<'a, Result<StreamAppendResult<TypeConfig>>> {
+fn answers<'a>(waiting: mpsc::Receiver<Sent>) -> BoxStream<'a, Result<AppendResult<TypeConfig>>> {
     let responses = stream::unfold(waiting, |mut waiting| async {
         let sent = waiting.recv().await?;
         let (ends_request, held, previous) = (sent.ends_request, sent.held, sent.previous);
@@ -209,7 +207,7 @@ fn answers<'a>(
 }
 
 impl Sent {
-    async fn response(self) -> Result<StreamAppendResult<TypeConfig>> {
+    async fn response(self) -> Result<AppendResult<TypeConfig>> {
         let reply = time::timeout_at(self.deadline, self.reply).await;
         let reply = reply
             .map_err(|_| unreachable("no answer in time"))?
@@ -217,13 +215,16 @@ impl Sent {
         let answer::Body::Append(answer) = reply else {
             return Err(unexpected(&reply));
         };
-        let response = wire::append_response(&answer).map_err(unreachable)?;
-        if response.is_conflict() && self.previous.is_none() {
-            return Err(unreachable(
-                "the node reports a conflict with an entry that the request did not name",
-            ));
+        match wire::append_response(&answer).map_err(unreachable)? {
+            AppendOutcome::Success => Ok(Ok(self.last)),
+            AppendOutcome::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
+            AppendOutcome::Conflict => match self.previous {
+                Some(log_id) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+                None => Err(unreachable(
+                    "the node reports a conflict with an entry that the request did not name",
+                )),
+            },
         }
-        Ok(response.into_stream_result(self.previous, self.last))
     }
 }
 
@@ -274,7 +275,7 @@ fn entry_bytes(entry: &Entry) -> usize {
     ENTRY_OVERHEAD
         + match &entry.payload {
             EntryPayload::Normal(Content::Commands(commands)) => commands.len(),
-            EntryPayload::Normal(Content::Check(_)) => 0,
+            EntryPayload::Normal(Content::Check(_) | Content::InLog) => 0,
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
         }
 }

@@ -130,8 +130,8 @@ impl Shared {
             let seen = replica.raft.server_metrics().borrow_watched().clone();
             Replica {
                 group,
+                leader: replica.log.stored_leader().current_leader(&seen),
                 replica,
-                leader: seen.current_leader,
                 members: seen.membership_config.membership().clone(),
             }
         });

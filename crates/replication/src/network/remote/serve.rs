@@ -146,6 +146,11 @@ async fn ask(node: NodeId, replica: Attached, call: Call) -> Result<answer::Body
             let vote = request.vote;
             let answer = append(raft.clone(), request).await;
             replica.heard_of(&vote);
+            // openraft answers heartbeats without waiting for the disk. A stalled node would look alive, and the leader
+            // would accept proposals that it cannot commit.
+            if guard.is_stalled() && !replica.log.is_durable(replica.log.last_index()) {
+                replica.log.flush().await.map_err(said)?;
+            }
             answer
         }
         Call::Vote(request) => {
@@ -187,7 +192,7 @@ async fn append(
     let previous = request.prev_log_id;
     let response = raft.append_entries(with_known_commit(request)).await;
     response
-        .map(|response| wire::append_answer(previous.as_ref(), &response))
+        .map(|response| wire::append_answer(previous.as_ref(), &response.into()))
         .map_err(said)
 }
 

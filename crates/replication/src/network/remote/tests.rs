@@ -8,10 +8,7 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
 use longhaul_peer::MemoryLinks;
-use openraft::{
-    entry::RaftEntry,
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
-};
+use openraft::{entry::RaftEntry, raft::AppendEntriesRequest};
 
 use super::*;
 use crate::{
@@ -91,7 +88,7 @@ async fn next_request(link: &mut Link) -> Arrived {
     wire::decode_request(frame.expect("a request")).expect("valid")
 }
 
-async fn answer_append(link: &Link, number: u64, response: AppendEntriesResponse<TypeConfig>) {
+async fn answer_append(link: &Link, number: u64, response: wire::AppendOutcome) {
     let previous = LogId::new_term_index(3, 0);
     let body = wire::append_answer(Some(&previous), &response);
     let frame = wire::encode_answer(number, body);
@@ -160,7 +157,7 @@ async fn an_answer_that_comes_too_late_is_ignored() {
     let mut pair = Pair::new(RemoteConfig::default());
     let (call, mut link) = asked(&mut pair).await;
     call.await.expect("no panic");
-    answer_append(&link, 0, AppendEntriesResponse::Success).await;
+    answer_append(&link, 0, wire::AppendOutcome::Success).await;
     // The link still works.
     let mut peer = pair.peer(GROUP);
     let call = tokio::spawn(async move { peer.vote(vote_request(), TIMEOUT).await });
@@ -196,7 +193,7 @@ async fn many_appends_are_on_the_way_and_answers_keep_their_order() {
     }
     // All requests were sent without waiting for answers. Answered in reverse order, they still complete in order.
     for number in numbers.into_iter().rev() {
-        answer_append(&link, number, AppendEntriesResponse::Success).await;
+        answer_append(&link, number, wire::AppendOutcome::Success).await;
     }
     let answers = answers.await.expect("no panic");
     let acknowledged = answers.into_iter().map(|answer| answer.expect("appended"));
@@ -256,7 +253,7 @@ async fn a_request_in_parts_has_one_answer() {
         };
         let previous = request.prev_log_id.expect("not the first");
         assert_eq!((previous.index(), request.entries.len()), (index - 1, 1));
-        answer_append(&link, arrived.number, AppendEntriesResponse::Success).await;
+        answer_append(&link, arrived.number, wire::AppendOutcome::Success).await;
     }
     let last = [3, 4].map(|index| Some(LogId::new_term_index(3, index)));
     assert_eq!(answers.await.expect("no panic"), last);
@@ -279,13 +276,16 @@ async fn a_conflict_ends_the_answers() {
     for _ in 0..3 {
         numbers.push(next_request(&mut link).await.number);
     }
-    answer_append(&link, numbers[0], AppendEntriesResponse::Success).await;
-    answer_append(&link, numbers[1], AppendEntriesResponse::Conflict).await;
-    answer_append(&link, numbers[2], AppendEntriesResponse::Success).await;
+    answer_append(&link, numbers[0], wire::AppendOutcome::Success).await;
+    answer_append(&link, numbers[1], wire::AppendOutcome::Conflict).await;
+    answer_append(&link, numbers[2], wire::AppendOutcome::Success).await;
     let answers = answers.await.expect("no panic");
     assert_eq!(answers.len(), 2);
     assert_eq!(answers[0], Ok(Some(LogId::new_term_index(3, 1))));
-    let conflict = openraft::raft::StreamAppendError::Conflict(LogId::new_term_index(3, 1));
+    let conflict = openraft::raft::AppendError::Conflict {
+        log_id: LogId::new_term_index(3, 1),
+        hint: None,
+    };
     assert_eq!(answers[1], Err(conflict));
 }
 
@@ -321,7 +321,7 @@ async fn a_group_that_is_not_answered_waits_alone() {
     });
     let arrived = next_request(&mut link).await;
     assert!(matches!(&arrived.call, Ok(Call::Append(request)) if request.entries.is_empty()));
-    answer_append(&link, arrived.number, AppendEntriesResponse::Success).await;
+    answer_append(&link, arrived.number, wire::AppendOutcome::Success).await;
     beat.await.expect("no panic").expect("appended");
 
     let mut other = pair.peer(GroupId(6));
@@ -332,7 +332,7 @@ async fn a_group_that_is_not_answered_waits_alone() {
     });
     let arrived = next_request(&mut link).await;
     assert_eq!(arrived.group, GroupId(6));
-    answer_append(&link, arrived.number, AppendEntriesResponse::Success).await;
+    answer_append(&link, arrived.number, wire::AppendOutcome::Success).await;
     appended.await.expect("no panic").expect("appended");
 
     let failure = stuck.await.expect("no panic");

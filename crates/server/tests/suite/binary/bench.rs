@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-use super::dev::longhaul;
+use super::dev::{Dev, longhaul};
 
 fn bench() -> Command {
     let mut command = longhaul(&["bench", "run", "hello5", "--spawn"]);
@@ -20,6 +20,23 @@ fn run(command: &mut Command) {
 
 fn is_empty(dir: &Path) -> bool {
     fs::read_dir(dir).expect("a directory").next().is_none()
+}
+
+#[test]
+fn an_unoptimized_build_says_so_in_its_banner_version_and_benchmarks() {
+    let server = Dev::start(&["--ephemeral"]);
+    let mut bench = longhaul(&["bench", "run", "hello", "--orchestrations=1"]);
+    bench.args(["--unit-duration=0s", "-e", server.told("Connection string")]);
+    let [bench, version] = [bench, longhaul(&["version"])]
+        .map(|mut command| String::from_utf8(command.output().unwrap().stderr).unwrap());
+    for (text, notice) in [
+        (server.told_of("Build").unwrap_or_default(), "unoptimized"),
+        (&version, "this build is unoptimized"),
+        (&bench, "this build is unoptimized"),
+        (&bench, "the server is unoptimized"),
+    ] {
+        assert_eq!(text.contains(notice), cfg!(debug_assertions), "{text}");
+    }
 }
 
 #[test]

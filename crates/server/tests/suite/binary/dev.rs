@@ -78,7 +78,7 @@ impl Dev {
         panic!("ended before it was ready:\n{}", dev.log());
     }
 
-    fn told_of(&self, what: &str) -> Option<&str> {
+    pub(crate) fn told_of(&self, what: &str) -> Option<&str> {
         let mut lines = self.banner.iter();
         lines.find_map(|line| line.trim_start().strip_prefix(what))
     }

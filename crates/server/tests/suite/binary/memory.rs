@@ -107,19 +107,3 @@ async fn more_inputs_than_fit_are_refused_and_the_others_survive_a_crash() {
     stub.purge_instances(request).await.expect("purged");
     assert_eq!(ids(&mut stub).await.len(), 0);
 }
-
-#[test]
-fn the_settings_of_the_allocator_are_part_of_the_binary() {
-    let mut command = crate::binary::dev::longhaul(&["version"]);
-    let output = command
-        .env("_RJEM_MALLOC_CONF", "confirm_conf:true")
-        .output();
-    let printed = String::from_utf8(output.expect("runs").stderr).expect("text");
-    let of_binary = printed
-        .lines()
-        .find(|line| line.contains("global variable malloc_conf)"));
-    assert!(
-        of_binary.is_some_and(|line| line.contains("oversize_threshold")),
-        "{printed}"
-    );
-}

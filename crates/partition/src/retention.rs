@@ -2,9 +2,8 @@
 
 use longhaul_engine::Status;
 use longhaul_engine::query::{EndedFilter, Span, StatusSet};
-use longhaul_types::HubId;
+use longhaul_types::{HubId, RetentionPolicy};
 
-use super::RetentionPolicy;
 use crate::errors::ProposeError;
 use crate::partitions::Partitions;
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_engine::Status;
-use longhaul_types::HubId;
+use crate::{HubId, Status};
 
 /// How long ended instances are kept in each task hub.
 #[derive(Clone, Debug, PartialEq, Eq)]
