@@ -9,10 +9,13 @@
 # Needs root. LONGHAUL_KUBERNETES is the directory for its files (default: longhaul-kubernetes in $TMPDIR or /tmp);
 # clusters with different directories run side by side. A cluster that was forgotten ends after two hours.
 #
-# `up` ends with status 77 and the reason on standard error if this machine cannot run Kubernetes.
+# `up` ends with status 77 and the reason on standard error if this machine cannot run Kubernetes, and with
+# status 1 if one of the node's mounts fails.
 set -euo pipefail
 
 CANNOT_RUN=77
+# An exit status of cluster/node.sh.
+MOUNT_FAILED=32
 READY_WITHIN_S=240
 LIFETIME_S=7200
 MEMORY_MIB=3000
@@ -37,7 +40,7 @@ first_process() {
 }
 
 up() {
-    local programs node deadline=$((SECONDS + READY_WITHIN_S))
+    local programs node status=0 deadline=$((SECONDS + READY_WITHIN_S))
     check_machine
     programs="$("$here/cluster/programs.sh")" || exit "$CANNOT_RUN"
     down
@@ -49,6 +52,11 @@ up() {
     node=$!
     until is_ready >"$state/ready.log" 2>&1; do
         if ! kill -0 "$node" 2>/dev/null; then
+            wait "$node" || status=$?
+            if [ "$status" = "$MOUNT_FAILED" ]; then
+                echo "cannot set up the node's mounts: $(cat "$state/node.log")" >&2
+                exit 1
+            fi
             refuse "the node of Kubernetes does not start: $(tail -n 1 "$state/node.log")"
         elif [ "$SECONDS" -ge "$deadline" ]; then
             tail -n 3 "$state"/log/{kubelet,containerd,proxy}.log "$state/ready.log" >&2
@@ -81,7 +89,7 @@ check_machine() {
     read -r free_disk disk < <(df --output=avail,size --block-size=1M "$(dirname "$state")" | tail -n 1)
     if [ "$(id -u)" != 0 ]; then
         refuse "Kubernetes needs root"
-    elif ! unshare --mount --pid --net --uts --ipc --fork true 2>/dev/null; then
+    elif ! unshare --mount --pid --net --uts --ipc --fork --mount-proc true 2>/dev/null; then
         refuse "this machine does not allow namespaces"
     elif [ "$free_memory" -lt "$MEMORY_MIB" ]; then
         refuse "Kubernetes and the nodes need $MEMORY_MIB MiB of memory, and $free_memory MiB are free"

@@ -12,36 +12,27 @@ PODS=10.88.0.0/20
 FIRST_POD=10.88.4.1
 SERVICES=10.88.32.0/20
 API_PORT=20443
+# Tells ../cluster.sh to report a failure instead of a skip.
+MOUNT_FAILED=32
 
 # /proc still shows the processes of the machine, with this one's id there.
 read -r process _ </proc/self/stat
 echo "$process $(readlink "/proc/$process/ns/pid")" >"$state/process"
-mount --make-rprivate /
-mount -t proc proc /proc
+"$here/mounts.sh" "$state" "$ADDRESS" || exit "$MOUNT_FAILED"
 
-# Everything that is written goes to $state, or to memory.
-mkdir -p "$state"/{kubelet,containerd,log/pods,log/containers,volumes}
-mount --bind "$state/kubelet" "$state/kubelet" && mount --make-rshared "$state/kubelet"
-mount --bind "$state/log" /var/log
-mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/kubernetes/pki /run/cni
 for hierarchy in /sys/fs/cgroup/*/cgroup.procs /sys/fs/cgroup/cgroup.procs; do
     [ ! -e "$hierarchy" ] || mkdir -p "${hierarchy%/*}/$control_group" || exit
 done
 
-hostname node1
-ip link set lo up
+hostname node1 || exit
+ip link set lo up || exit
 ip link add node0 type bridge || exit
-ip address add "$ADDRESS/20" dev node0
-ip link set node0 up
+ip address add "$ADDRESS/20" dev node0 || exit
+ip link set node0 up || exit
 # Services are found by a route. It leads nowhere.
-ip route add default dev node0
-sysctl -qw net.ipv4.ip_forward=1
-# Without the options, programs give up after 10 seconds, which a busy machine may need.
-printf 'nameserver %s\noptions timeout:15 attempts:4\n' "$ADDRESS" >/run/resolv.conf
-mount --bind /run/resolv.conf /etc/resolv.conf
-printf '127.0.0.1 localhost\n%s node1\n' "$ADDRESS" >/run/hosts
-mount --bind /run/hosts /etc/hosts
+ip route add default dev node0 || exit
+sysctl -qw net.ipv4.ip_forward=1 || exit
 
 # Starts a part of Kubernetes, again and again: on a busy machine, some of them give up waiting for others.
 start() { # NAME COMMAND...
