@@ -48,6 +48,18 @@ jobs:
       - run: .github/runner.sh prepare
       - run: cargo xtask check ${{ matrix.part }}
 
+  nuget-audit:
+    if: github.event.schedule != '47 1 * * 6'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - run: dotnet/audit.sh
+
   # Without the benchmarks, whose figures mean little on shared machines.
   soak:
     if: github.event.schedule != '17 2 * * *'

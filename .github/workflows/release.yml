@@ -96,22 +96,28 @@ jobs:
     permissions:
       contents: write # the page of the release
       packages: write # the image and the chart
+      id-token: write # trusted publishing on nuget.org
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
       - run: .github/runner.sh rust
       # This also compiles xtask, so that no build script sees the credentials.
-      - run: cargo xtask release check "$GITHUB_REF_NAME"
+      - run: env -u ACTIONS_ID_TOKEN_REQUEST_TOKEN cargo xtask release check "$GITHUB_REF_NAME"
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           path: target/release-files
           merge-multiple: true
+      # Sign in before the first upload, so that a rejected sign-in cannot leave a partial release. The key is valid for an hour.
+      - id: nuget
+        uses: NuGet/login@8d196754b4036150537f80ac539e15c2f1028841 # v1.2.0
+        with:
+          user: ${{ secrets.NUGET_USER }}
       - run: cargo xtask release publish target/release-files
         env:
           GH_TOKEN: ${{ github.token }}
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
-          NUGET_API_KEY: ${{ secrets.NUGET_API_KEY }}
+          NUGET_API_KEY: ${{ steps.nuget.outputs.NUGET_API_KEY }}
 
   verify:
     needs: publish

@@ -75,6 +75,66 @@ fn actions_are_pinned_and_jobs_have_only_the_rights_that_they_name() {
     }
 }
 
+#[test]
+fn publish_job_signs_in_to_nuget_before_the_first_upload() {
+    let release = workflow("release.yml");
+    let (_, job) = release.split_once("\n  publish:\n").expect("the job");
+    let (job, _) = job.split_once("\n\n").expect("the next job");
+    let order = [
+        "environment: release",
+        "id-token: write",
+        "env -u ACTIONS_ID_TOKEN_REQUEST_TOKEN cargo xtask",
+        "id: nuget\n        uses: NuGet/login@",
+        "cargo xtask release publish",
+        "NUGET_API_KEY: ${{ steps.nuget.outputs.NUGET_API_KEY }}",
+    ];
+    assert!(order.map(|part| job.find(part).expect(part)).is_sorted());
+
+    let (_, timeout) = job.split_once("timeout-minutes: ").expect("a timeout");
+    let minutes = timeout.lines().next().and_then(|it| it.parse::<u32>().ok());
+    assert!(
+        minutes.expect("a number") < 60,
+        "the key must outlast the job"
+    );
+    let all = WORKFLOWS.map(workflow).concat();
+    assert_eq!(all.matches("id-token:").count(), 1);
+    assert!(!all.contains("secrets.NUGET_API_KEY"));
+}
+
+#[test]
+fn nuget_advisories_fail_only_the_nightly_audit() {
+    let root = Path::new("..");
+    let mut strict = 0;
+    for path in crate::files::sources(root).expect("listed") {
+        if path
+            .extension()
+            .is_none_or(|it| it != "csproj" && it != "props")
+        {
+            continue;
+        }
+        let project = fs::read_to_string(root.join(&path)).expect("read");
+        if project.contains("<TreatWarningsAsErrors>true") {
+            // The last assignment wins.
+            let exempt = project
+                .lines()
+                .rfind(|it| it.contains("<WarningsNotAsErrors>"));
+            assert!(
+                exempt.is_some_and(|it| it.contains("NU1901;NU1902;NU1903;NU1904")),
+                "{}",
+                path.display()
+            );
+            strict += 1;
+        }
+    }
+    assert!(strict > 0);
+    for name in WORKFLOWS {
+        assert_eq!(
+            workflow(name).contains("run: dotnet/audit.sh"),
+            name == "nightly.yml"
+        );
+    }
+}
+
 /// Returns stand-ins with the variables of a runner that GitHub hosts.
 fn hosted_runner() -> StandIns {
     let mut tools = StandIns::new();

@@ -26,6 +26,7 @@ use crate::{
 const GITHUB_USER: &str = "GITHUB_ACTOR";
 const GITHUB_TOKEN: &str = "GH_TOKEN";
 const CRATES_TOKEN: &str = "CARGO_REGISTRY_TOKEN";
+/// A key that expires after an hour. The workflow gets it through trusted publishing, just before this step.
 const NUGET_KEY: &str = "NUGET_API_KEY";
 
 const NUGET_SOURCE: &str = "https://api.nuget.org/v3/index.json";
