@@ -2,11 +2,13 @@
 
     image.py unpack IMAGE DIR    checks all digests, and writes the files to DIR/root and how it starts to DIR/start
     image.py compare IMAGE DIR   compares the image with the last stage of DIR/Dockerfile, and its name with the Compose files
+    image.py licenses IMAGE      checks that the copyright file and the SBOM cover the system libraries and CA certificates
 """
 
 import hashlib
 import io
 import json
+import platform
 import re
 import shlex
 import sys
@@ -75,5 +77,30 @@ def compare(image: Image, root: Path) -> None:
         sys.exit(f"the image differs: {different}")
 
 
+def licenses(image: Image) -> None:
+    with tarfile.open(fileobj=io.BytesIO(image.layer)) as layer:
+        notices = layer.extractfile("usr/share/doc/longhaul/copyright").read().decode()
+        components = json.load(layer.extractfile("usr/share/doc/longhaul/sbom.cdx.json"))["components"]
+        glibc = re.search(rb"release version (\d+\.\d+)", layer.extractfile("usr/lib/libc.so.6").read())[1].decode()
+    assert len({it["bom-ref"] for it in components}) == len(components)
+    listed = {it["name"]: it for it in components}
+    assert {"rocksdb", "jemalloc"} <= listed.keys()
+    sections = {it.split()[0]: it for it in notices.split("The container image also includes ")[1:]}
+    for name, titles in {
+        "glibc": ["GNU LESSER GENERAL PUBLIC LICENSE"],
+        "libgcc": ["GNU GENERAL PUBLIC LICENSE", "GCC RUNTIME LIBRARY EXCEPTION"],
+        "webpki-root-certs": ["Community Data License Agreement"],
+    }.items():
+        component = listed[name]
+        source = component["externalReferences"][0]["url"]
+        for text in (*titles, f"{name} {component['version']}", component["licenses"][0]["expression"], f"Source: {source}"):
+            assert text in sections[name], (name, text)
+    # Native builds on other distributions record no package versions.
+    if platform.freedesktop_os_release()["ID"] in ("debian", "ubuntu"):
+        assert listed["glibc"]["version"].startswith(glibc), listed["glibc"]
+        assert listed["libgcc"]["version"][0].isdigit(), listed["libgcc"]
+        assert "Regents of the University of California" in sections["glibc"], "the package's own notices are missing"
+
+
 if __name__ == "__main__":
-    {"unpack": unpack, "compare": compare}[sys.argv[1]](Image(sys.argv[2]), Path(sys.argv[3]))
+    {"unpack": unpack, "compare": compare, "licenses": licenses}[sys.argv[1]](Image(sys.argv[2]), *map(Path, sys.argv[3:]))

@@ -2,7 +2,7 @@
 # Installs each package as docs/start/install.md says, on machines that exist only for this suite, and runs an orchestration with
 # the official Python SDK against each of them.
 #
-# LONGHAUL_BIN names the binary (default: this checkout's release build, else its debug build).
+# LONGHAUL_BIN names the binary (default: this checkout's release build, else its CI build).
 # The last line printed is "N passed, M failed", with ", K skipped" where such machines cannot be started.
 set -euo pipefail
 
@@ -29,15 +29,6 @@ clean_up() {
 }
 trap clean_up EXIT
 trap 'exit 130' INT TERM
-
-binary() {
-    local target="${CARGO_TARGET_DIR:-$root/target}" candidate
-    [ -z "${LONGHAUL_BIN:-}" ] || { echo "$LONGHAUL_BIN"; return; }
-    for candidate in "$target/release/longhaul" "$target/debug/longhaul"; do
-        [ ! -x "$candidate" ] || break
-    done
-    echo "$candidate"
-}
 
 # Runs a command and counts it as a check. In a shell of its own, because `set -e` has no effect in conditions.
 check() {
@@ -113,6 +104,32 @@ orchestration_runs() {
 service_pid() { on_machine systemctl show --property MainPID --value longhaul; }
 
 # === Checks
+
+# Runs a check on the binaries in the tarball, the Debian package and the image.
+each_packed_binary() { # CHECK
+    local dir binary
+    dir="$(mktemp -d -p "$scratch")"
+    tar --extract --file "$packages"/*.tar.gz --directory "$dir"
+    ar p "$packages"/*.deb data.tar.gz | tar --extract --gzip --directory "$dir"
+    python3 "$here/image.py" unpack "$packages/longhaul.tar" "$dir"
+    for binary in "$dir"/{longhaul-*,usr,root/usr}/bin/longhaul; do
+        echo "checking $binary"
+        "$1" "$binary"
+    done
+    rm -rf "$dir"
+}
+
+# The prebuilt RocksDB would appear as an absolute path.
+bundles_rocksdb() { # BINARY
+    local needed
+    needed="$(readelf --dynamic "$1" | grep NEEDED)"
+    ! grep --extended-regexp '/|rocksdb' <<<"$needed"
+}
+
+# This setting makes jemalloc print its statistics at exit.
+uses_jemalloc() { # BINARY
+    _RJEM_MALLOC_CONF=stats_print:true "$1" --version 2>&1 | grep 'Begin jemalloc statistics'
+}
 
 tarball_runs() {
     follow "$guide" "Any distribution" /root/packages &
@@ -298,11 +315,14 @@ package_is_removed() {
 
 export PYTHONDONTWRITEBYTECODE=1 DEBIAN_FRONTEND=noninteractive
 python="$("$root/tests/sdk/python/venv.sh")"
-LONGHAUL_BIN="$(binary)"
+LONGHAUL_BIN="$("$here/binary.sh")"
 cd "$root"
 check "packages are written" ${XTASK:-cargo xtask} dist --fast --binary "$LONGHAUL_BIN" --no-nuget --out "$packages"
 check "image is written" ${XTASK:-cargo xtask} image --fast --binary "$LONGHAUL_BIN" "$packages/longhaul.tar"
 check "image equals that of the Dockerfile" python3 "$here/image.py" compare "$packages/longhaul.tar" "$root"
+check "image lists its third-party licenses, versions and sources" python3 "$here/image.py" licenses "$packages/longhaul.tar"
+check "packed binaries bundle RocksDB" each_packed_binary bundles_rocksdb
+check "packed binaries use jemalloc" each_packed_binary uses_jemalloc
 check "checksums match" env --chdir="$packages" sha256sum --check --strict SHA256SUMS
 skipped=0
 if [ "$(uname -m)" = x86_64 ] && type qemu-x86_64 >/dev/null 2>&1; then

@@ -2,11 +2,13 @@
 # Installs the chart in a real Kubernetes, and changes, damages and restores the installation while programs use it.
 # Arguments go to pytest, e.g. `-k setting`.
 #
-# LONGHAUL_BIN names the binary (default: this checkout's release build, else its debug build).
+# LONGHAUL_BIN names the binary (default: this checkout's release build, else its CI build).
 # LONGHAUL_RELEASED_BUILD names archives of earlier releases, for the tests of upgrades; see tests/releases/README.md.
 # LONGHAUL_KUBERNETES is the directory of a cluster that `cluster.sh up` has started. It is used and left running.
 # The last line printed is "N passed, M failed", or "0 passed, 0 failed, 1 skipped" if Kubernetes cannot run here.
 set -euo pipefail
+LONGHAUL_BIN="$("$(dirname "${BASH_SOURCE[0]}")/../install/binary.sh")"
+export LONGHAUL_BIN
 cd "$(dirname "${BASH_SOURCE[0]}")"
 root="$(cd ../.. && pwd)"
 python="$(../sdk/python/venv.sh)"
@@ -43,7 +45,7 @@ image() { # BINARY [OPTION...]
     (cd "$root" && ${XTASK:-cargo xtask} image --fast --binary "$@" "$scratch/image.tar")
     ./cluster.sh load "$scratch/image.tar"
 }
-image "$("$python" -c 'from support.server import binary; print(binary().resolve())')"
+image "$LONGHAUL_BIN"
 # Each earlier release that has a chart gets the image that this chart names.
 IFS=: read -ra archives <<<"${LONGHAUL_RELEASED_BUILD:-}"
 for archive in "${archives[@]}"; do

@@ -94,22 +94,40 @@ pub(crate) fn list(root: &Path, arch: Arch) -> Result<Vec<Component>> {
         if !is_published || !is_linked {
             continue;
         }
-        let manifest = Path::new(text("manifest_path"));
-        let sources = manifest.parent().unwrap_or(manifest).to_owned();
-        components.extend(native(name, version, &sources));
-        components.push(Component {
-            name: name.to_owned(),
-            version: version.to_owned(),
-            // Some crates separate alternatives by a slash, as cargo once did.
-            license: text("license").replace('/', " OR "),
-            purl: format!("pkg:cargo/{name}@{}", version.replace('+', "%2B")),
-            sources,
-        });
+        let component = of_crate(package);
+        components.extend(native(name, version, &component.sources));
+        components.push(component);
     }
     components.extend(of_dashboard(root)?);
     components.sort();
     components.dedup();
     Ok(components)
+}
+
+/// Returns a dependency of the workspace, whether or not the server links it.
+pub(crate) fn named(root: &Path, arch: Arch, name: &str) -> Result<Component> {
+    let packages = packages(&root.join("Cargo.toml"), &toolchain::target(arch))?;
+    let found = Vec::from_iter(packages.iter().filter(|it| it["name"] == name));
+    ensure!(
+        found.len() == 1,
+        "expected exactly one version of {name} in Cargo.lock"
+    );
+    Ok(of_crate(found[0]))
+}
+
+/// Converts a package from `cargo metadata`.
+fn of_crate(package: &Value) -> Component {
+    let text = |key: &str| package[key].as_str().unwrap_or_default();
+    let (name, version) = (text("name"), text("version"));
+    let manifest = Path::new(text("manifest_path"));
+    Component {
+        name: name.to_owned(),
+        version: version.to_owned(),
+        // Some crates separate alternatives by a slash, as cargo once did.
+        license: text("license").replace('/', " OR "),
+        purl: format!("pkg:cargo/{name}@{}", version.replace('+', "%2B")),
+        sources: manifest.parent().unwrap_or(manifest).to_owned(),
+    }
 }
 
 fn is_rocksdb(package: &str) -> bool {

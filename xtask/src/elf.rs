@@ -121,6 +121,22 @@ pub(crate) fn requirements(binary: &[u8]) -> Result<Requirements> {
     })
 }
 
+/// Returns whether the binary's read-only data contains `text`. Unlike symbols, this survives stripping.
+pub(crate) fn has_string(binary: &[u8], text: &str) -> Result<bool> {
+    let elf = Elf::parse(binary).context("not a Linux binary")?;
+    let mut sections = elf.section_headers.iter();
+    let section = sections.find(|it| elf.shdr_strtab.get_at(it.sh_name) == Some(".rodata"));
+    let data = section.and_then(|it| binary.get(it.file_range()?));
+    Ok(String::from_utf8_lossy(data.unwrap_or_default()).contains(text))
+}
+
+/// A shared library on the build machine.
+#[derive(Debug)]
+pub(crate) struct Library {
+    pub(crate) path: PathBuf,
+    pub(crate) content: Vec<u8>,
+}
+
 /// Directories of the dynamic loader that exist on every distribution.
 const LOADER_DIRS: [&str; 2] = ["/lib", "/lib64"];
 
@@ -130,11 +146,11 @@ const RESOLVERS: [&str; 2] = ["libnss_files.so.2", "libnss_dns.so.2"];
 /// The version from which on glibc contains them.
 const WITH_RESOLVERS: &str = "GLIBC_2.34";
 
-/// Returns the content of each library that a binary needs, directly or through others, by file name. The dynamic loader
+/// Returns each library that a binary needs, directly or through others, by file name. The dynamic loader
 /// is one of them.
 ///
 /// The binary is not run, so that it can be one for another architecture.
-pub(crate) fn libraries(binary: &[u8]) -> Result<BTreeMap<String, Vec<u8>>> {
+pub(crate) fn libraries(binary: &[u8]) -> Result<BTreeMap<String, Library>> {
     let elf = Elf::parse(binary).context("not a Linux binary")?;
     let arch = Arch::of(&elf).context("a binary for neither amd64 nor arm64")?;
     let dirs = library_dirs(arch)?;
@@ -151,12 +167,12 @@ pub(crate) fn libraries(binary: &[u8]) -> Result<BTreeMap<String, Vec<u8>>> {
         if files.contains_key(&name) {
             continue;
         }
-        let (content, needed) = find(&name, arch, &dirs)?;
+        let (library, needed) = find(&name, arch, &dirs)?;
         wanted.extend(needed);
-        if name == "libc.so.6" && !defines_version(&content, WITH_RESOLVERS)? {
+        if name == "libc.so.6" && !defines_version(&library.content, WITH_RESOLVERS)? {
             wanted.extend(RESOLVERS.map(str::to_owned));
         }
-        files.insert(name, content);
+        files.insert(name, library);
     }
     Ok(files)
 }
@@ -199,10 +215,11 @@ fn dirs_of_compiler(compiler: &Path) -> Vec<PathBuf> {
     paths.collect()
 }
 
-/// Returns the content of a library, and the names of those that it needs itself.
-fn find(name: &str, arch: Arch, dirs: &[PathBuf]) -> Result<(Vec<u8>, Vec<String>)> {
+/// Returns a library, and the names of those that it needs itself.
+fn find(name: &str, arch: Arch, dirs: &[PathBuf]) -> Result<(Library, Vec<String>)> {
     for dir in dirs {
-        let Ok(content) = fs::read(dir.join(name)) else {
+        let path = dir.join(name);
+        let Ok(content) = fs::read(&path) else {
             continue;
         };
         // Directories such as /lib can have libraries for other architectures, and linker scripts.
@@ -211,7 +228,7 @@ fn find(name: &str, arch: Arch, dirs: &[PathBuf]) -> Result<(Vec<u8>, Vec<String
         };
         if Arch::of(&elf) == Some(arch) {
             let needed = elf.libraries.iter().map(ToString::to_string).collect();
-            return Ok((content, needed));
+            return Ok((Library { path, content }, needed));
         }
     }
     let searched: Vec<_> = dirs.iter().map(|dir| dir.display().to_string()).collect();
@@ -243,7 +260,10 @@ mod tests {
         assert!(libraries.contains_key("libc.so.6"));
         let loader = |name: &String| name.starts_with("ld-linux");
         assert_eq!(libraries.keys().filter(|name| loader(name)).count(), 1);
-        assert_eq!(arch(&libraries["libc.so.6"]).expect("known"), Arch::HOST);
+        assert_eq!(
+            arch(&libraries["libc.so.6"].content).expect("known"),
+            Arch::HOST
+        );
     }
 
     #[test]
@@ -269,7 +289,7 @@ mod tests {
     fn only_a_glibc_without_resolvers_of_its_own_gets_them_as_libraries() {
         let libraries = libraries(&this_program()).expect("found");
         let defines =
-            |version| defines_version(&libraries["libc.so.6"], version).expect("a library");
+            |version| defines_version(&libraries["libc.so.6"].content, version).expect("a library");
         assert!(defines("GLIBC_2.17") && !defines("GLIBC_9.99"));
         for resolver in RESOLVERS {
             assert_ne!(libraries.contains_key(resolver), defines(WITH_RESOLVERS));

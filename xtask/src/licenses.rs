@@ -12,7 +12,8 @@ const NAMES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"
 /// Title of a licence under which no component is used. Some are offered under it as an alternative.
 const ALTERNATIVE: &str = "GNU GENERAL PUBLIC LICENSE";
 
-const RULE: &str =
+/// Separates the sections of a copyright file.
+pub(crate) const RULE: &str =
     "\n--------------------------------------------------------------------------------\n";
 
 /// Returns one text with Longhaul's licence and those of all components. A text that several of them have is there once.
@@ -41,7 +42,7 @@ pub(crate) fn text(root: &Path, components: &[Component]) -> Result<String> {
 }
 
 /// Returns the texts in a directory that are licences by their names. There may be none: not every package has them.
-fn files(sources: &Path) -> Result<Vec<String>> {
+pub(crate) fn files(sources: &Path) -> Result<Vec<String>> {
     let mut texts = Vec::new();
     let Ok(entries) = fs::read_dir(sources) else {
         return Ok(texts);

@@ -5,7 +5,7 @@
 //! longhaul_VERSION_ARCH.deb            for Debian and Ubuntu
 //! longhaul-VERSION-linux-ARCH.cdx.json list of the components in the binary (SBOM), in the format of CycloneDX
 //! Longhaul.*.nupkg                     NuGet packages for .NET programs, without --no-nuget
-//! SHA256SUMS                           checksums of all files in the directory
+//! SHA256SUMS                           checksums of all packages in the directory
 //! ```
 //!
 //! The same binary and sources always give the same packages.
@@ -13,7 +13,7 @@
 mod deb;
 mod nuget;
 mod pages;
-mod sbom;
+pub(crate) mod sbom;
 mod tarball;
 
 use std::{
@@ -35,6 +35,9 @@ use crate::{
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(crate) const CHECKSUMS: &str = "SHA256SUMS";
+
+/// The suffixes of release files. `cargo build --profile dist` also writes to `target/dist`, and its files get no checksums.
+const SUFFIXES: [&str; 5] = [".tar.gz", ".deb", ".cdx.json", ".nupkg", ".tgz"];
 
 /// Modes of the files in packages.
 const EXECUTABLE: u32 = 0o755;
@@ -146,7 +149,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
     let files = [
         (names.tarball, tarball::pack(&contents, &names.stem)?),
         (names.deb, deb::pack(&contents)?),
-        (names.sbom, sbom::write(&components)?),
+        (names.sbom, sbom::write(&components, [])?),
     ];
 
     let output = options.output.clone();
@@ -163,13 +166,13 @@ pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
     write_checksums(&output)
 }
 
-/// Writes the checksums of all files in the directory, which may have packages for several architectures.
+/// Writes the checksums of all release files in the directory, which may have packages for several architectures.
 pub(crate) fn write_checksums(dir: &Path) -> Result<()> {
     let mut lines = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if path.is_file() && name != CHECKSUMS {
+        if path.is_file() && SUFFIXES.iter().any(|it| name.ends_with(it)) {
             let content = fs::read(&path).with_context(|| path.display().to_string())?;
             lines.push((name.to_string(), Sha256::digest(content)));
         }
@@ -180,4 +183,29 @@ pub(crate) fn write_checksums(dir: &Path) -> Result<()> {
         .map(|(name, digest)| format!("{digest:x}  {name}\n"))
         .collect();
     fs::write(dir.join(CHECKSUMS), text).context("cannot write the checksums")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checksums_leave_out_cargos_files() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in [
+            ".cargo-lock",
+            "longhaul",
+            "longhaul.d",
+            "longhaul_1_amd64.deb",
+            CHECKSUMS,
+        ] {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        write_checksums(dir.path()).unwrap();
+        let expected = format!("{:x}  longhaul_1_amd64.deb\n", Sha256::digest(""));
+        assert_eq!(
+            fs::read_to_string(dir.path().join(CHECKSUMS)).unwrap(),
+            expected
+        );
+    }
 }

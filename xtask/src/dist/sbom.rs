@@ -7,8 +7,12 @@ use super::VERSION;
 use crate::components::Component;
 
 /// Returns the list as JSON. It has neither a time nor a random number, so that it changes only with the components.
-pub(super) fn write(components: &[Component]) -> Result<Vec<u8>> {
-    let components: Vec<Value> = components.iter().map(described).collect();
+/// `extra` has the entries for what ships alongside the binary.
+pub(crate) fn write(
+    components: &[Component],
+    extra: impl IntoIterator<Item = Value>,
+) -> Result<Vec<u8>> {
+    let components: Vec<Value> = components.iter().map(described).chain(extra).collect();
     let document = json!({
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",

@@ -5,7 +5,9 @@
 
 mod authorities;
 mod layout;
+mod provenance;
 mod root;
+mod third_party;
 
 use std::{
     fs,
@@ -16,10 +18,8 @@ use anyhow::{Context, Result, bail};
 
 pub(crate) use self::layout::join;
 use crate::{
-    components,
     elf::Arch,
     file_tree::Compression,
-    licenses,
     release_binary::{self, Build},
 };
 
@@ -80,8 +80,7 @@ impl<'a> Options<'a> {
 /// Writes the image, and prints its name, size and digest.
 pub(crate) fn run(root: &Path, options: &Options) -> Result<()> {
     let binary = release_binary::obtain(root, options.binary, options.arch, options.build)?;
-    let components = components::list(root, binary.arch)?;
-    let files = root::files(&binary, &licenses::text(root, &components)?)?;
+    let files = root::files(root, &binary)?;
     let image = layout::pack(&files, binary.arch, &options.name, options.compression)?;
     let output = &options.output;
     if let Some(dir) = output.parent() {

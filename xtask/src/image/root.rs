@@ -1,9 +1,16 @@
 //! The root directory of the image.
 
+use std::path::Path;
+
 use anyhow::Result;
 
-use super::authorities;
-use crate::{elf, file_tree::FileTree, release_binary::ReleaseBinary};
+use super::{
+    authorities,
+    third_party::{self, ThirdParty},
+};
+use crate::{
+    components, dist::sbom, elf, file_tree::FileTree, licenses, release_binary::ReleaseBinary,
+};
 
 /// The user and group that run the server. Kubernetes compares the number, because a name does not show that it is not
 /// root.
@@ -18,17 +25,25 @@ const PRIVATE: u32 = 0o700;
 const SHARED: u32 = 0o1777;
 
 /// Collects the files of the image.
-pub(super) fn files(binary: &ReleaseBinary, licenses: &str) -> Result<FileTree> {
+pub(super) fn files(checkout: &Path, binary: &ReleaseBinary) -> Result<FileTree> {
+    let libraries = elf::libraries(&binary.content)?;
+    let components = components::list(checkout, binary.arch)?;
+    let third_party = third_party::list(checkout, binary.arch, &libraries)?;
+    let mut copyright = licenses::text(checkout, &components)?;
+    copyright.extend(third_party.iter().map(ThirdParty::notice));
+    let sbom = sbom::write(&components, third_party.iter().map(ThirdParty::sbom_entry))?;
+
     let mut files = FileTree::default();
     // Loaders of different distributions search different ones of these directories, and each finds all libraries.
     files.link("lib", "usr/lib");
     files.link("lib64", "usr/lib");
     files.link("usr/lib64", "lib");
-    for (name, content) in elf::libraries(&binary.content)? {
-        files.file(&format!("usr/lib/{name}"), EXECUTABLE, content);
+    for (name, library) in libraries {
+        files.file(&format!("usr/lib/{name}"), EXECUTABLE, library.content);
     }
     files.file("usr/bin/longhaul", EXECUTABLE, binary.content.as_slice());
-    files.file("usr/share/doc/longhaul/copyright", READABLE, licenses);
+    files.file("usr/share/doc/longhaul/copyright", READABLE, copyright);
+    files.file("usr/share/doc/longhaul/sbom.cdx.json", READABLE, sbom);
 
     let user = format!(
         "root:x:0:0:root:/:/sbin/nologin\nlonghaul:x:{USER}:{USER}::{DATA}:/sbin/nologin\n"
