@@ -1,4 +1,4 @@
-"""An installation of the released version is upgraded to this one and taken back, while programs use it."""
+"""Installations of earlier releases are upgraded to this version and rolled back, while applications use them."""
 
 from __future__ import annotations
 
@@ -8,14 +8,18 @@ from typing import Any
 
 import pytest
 
-from commands import CHANGE_WITHIN_S, CHART, RELEASED_CHARTS, apply, parse, read, run
+from commands import CHANGE_WITHIN_S, CHART, RELEASED_CHARTS, apply, kubectl, parse, read, run
 from load import Load
 from release import Release
 
 VERSION = re.search(r"^appVersion: (.+)$", (CHART / "Chart.yaml").read_text(), re.MULTILINE)[1]
-# The chart of this version is there, too, from shortly before its release.
-PREVIOUS_VERSION = max(RELEASED_CHARTS.keys() - {VERSION}, key=lambda version: tuple(map(int, version.split("."))))
-PREVIOUS = PREVIOUS_VERSION.rpartition(".")[0]
+# This version's chart is added shortly before its release. The first chart has its own test.
+EARLIER_VERSIONS = sorted(RELEASED_CHARTS.keys() - {VERSION, "0.2.0"})
+
+
+def minor(version: str) -> str:
+    """Returns the value of `node.compatible_with` for a version."""
+    return version.rpartition(".")[0]
 
 
 def released_image(version: str) -> str:
@@ -26,25 +30,26 @@ def released_image(version: str) -> str:
     return image
 
 
-def as_released(stateful_set: dict[str, Any]) -> dict[str, Any]:
-    """Returns a StatefulSet with the image and the settings of the previous release."""
+def as_released(stateful_set: dict[str, Any], version: str) -> dict[str, Any]:
+    """Returns a StatefulSet with the image and the settings of an earlier release."""
     changed = json.loads(json.dumps(stateful_set))
     template = changed["spec"]["template"]
     for container in template["spec"]["initContainers"] + template["spec"]["containers"]:
-        container["image"] = released_image(PREVIOUS_VERSION)
+        container["image"] = released_image(version)
     annotations = template["metadata"]["annotations"]
-    assert f'compatible_with = "{PREVIOUS}"' in annotations["longhaul/config"]
-    annotations["longhaul/config"] = annotations["longhaul/config"].replace(f'compatible_with = "{PREVIOUS}"', "")
+    assert f'compatible_with = "{minor(version)}"' in annotations["longhaul/config"]
+    annotations["longhaul/config"] = annotations["longhaul/config"].replace(f'compatible_with = "{minor(version)}"', "")
     return changed
 
 
-def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str):
-    release = Release("longhaul", namespace, open=True)
+@pytest.mark.parametrize("version", EARLIER_VERSIONS)
+def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str, version: str):
+    release = Release(f"longhaul-{version.replace('.', '')}", namespace, open=True)
     # As for installations without Helm.
     objects = parse(run("helm", "template", release.name, str(CHART), "--skip-tests", "--set=auth.anonymous=admin",
-                        f"--set-string=config.node.compatible_with={PREVIOUS}"))
+                        f"--set-string=config.node.compatible_with={minor(version)}"))
     current, = (it for it in objects if it["kind"] == "StatefulSet")
-    released = as_released(current)
+    released = as_released(current, version)
     apply(*(it for it in objects if it is not current), released)
     release.roll_out()
     with Load(release, "upgrade"):
@@ -53,12 +58,15 @@ def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str):
     with Load(release, "downgrade"):
         apply(released)
         release.roll_out()
+    # Frees the nodes' memory for the remaining tests.
+    kubectl("delete", "statefulset", release.name, "--wait=false")
 
 
-def test_a_release_of_the_previous_chart_is_upgraded_with_its_values_and_rolled_back(namespace: str):
-    image = released_image(PREVIOUS_VERSION)
-    release = Release("longhaul-previous", namespace)
-    run("helm", "install", release.name, str(RELEASED_CHARTS[PREVIOUS_VERSION]), "--wait",
+@pytest.mark.parametrize("version", EARLIER_VERSIONS)
+def test_a_release_of_an_earlier_chart_is_upgraded_with_its_values_and_rolled_back(namespace: str, version: str):
+    image = released_image(version)
+    release = Release(f"longhaul-helm-{version.replace('.', '')}", namespace)
+    run("helm", "install", release.name, str(RELEASED_CHARTS[version]), "--wait",
         "--set=replicaCount=1,queues.default.payments.concurrency=5", within=CHANGE_WITHIN_S)
     release.longhaul("key", "create", "shop", "--role=contributor")
 
@@ -71,7 +79,7 @@ def test_a_release_of_the_previous_chart_is_upgraded_with_its_values_and_rolled_
     kept = (True, {"payments": {"concurrency": 5}})
     assert state() == (image, *kept)
     run("helm", "upgrade", release.name, str(CHART), "--reuse-values", "--wait",
-        f"--set-string=config.node.compatible_with={PREVIOUS}", within=CHANGE_WITHIN_S)
+        f"--set-string=config.node.compatible_with={minor(version)}", within=CHANGE_WITHIN_S)
     assert state() == (f"longhaul:{VERSION}", *kept)
     run("helm", "rollback", release.name, "--wait", within=CHANGE_WITHIN_S)
     assert state() == (image, *kept)

@@ -19,6 +19,9 @@ from support.waiting import eventually
 # The recorded clusters have the same ports, so their tests wait for each other.
 pytestmark = [pytest.mark.own_server, pytest.mark.timeout(300)]
 
+OLDER_FORMAT = released_builds("91804ea", "bc21d27f", "d1ca76b6")  # 0.1.0 to 0.3.0
+SAME_FORMAT = released_builds("53d1c635")  # 0.4.0
+
 
 @pytest.mark.parametrize("written", data_directories(), ids=str)
 def test_a_data_directory_of_a_released_version_goes_on(written: DataDirectory, tmp_path: Path):
@@ -89,8 +92,12 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
                        filters="auto", **quick_reconnect())
         waiting = [hubs[number % 3].start("collect", input="{}") for number in range(12)]
         _check_every_node(hubs)
-        uncounted = nodes[new_node].cli("longhaul instance versions --name collect --wait-drained")
-        assert uncounted.returncode == 5 and "upgrade" in uncounted.stderr, uncounted.stderr
+        # Releases before 0.4 do not count instances by version.
+        if release_of(released) in ("0.1", "0.2", "0.3"):
+            uncounted = nodes[new_node].cli("longhaul instance versions --name collect --wait-drained")
+            assert uncounted.returncode == 5 and "upgrade" in uncounted.stderr, uncounted.stderr
+        else:
+            _wait_for_open_count(nodes[new_node], len(waiting))
         # Releases before 0.3 would ignore these terms, and select too much.
         for term in ("attention:any", "input:absent"):
             if release_of(released) not in ("0.1", "0.2"):
@@ -109,8 +116,7 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
                 # Replicas of other versions lead now, and must have derived the same state from the log.
                 after = _ended(nodes[new_node])
                 assert {instance_id: after.get(instance_id) for instance_id in before} == before
-        eventually(lambda: '"open":12,' in nodes[0].cli("longhaul instance versions --name collect -o jsonl").stdout,
-                   within=60, every=0.5, what="the count of the instances from before the upgrade")
+        _wait_for_open_count(nodes[0], len(waiting))
         for number, instance_id in enumerate(waiting):
             hubs[number % 3].raise_event(instance_id, "e", json.dumps(number))
             hubs[number % 3].raise_event(instance_id, "e", '"stop"')
@@ -124,6 +130,15 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
 
 @pytest.mark.parametrize("build", released_builds())
 def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_path: Path):
+    _upgrade_and_roll_back(build, tmp_path, rolling=False)
+
+
+@pytest.mark.parametrize("build", released_builds()[:1])
+def test_an_upgraded_cluster_is_rolled_back_to_the_previous_release_one_node_at_a_time(build: Path, tmp_path: Path):
+    _upgrade_and_roll_back(build, tmp_path, rolling=True)
+
+
+def _upgrade_and_roll_back(build: Path, tmp_path: Path, *, rolling: bool) -> None:
     released = released_program(build, tmp_path)
     nodes = [Node(tmp_path, f"node-{number + 1}", released) for number in range(3)]
     hubs = [Hub(node.address) for node in nodes]
@@ -143,7 +158,7 @@ def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_
             node.start()
             _check_every_node(hubs)
         waiting += [hubs[number % 3].start("collect", input="{}") for number in range(6)]
-        # Without the setting, rewinding writes a command to the log that the released version does not know.
+        # Without the setting, rewinding writes a command to the log that older releases do not know.
         gate = tmp_path / "gate"
         gate.touch()
         rewound = hubs[0].start("flaky", input=json.dumps({"gate": str(gate)}))
@@ -153,14 +168,15 @@ def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_
         hubs[0].completed(rewound)
         kept = _ended(nodes[0])
         # A killed node reads its log again.
-        for node in nodes:
-            node.kill()
-        for node in nodes:
-            node.run_as(released)
-            node.spawn()
-        for node in nodes:
-            node.wait_ready()
-        _check_every_node(hubs)
+        for batch in [[node] for node in nodes] if rolling else [nodes]:
+            for node in batch:
+                node.kill()
+            for node in batch:
+                node.run_as(released)
+                node.spawn()
+            for node in batch:
+                node.wait_ready()
+            _check_every_node(hubs)
         after = _ended(nodes[0])
         assert {instance_id: after.get(instance_id) for instance_id in kept} == kept
         for number, instance_id in enumerate(waiting):
@@ -174,7 +190,7 @@ def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_
             node.stop()
 
 
-@pytest.mark.parametrize("build", released_builds())
+@pytest.mark.parametrize("build", OLDER_FORMAT)
 def test_a_released_version_names_the_format_of_data_that_it_cannot_read(build: Path, tmp_path: Path):
     released, backup = released_program(build, tmp_path), tmp_path / "backup"
     node = Node(tmp_path, "node-1", binary())
@@ -193,6 +209,37 @@ def test_a_released_version_names_the_format_of_data_that_it_cannot_read(build: 
     for reason, command in refusals.items():
         refused = subprocess.run(command, env=node.environment, capture_output=True, text=True, timeout=60, check=False)
         assert refused.returncode != 0 and reason in refused.stdout + refused.stderr, refused
+
+
+@pytest.mark.parametrize("build", SAME_FORMAT)
+def test_a_release_with_the_same_format_reads_this_versions_data_and_backup(build: Path, tmp_path: Path):
+    released, backup = released_program(build, tmp_path), tmp_path / "backup"
+    node, restored = Node(tmp_path, "node-1", binary()), Node(tmp_path, "restored", released)
+    node.configure([node])
+    restored.configure([restored])
+    hub = Hub(node.address)
+    try:
+        node.start()
+        hub.worker(orchestrators=program.orchestrators, activities=program.activities, entities=program.entities)
+        _check_every_node([hub])
+        written = _ended(node)
+        created = node.cli(f"longhaul backup create {backup}")
+        assert written and created.returncode == 0, created.stderr
+    finally:
+        hub.close()
+        node.stop()
+    node.run_as(released)
+    subprocess.run([released, "restore", backup, "--data", restored.data], check=True)
+    for reader in (node, restored):
+        try:
+            assert _ended(reader.start()) == written
+        finally:
+            reader.stop()
+
+
+def _wait_for_open_count(node: Node, count: int) -> None:
+    eventually(lambda: f'"open":{count},' in node.cli("longhaul instance versions --name collect -o jsonl").stdout,
+               within=60, every=0.5, what="the count of the instances from before the upgrade")
 
 
 def _ended(server: Server) -> dict:

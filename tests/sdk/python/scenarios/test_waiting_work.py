@@ -114,7 +114,7 @@ def test_a_backlog_beyond_the_memory_survives_a_split_and_a_kill(nodes: list[Nod
 
 
 @pytest.mark.parametrize("build", released_builds("d1ca76b6"))
-def test_a_backlog_of_the_last_release_is_indexed_despite_kills(nodes: list[Node], build: Path, tmp_path: Path):
+def test_a_backlog_of_release_0_3_is_indexed_despite_kills(nodes: list[Node], build: Path, tmp_path: Path):
     _start(nodes, released_program(build, tmp_path))
     eventually(lambda: nodes[0].has_placed(4), within=60, what="partitions in their places")
     hub = Hub(nodes[0].address)

@@ -41,15 +41,16 @@ def data_directories() -> list[DataDirectory]:
     return found
 
 
-def released_builds(commit: str = "") -> list[Any]:
+def released_builds(*commits: str) -> list[Any]:
     """Returns a test parameter for each archive that LONGHAUL_RELEASED_BUILD names, or one that skips the scenario.
 
-    With `commit`, only the archive that has it in its name counts.
+    With `commits`, only the builds of those commits are included.
     """
     archives = [Path(path) for path in os.environ.get("LONGHAUL_RELEASED_BUILD", "").split(os.pathsep) if path]
     reason = "LONGHAUL_RELEASED_BUILD names no build of a released version; see tests/releases/README.md"
     missing = pytest.param(None, marks=pytest.mark.skip(reason=reason))
-    return [pytest.param(archive, id=archive.name) for archive in archives if commit in archive.name] or [missing]
+    selected = [archive for archive in archives if not commits or any(commit in archive.name for commit in commits)]
+    return [pytest.param(archive, id=archive.name) for archive in selected] or [missing]
 
 
 def released_program(packed: Path, directory: Path) -> Path:
