@@ -11,7 +11,7 @@ use super::{
 
 const CHANGELOG: &str = "CHANGELOG.md";
 const CHART: &str = "deploy/chart/Chart.yaml";
-const UPGRADES: &str = "docs/operate/upgrades.md";
+const UPGRADES: &str = "docs/reference/releases.md";
 
 /// Fails unless the checkout can be released with this tag. Prints the notes of the release.
 pub(super) fn run(root: &Path, tag: &str) -> Result<()> {
@@ -165,6 +165,7 @@ mod tests {
         let record = read(&root.join("tests/releases/0.3.0/node-stopped.json")).expect("read");
         assert!(!is_made_by(&record, "0.4.0"));
 
+        check_upgrades(&read(&root.join(UPGRADES)).expect("read"), "0.4.0").expect("it is listed");
         let page = "| 2.0 | unreleased | format 2 |\n| 1.0 | `v1.0` | format 1 |";
         check_upgrades(page, "1.0").expect("it is released");
         for version in ["2.0", "3.0"] {
