@@ -116,10 +116,9 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
                     }
                     let requests = stream::once(future::ready(first)).chain(requests);
                     let requests = requests.map(with_known_commit);
+                    let check = self.match_indexes.stream_check(self.target, term);
                     let answers = self.peer.append(Box::pin(requests), timeout).await?;
-                    let (match_indexes, target) = (self.match_indexes.clone(), self.target);
-                    let checked =
-                        answers.map(move |answer| match_indexes.check(target, term, answer?));
+                    let checked = answers.map(move |answer| check(answer?));
                     Ok(Box::pin(checked) as Responses<'s>)
                 }
                 None => Ok(Box::pin(stream::empty()) as Responses<'s>),

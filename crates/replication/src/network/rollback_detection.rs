@@ -27,6 +27,8 @@ use crate::{
     types::{LogId, Membership, NodeId, Position, TypeConfig, Vote},
 };
 
+type Checked = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
+
 /// The last entry that each follower of a replica has acknowledged while the replica leads. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MatchIndexes(Arc<Mutex<Known>>);
@@ -36,6 +38,8 @@ struct Known {
     followers: BTreeMap<NodeId, Follower>,
     /// The members after the last change that this replica has seen.
     members: Option<BTreeSet<NodeId>>,
+    /// How many times this replica has seen each node join.
+    joins: BTreeMap<NodeId, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -52,39 +56,17 @@ struct Follower {
 /// response may have been overtaken by a later one.
 const SET_BACK: u32 = 3;
 
-impl MatchIndexes {
-    /// Forgets nodes that are not members before and after a change, because a node that joins again begins with an
-    /// empty log. A node can be known although it has left, because its last responses may come after that. Called
-    /// before the entry with the change is written.
-    pub(crate) fn note_members(&self, members: &Membership) {
-        let members: BTreeSet<_> = members.nodes().map(|(node, _)| *node).collect();
-        let mut known = self.0.lock();
-        let before = known.members.replace(members.clone());
-        let stays = |node: &NodeId| {
-            members.contains(node) && before.as_ref().is_none_or(|before| before.contains(node))
-        };
-        known.followers.retain(|follower, _| stays(follower));
-    }
-
-    /// Records that a follower has installed a snapshot that ends with `last`.
-    pub(super) fn note_installed(&self, follower: NodeId, term: u64, last: Option<LogId>) {
-        // The follower has the entries, because it has responded. Such an acknowledgement never fails the check.
-        drop(self.check(follower, term, Ok(last)));
-    }
-
+impl Known {
     /// Compares a follower's response to the leader of `term` with its earlier ones, before openraft sees it.
     ///
     /// # Errors
     /// The follower lacks entries that it had acknowledged.
-    pub(super) fn check(
-        &self,
-        follower: NodeId,
-        term: u64,
-        answer: AppendResult<TypeConfig>,
-    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        let mut known = self.0.lock();
-        let known = known.followers.entry(follower).or_default();
-        if known.term != term {
+    fn check(&mut self, follower: NodeId, term: u64, answer: AppendResult<TypeConfig>) -> Checked {
+        let known = self.followers.entry(follower).or_default();
+        if term < known.term {
+            return Ok(answer);
+        }
+        if term > known.term {
             *known = Follower {
                 term,
                 ..Follower::default()
@@ -113,6 +95,50 @@ impl MatchIndexes {
             Err(_) => {}
         }
         Ok(answer)
+    }
+}
+
+impl MatchIndexes {
+    /// Forgets nodes that are not members before and after a change, because a node that joins again begins with an
+    /// empty log. A node can be known although it has left, because its last responses may come after that. Called
+    /// before the entry with the change is written.
+    pub(crate) fn note_members(&self, members: &Membership) {
+        let members: BTreeSet<_> = members.nodes().map(|(node, _)| *node).collect();
+        let mut known = self.0.lock();
+        let before = known.members.replace(members.clone());
+        let stays = |node: &NodeId| {
+            members.contains(node) && before.as_ref().is_none_or(|before| before.contains(node))
+        };
+        known.followers.retain(|follower, _| stays(follower));
+        for joined in members.iter().filter(|node| !stays(node)) {
+            *known.joins.entry(*joined).or_default() += 1;
+        }
+    }
+
+    /// Returns the check for the responses of a new stream. openraft keeps reading a stream after closing it, so a response can
+    /// come from a replica that has since been removed and added again. That ends the stream.
+    pub(super) fn stream_check(
+        &self,
+        follower: NodeId,
+        term: u64,
+    ) -> impl Fn(AppendResult<TypeConfig>) -> Checked + use<> {
+        let shared = self.0.clone();
+        let joins = shared.lock().joins.get(&follower).copied();
+        move |answer| {
+            let mut known = shared.lock();
+            if known.joins.get(&follower).copied() != joins {
+                return Err(unreachable(format!(
+                    "node {follower} has rejoined the group"
+                )));
+            }
+            known.check(follower, term, answer)
+        }
+    }
+
+    /// Records that a follower has installed a snapshot that ends with `last`.
+    pub(super) fn note_installed(&self, follower: NodeId, term: u64, last: Option<LogId>) {
+        // The follower has the entries, because it has responded. Such an acknowledgement never fails the check.
+        drop(self.stream_check(follower, term)(Ok(last)));
     }
 
     /// Returns the last entry that a follower of the leader of `term` had acknowledged, if the follower has lost it and
@@ -161,6 +187,12 @@ mod tests {
 
     fn id(term: u64, index: u64) -> LogId {
         LogId::new_term_index(term, index)
+    }
+
+    impl MatchIndexes {
+        fn check(&self, follower: NodeId, term: u64, answer: AppendResult<TypeConfig>) -> Checked {
+            self.stream_check(follower, term)(answer)
+        }
     }
 
     fn has(index: u64) -> AppendResult<TypeConfig> {
@@ -225,6 +257,26 @@ mod tests {
             );
             assert_eq!(match_indexes.take_rollback(NODE, 1), Some(id(1, 5)));
         }
+    }
+
+    #[test]
+    fn a_late_response_from_an_earlier_term_does_not_hide_a_rollback() {
+        let match_indexes = MatchIndexes::default();
+        assert!(match_indexes.check(NODE, 2, has(5)).is_ok());
+        assert!(match_indexes.check(NODE, 1, has(3)).is_ok());
+        assert!(match_indexes.check(NODE, 2, lacks(5)).is_err());
+    }
+
+    #[test]
+    fn a_stream_from_before_a_node_rejoined_is_ignored() {
+        let match_indexes = MatchIndexes::default();
+        let old_stream = match_indexes.stream_check(NODE, 1);
+        for other in [NodeId(3), NODE] {
+            let voters = vec![BTreeSet::from([NodeId(1), other])];
+            match_indexes.note_members(&Membership::new_with_defaults(voters, []));
+        }
+        assert!(old_stream(has(5)).is_err());
+        assert!(match_indexes.check(NODE, 1, lacks(5)).is_ok());
     }
 
     #[test]
