@@ -110,8 +110,15 @@ impl Server {
             readiness: &gateway.readiness,
         };
         let node = Node::start(node, &mut data, endpoints).await?;
-        let ignored = formed_settings::check(&setup.loaded, &node.spec())?;
-        let service = gateway.attach(config, &node, &data)?;
+        let attached = formed_settings::check(&setup.loaded, &node.spec())
+            .and_then(|ignored| Ok((ignored, gateway.attach(config, &node, &data)?)));
+        let (ignored, service) = match attached {
+            Ok(attached) => attached,
+            Err(error) => {
+                stop_after_failed_start(node, setup.close_timeout).await;
+                return Err(error);
+            }
+        };
 
         let of_gateway = gateway.findings(machine.clock.clone());
         let second_cluster = node.second_cluster.clone();
@@ -129,10 +136,18 @@ impl Server {
         let api = ServedApi::start(config, &node, &gateway, &admin, service.clone());
 
         let scaler = admin.scaler_routes(config, &node, gateway.stopping.clone());
+        let routes = admin.routes().merge(scaler);
+        let grpc = match gateway.serve(config, &node, service, routes).await {
+            Ok(grpc) => grpc,
+            Err(error) => {
+                api.stop().await;
+                admin.stop().await;
+                stop_after_failed_start(node, setup.close_timeout).await;
+                return Err(error);
+            }
+        };
         let server = Self {
-            grpc: gateway
-                .serve(config, &node, service, admin.routes().merge(scaler))
-                .await?,
+            grpc,
             api,
             admin,
             node,
@@ -205,5 +220,15 @@ impl Server {
         }
         drop(self.data);
         tracing::info!("stopped");
+    }
+}
+
+/// Replicas that are still starting when the runtime shuts down would report that as a storage fault.
+async fn stop_after_failed_start(node: Node, timeout: Duration) {
+    if timeout_at(Instant::now() + timeout, node.stop())
+        .await
+        .is_err()
+    {
+        tracing::debug!("the node did not stop in time");
     }
 }
