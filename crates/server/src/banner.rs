@@ -3,15 +3,17 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use longhaul_config::ListenAddress;
 use longhaul_http_api::trust;
 use longhaul_types::build::{FULL_SPEED_ADVICE, IS_UNOPTIMIZED};
 
-use crate::invocation::Invocation;
+use crate::invocation::{Invocation, custom_endpoint};
 
 /// The values in the text.
 #[derive(Debug)]
 pub(crate) struct Banner {
     pub(crate) connection_string: String,
+    pub(crate) grpc: ListenAddress,
     /// `None` for a temporary directory.
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) hubs: Vec<String>,
@@ -36,10 +38,16 @@ const CLIENTS: [(&str, &str); 5] = [
 ];
 
 /// Returns the lines that end the banner, for one node or several.
-pub(crate) fn closing_lines() -> String {
+pub(crate) fn closing_lines(grpc: &ListenAddress) -> String {
     let mut lines = Vec::new();
     if let Some(export) = Invocation::of_process().export_path {
         lines.push(("Add CLI to PATH", export));
+    }
+    if let Some(endpoint) = custom_endpoint(grpc) {
+        lines.push((
+            "Point CLI here",
+            format!("export LONGHAUL_ENDPOINT={endpoint}"),
+        ));
     }
     if IS_UNOPTIMIZED {
         lines.push(("Build", format!("unoptimized; {FULL_SPEED_ADVICE}")));
@@ -86,7 +94,7 @@ impl fmt::Display for Banner {
                 &format!("localhost:{port}, their default"),
             )?;
         }
-        f.write_str(&closing_lines())?;
+        f.write_str(&closing_lines(&self.grpc))?;
         if let Some(ca) = &self.authority {
             writeln!(
                 f,

@@ -6,13 +6,11 @@ use std::time::Duration;
 use longhaul_cli::exit_code::Failure;
 use longhaul_cli::manage::Api;
 use longhaul_client::Endpoint;
-use longhaul_config::ListenAddress;
-use longhaul_config::{Config, Loaded};
-use longhaul_http_types::shell_word;
+use longhaul_config::{ListenAddress, Loaded};
 use longhaul_types::HubName;
 use serde_json::{Value, json};
 
-use crate::invocation::Invocation;
+use crate::invocation::{Invocation, custom_endpoint};
 
 /// A new cluster refuses task queues until its nodes have agreed on a protocol version, so their creation is repeated.
 const ATTEMPTS: u32 = 40;
@@ -33,25 +31,17 @@ pub(crate) fn start<'a>(nodes: impl IntoIterator<Item = &'a ListenAddress>) {
     for (nth, node) in nodes.into_iter().enumerate() {
         let url = format!("http://{}:{}", node.client_host(), node.port);
         if nth == 0 {
-            let guide = guide(&Invocation::of_process().program, &url);
+            let options = custom_endpoint(node).map(|url| format!(" --endpoint {url}"));
+            let guide = longhaul_demo::guide(
+                &Invocation::of_process().program,
+                &options.unwrap_or_default(),
+            );
             // Errors are ignored, because standard output may be closed.
             let _ = writeln!(std::io::stdout(), "{guide}");
             tokio::spawn(add_task_queue(url.clone()));
         }
         tokio::spawn(longhaul_demo::run(url));
     }
-}
-
-/// Returns the suggestions, with commands that need no preparation in another terminal.
-fn guide(program: &str, url: &str) -> String {
-    if url == format!("http://localhost:{}", Config::dev().listen.grpc.port) {
-        return longhaul_demo::guide(program, "");
-    }
-    let url = shell_word(url);
-    let guide = longhaul_demo::guide(program, &format!(" --endpoint {url}"));
-    format!(
-        "{guide}  To make this server the default for other commands, run: export LONGHAUL_ENDPOINT={url}\n"
-    )
 }
 
 /// Limits the calls of the shop's bank, as its operator would.

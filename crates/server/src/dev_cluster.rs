@@ -298,7 +298,7 @@ fn banner(dir: &Path, configs: &[Config]) -> String {
             );
         }
     }
-    text + &closing_lines() + "\n"
+    text + &closing_lines(&configs[0].listen.grpc) + "\n"
 }
 
 fn print(text: &str) {

@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
+use longhaul_config::{Config, ListenAddress};
 use longhaul_http_types::shell_word;
 
 const NAME: &str = "longhaul";
@@ -62,9 +63,15 @@ pub fn print_path_hint() {
     }
 }
 
+/// Returns the URL of a development server as one word for a shell, unless the CLI connects there by default.
+pub(crate) fn custom_endpoint(grpc: &ListenAddress) -> Option<String> {
+    let url = |it: &ListenAddress| format!("http://{}:{}", it.client_host(), it.port);
+    (url(grpc) != url(&Config::dev().listen.grpc)).then(|| shell_word(&url(grpc)))
+}
+
 /// Returns a path as one word for a shell.
 pub(crate) fn quoted(path: &Path) -> String {
-    shell_word(&path.to_string_lossy()).to_string()
+    shell_word(&path.to_string_lossy())
 }
 
 #[cfg(test)]

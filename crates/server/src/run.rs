@@ -232,6 +232,7 @@ fn banner(node: &Server, config: &Config, authority: Option<PathBuf>) -> Banner 
     let (ports, about) = (node.ports(), node.about());
     Banner {
         connection_string: about.connection_string.clone(),
+        grpc: ports.grpc.clone(),
         data_dir: about.data_dir.clone(),
         hubs: node.hubs().iter().map(ToString::to_string).collect(),
         any_hub: config.hubs.dynamic,
