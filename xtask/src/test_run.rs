@@ -111,11 +111,9 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
         let checkout = BuildEnv::with_target(root, target.dir().to_owned());
         (checkout, build, Some(target))
     } else {
-        (
-            BuildEnv::of_checkout(root),
-            BuildEnv::of_checkout(root),
-            None,
-        )
+        let checkout = BuildEnv::of_checkout(root);
+        shared_target::warn_if_nearly_full(checkout.target());
+        (checkout.clone(), checkout, None)
     };
     let tested_commit = changes::clean_head(root);
     let is_soak = plan.phases.iter().any(|phase| phase.tier == Tier::Soak);

@@ -41,13 +41,13 @@ pub(super) const PHASES: &[Phase] = &[
     suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(348)
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
     // Its workers miss their time limits beside a browser.
-    suite("python", Computes, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(590),
+    suite("python", Computes, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(601),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
         .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
             "tests/sdk/java/pom.xml"]),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17)
         .inputs(&["deploy/proxy/", "crates/gateway/", "tests/sdk/identity/", PYTHON_SUPPORT]),
-    suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(67)
+    suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(68)
         .inputs(&["crates/backup/", "crates/bucket/", "crates/recovery/", "crates/admin/src/backup", "crates/cli/src/operate/backup/",
             "crates/node/src/backup", "crates/node/src/recover", "crates/node/src/restore", "crates/node/src/standby", "crates/node/src/seal.rs",
             "crates/server/src/other_clusters.rs", "crates/server/src/recover_command.rs", "crates/server/src/restore_command.rs", "crates/server/src/standby_command.rs",
@@ -63,18 +63,18 @@ pub(super) const PHASES: &[Phase] = &[
         .inputs(&["crates/replay/", "crates/cli/src/manage/replay", "crates/sdk/", "crates/http-api/src/history/", "crates/http-api/src/routes/history.rs",
             "crates/http-types/src/history.rs", "docs/develop/replay.md", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod",
             "tests/sdk/go/replay_worker/", "tests/sdk/javascript/support/sdk.mjs", "tests/sdk/dotnet/Scenarios.csproj", PYTHON_SUPPORT]),
-    suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(30)
+    suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(32)
         .inputs(&["docs/start/quickstart.md", "docs/develop/", "crates/cli/src/manage/", "crates/sdk/", "crates/http-api/src/routes/connect", "crates/http-api/src/connecting.rs", "dotnet/", PYTHON_SUPPORT]),
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27)
         .inputs(&["crates/auth/", "crates/gateway/", "crates/http-client/", "docs/operate/issuers.md", "docs/operate/security.md", PYTHON_SUPPORT]),
-    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(16)
-        .inputs(&["xtask/src/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md",
+    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(19)
+        .inputs(&["xtask/src/", "xtask/licenses/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md",
             "docs/operate/audit.md", "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md", PYTHON_SUPPORT]),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(4)
         .inputs(&["crates/http-api/src/agent.rs", "crates/engine/src/entity", "crates/engine/src/commands/entity", PYTHON_SUPPORT]),
     // Its many nodes make other suites miss their time limits. So it runs late, and beside none that computes.
-    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(98)
-        .inputs(&["deploy/chart/", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
+    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(105)
+        .inputs(&["deploy/chart/", "tests/install/binary.sh", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["ci-chaos", SERVER]).needs(PYTHON),
     Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["ci-chaos", SERVER]).checks(4),

@@ -36,10 +36,7 @@ impl SharedTarget {
     /// Empties the directory if the disk is nearly full, because cargo never deletes outdated files. Fails if that does not
     /// make enough room, instead of letting every phase fail on its own.
     pub(crate) fn make_room(&self) -> Result<()> {
-        self.make_room_by(|| {
-            let disk = statvfs(&self.dir)?;
-            Ok((disk.f_bavail * disk.f_frsize) >> 30)
-        })
+        self.make_room_by(|| free_gib(&self.dir))
     }
 
     fn make_room_by(&self, free_gib: impl Fn() -> Result<u64>) -> Result<()> {
@@ -72,6 +69,22 @@ impl SharedTarget {
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
+}
+
+/// Warns if the disk with the user's own target directory may fill up. Nothing is deleted there.
+pub(super) fn warn_if_nearly_full(dir: &Path) {
+    if let Ok(free @ ..FURTHER_RUN_GIB) = free_gib(dir) {
+        eprintln!(
+            "warning: only {free} GiB are free in {}, and the tests may need {FURTHER_RUN_GIB} GiB; make room, or set \
+             CARGO_TARGET_DIR to a directory on another disk",
+            dir.display()
+        );
+    }
+}
+
+fn free_gib(dir: &Path) -> Result<u64> {
+    let disk = statvfs(dir)?;
+    Ok((disk.f_bavail * disk.f_frsize) >> 30)
 }
 
 #[cfg(test)]
