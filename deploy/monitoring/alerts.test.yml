@@ -519,7 +519,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: n1:9090 refuses new work, because too many commands wait for its log
+              summary: n1:9090 is rejecting new work because its log cannot keep up
               description: >-
                 Clients are told to retry later. If the disk is slow, use a faster one. Otherwise add nodes, or start
                 fewer instances at a time.
@@ -676,7 +676,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: The safe time of the continuous backup is 2m 0s old
+              summary: The latest restorable time is 2m 0s old
               description: >-
                 Changes since then would be lost with the cluster. `longhaul backup status` shows the last error of the
                 store, and `longhaul cluster health` partitions without a leader.
@@ -823,7 +823,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: Ended instances on n1:9090 are deleted late
+              summary: Retention is falling behind on n1:9090
               description: >-
                 For an hour, instances past their retention could not be purged, or there were too many of them. They
                 take up disk space. With `telemetry.log_level` set to `debug`, the log shows the cause.

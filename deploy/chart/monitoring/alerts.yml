@@ -126,7 +126,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} refuses new work, because too many commands wait for its log"
+          summary: "{{ $labels.instance }} is rejecting new work because its log cannot keep up"
           description: >-
             Clients are told to retry later. If the disk is slow, use a faster one. Otherwise add nodes, or start fewer
             instances at a time.
@@ -314,7 +314,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The safe time of the continuous backup is {{ $value | humanizeDuration }} old
+          summary: The latest restorable time is {{ $value | humanizeDuration }} old
           description: >-
             Changes since then would be lost with the cluster. `longhaul backup status` shows the last error of the
             store, and `longhaul cluster health` partitions without a leader.
@@ -375,7 +375,7 @@ groups:
         expr: time() - longhaul_last_retention_timestamp_seconds > 3600
         labels: { severity: warning }
         annotations:
-          summary: Ended instances on {{ $labels.instance }} are deleted late
+          summary: Retention is falling behind on {{ $labels.instance }}
           description: >-
             For an hour, instances past their retention could not be purged, or there were too many of them. They take
             up disk space. With `telemetry.log_level` set to `debug`, the log shows the cause.

@@ -18,7 +18,7 @@ export const FIELDS: [setting: Setting, label: string, hint: string][] = [
   ["burst", "Burst", "Maximum work items dispatched together."],
   ["timeout", "Timeout", "An activity fails after this time, such as 2m."],
   ["maxDeliveries", "Deliveries", "An activity fails after being lost this many times in a row."],
-  ["tenant", "Tenants by", "tag:NAME, ID-prefix:SEPARATOR or instance."],
+  ["tenant", "Tenants by", "tag:NAME, id-prefix:SEPARATOR or instance."],
   ["tenantConcurrency", "Tenant concurrency", "Maximum concurrency per tenant."],
   ["tenantInstances", "Tenant instances", "Maximum instances in progress per tenant."],
   ["tenantRate", "Tenant rate", "Maximum rate per tenant."],

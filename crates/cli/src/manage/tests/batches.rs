@@ -100,7 +100,7 @@ async fn instances_that_do_not_end_are_not_waited_for() {
     let ended = typed(&api, &[&REWIND[..], &["--yes", "--wait"]].concat()).await;
     assert_eq!((ended.code, api.asked().len()), (0, 5), "{ended:?}");
     assert!(
-        ended.progress.contains("2 instances still run"),
+        ended.progress.contains("2 instances are still running"),
         "{ended:?}"
     );
 }

@@ -160,7 +160,7 @@ async fn attention_tells_none_from_unknown() {
     );
     let message = typed(&api, &["instance", "attention"]).await.message;
     assert!(
-        message.ends_with("another release; upgrade it"),
+        message.ends_with("a different release; upgrade it"),
         "{message}"
     );
 }

@@ -130,7 +130,7 @@ fn the_items_that_use_a_concurrency_are_named_with_their_workers() {
                 false,
                 false,
                 Concern::Ok,
-                "run: Export of monday on stream-99 for 3 min.",
+                "Running work includes: Export of monday on stream-99 for 3 min.",
                 hangs,
             ),
             (
@@ -138,7 +138,7 @@ fn the_items_that_use_a_concurrency_are_named_with_their_workers() {
                 false,
                 false,
                 Concern::Ok,
-                "run: operations of @export@a on stream-99 for 3 min.",
+                "Running work includes: operations of @export@a on stream-99 for 3 min.",
                 hangs,
             ),
             ("monday", true, false, Concern::Ok, ended, restart),
@@ -231,7 +231,7 @@ fn a_deadlock_needs_attention_and_names_the_limit_that_has_to_go() {
             own,
             Some("acme"),
             Concern::Attention,
-            "begun: acme-1.",
+            "Instances in progress include: acme-1.",
             "queue tenant exports acme --instances none",
         ),
         (

@@ -20,7 +20,7 @@ async fn keda_signs_in_with_a_key_from_the_environment_of_the_workers() {
         (
             Some(other.as_str()),
             Code::PermissionDenied,
-            "task hub orders",
+            "task hub \"orders\"",
         ),
         (Some(wrong.as_str()), Code::Unauthenticated, "key"),
         (Some(mistyped), Code::Unauthenticated, "keyFromEnv"),
