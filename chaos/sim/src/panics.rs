@@ -1,8 +1,10 @@
 //! Notices panics of all tasks, because the runtime continues after a panic as if nothing had happened.
 
 use std::cell::RefCell;
-use std::panic;
+use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
+
+use tokio::runtime::Runtime;
 
 use crate::world::World;
 
@@ -23,6 +25,11 @@ pub(crate) fn watch() {
         }));
     });
     FIRST.set(None);
+}
+
+/// Runs a future to its end. Returns `None` if it panics, as a node can while it replays its log, and leaves that to [`report`].
+pub(crate) fn block_on<T>(runtime: &Runtime, future: impl Future<Output = T>) -> Option<T> {
+    panic::catch_unwind(AssertUnwindSafe(|| runtime.block_on(future))).ok()
 }
 
 /// Reports the first panic on this thread as a broken promise.

@@ -128,8 +128,8 @@ impl Simulation {
             _ => Fate::Ends(Ending::PowerLost),
         };
         let life = Life::begin(self);
-        let ending = life.runtime.block_on(life.live_until(until, fate));
-        self.leave(life, ending);
+        let ending = panics::block_on(&life.runtime, life.live_until(until, fate));
+        self.leave(life, ending.unwrap_or(Ending::Killed));
     }
 
     /// Runs a process in which everything must come to rest. Then the machine loses power.
@@ -138,9 +138,9 @@ impl Simulation {
             return vec![];
         }
         let life = Life::begin(self);
-        let states = life.runtime.block_on(life.watched(life.come_to_rest()));
+        let states = panics::block_on(&life.runtime, life.watched(life.come_to_rest()));
         self.leave(life, Ending::PowerLost);
-        states.unwrap_or_default()
+        states.flatten().unwrap_or_default()
     }
 
     /// Runs a process that must find the same state again, and stops it gracefully.
@@ -149,9 +149,9 @@ impl Simulation {
             return vec![];
         }
         let life = Life::begin(self);
-        let states = life.runtime.block_on(life.watched(life.find_everything()));
+        let states = panics::block_on(&life.runtime, life.watched(life.find_everything()));
         self.leave(life, Ending::Stopped);
-        states.unwrap_or_default()
+        states.flatten().unwrap_or_default()
     }
 
     fn leave(&mut self, life: Life, ending: Ending) {

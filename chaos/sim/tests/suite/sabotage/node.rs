@@ -164,7 +164,14 @@ fn an_answer_that_no_worker_gave() {
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn an_entity_whose_record_is_an_older_one() {
-    check(
+    // In some seeds, the node notices first that its index disagrees with the record. These say nothing about the entity checks.
+    let node_starts = |seed: &u64| {
+        let violation = run(*seed, Sabotage::StaleEntities, false).violation;
+        violation.is_none_or(|it| it.invariant != "a node recovers from every honest crash")
+    };
+    expect_caught(
+        run,
+        (0..SEEDS).filter(node_starts),
         Sabotage::StaleEntities,
         &[
             "everything comes to rest",
