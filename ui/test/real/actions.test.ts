@@ -134,7 +134,7 @@ test("terminate, and disabled actions show the reason", async () => {
     .getByRole("menuitem", { name: "Rewind" })
     .getByText("Only a failed orchestration can be rewound")
     .waitFor();
-  await page.getByRole("menuitem", { name: "Suspend" }).getByText("Finished: terminated.").waitFor();
+  await page.getByRole("menuitem", { name: "Suspend" }).getByText("It has already been terminated.").waitFor();
   await page.keyboard.press("Escape");
   calm();
 });
