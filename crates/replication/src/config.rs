@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use openraft::{Config, SnapshotPolicy};
+use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 
 /// Timing and sizes of a group; the same on all nodes of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,6 +100,8 @@ impl GroupConfig {
             max_in_snapshot_log_to_keep: u64::MAX,
             // A leader that restarts would otherwise campaign at once, without a pre-vote and past the election guard.
             enable_leader_restore: Some(false),
+            // `ReplicaMonitor` does this. openraft's own task for it would wake up on every append that a follower receives.
+            removed_leader_step_down: StepDownPolicy::Never,
             // openraft's timers for heartbeats and for elections stay off. The network triggers both, for all groups at
             // once, and asks the election guard first.
             enable_tick: false,

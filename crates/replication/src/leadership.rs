@@ -1,10 +1,10 @@
-//! Watches one replica: publishes who leads its group, and steps down if the log stalls.
+//! Watches one replica: publishes who leads its group, and steps down if the log stalls or the replica is removed.
 
 use std::time::Duration;
 
 use futures::FutureExt;
 use openraft::{ServerState, async_runtime::WatchReceiver, metrics::RaftServerMetrics};
-use tokio::{sync::watch, task::coop};
+use tokio::{sync::watch, task::coop, time};
 
 use crate::{
     election_guard::ElectionGuard,
@@ -15,6 +15,12 @@ use crate::{
     state_machine::MachineProgress,
     types::{NodeId, Raft, TypeConfig},
 };
+
+/// How long a removed leader keeps leading, so that the other replicas learn that its removal is committed.
+const REMOVAL_DELAY: Duration = Duration::from_millis(150);
+
+/// How long a removed leader waits for its successor before it steps down anyway.
+const HANDOVER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The leader of a group, as this replica knows it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -45,6 +51,34 @@ pub(crate) struct ReplicaMonitor {
     pub(crate) given_up: Option<u64>,
 }
 
+fn is_removed_leader(seen: &RaftServerMetrics<TypeConfig>) -> bool {
+    let mut members = seen.membership_config.membership().nodes();
+    seen.state == ServerState::Leader
+        && members.all(|(node, ())| *node != seen.id)
+        && seen.committed_membership_config == seen.membership_config
+}
+
+/// Hands leadership over, and then gives it up. The monitor cancels this when the replica's state changes.
+async fn step_down_after_removal(raft: &Raft, seen: &RaftServerMetrics<TypeConfig>) {
+    time::sleep(REMOVAL_DELAY).await;
+    // These calls fail only if the core has stopped, which the monitor notices.
+    let trigger = raft.trigger();
+    if let Some(successor) = successor(raft, seen) {
+        drop(trigger.transfer_leader(successor).await);
+    }
+    time::sleep(HANDOVER_TIMEOUT).await;
+    let removal = *seen.membership_config.log_id();
+    drop(trigger.refresh_server_state(Some(seen.vote), removal).await);
+}
+
+/// Returns the other voter that has the most entries of this replica's log.
+fn successor(raft: &Raft, seen: &RaftServerMetrics<TypeConfig>) -> Option<NodeId> {
+    let data = raft.data_metrics().borrow_watched().clone();
+    let matched = |node: &NodeId| data.replication.as_ref()?.get(node).copied().flatten();
+    let others = seen.membership_config.voter_ids();
+    others.filter(|node| *node != seen.id).max_by_key(matched)
+}
+
 impl ReplicaMonitor {
     pub(crate) async fn run(mut self) {
         let mut server = ServerWatch::new(&self.raft);
@@ -63,6 +97,7 @@ impl ReplicaMonitor {
                 changed = server.changed() => if changed.is_err() { break },
                 changed = self.machine.changed() => if changed.is_err() { break },
                 () = self.guard.changed() => {}
+                () = step_down_after_removal(&self.raft, &seen), if is_removed_leader(&seen) => {}
             }
         }
         self.solo.follow();
@@ -99,7 +134,7 @@ impl ReplicaMonitor {
         if leads
             && self.guard.is_stalled()
             && self.given_up != Some(term)
-            && let Some(successor) = self.successor(seen)
+            && let Some(successor) = successor(&self.raft, seen)
         {
             self.given_up = Some(term);
             // If openraft's queue is full, the request is lost. The missing heartbeats then lead to an election.
@@ -109,16 +144,6 @@ impl ReplicaMonitor {
         }
         let silent = leads && self.given_up == Some(term);
         self.guard.set_silent(silent);
-    }
-
-    /// Returns the other voter that has the most entries of this replica's log.
-    fn successor(&self, seen: &RaftServerMetrics<TypeConfig>) -> Option<NodeId> {
-        let data = self.raft.data_metrics().borrow_watched().clone();
-        let matched = |node: &NodeId| data.replication.as_ref()?.get(node).copied().flatten();
-        let others = seen.membership_config.voter_ids();
-        others
-            .filter(|node| *node != self.node)
-            .max_by_key(|node| matched(node))
     }
 
     /// Elects a replica that is the only member of its group. It has no leader whose silence could start an election.
