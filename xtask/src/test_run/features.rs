@@ -6,6 +6,7 @@ use std::{collections::BTreeSet, io::Write};
 use anyhow::{Result, ensure};
 
 use super::{Run, counts::Counts, log::Log};
+use crate::{elf::Arch, toolchain};
 
 /// Members without tests.
 const UNTESTED: [&str; 2] = ["librocksdb-sys", "longhaul-workspace-hack"];
@@ -46,6 +47,8 @@ fn packages(run: &Run, selection: &str) -> Result<BTreeSet<String>> {
     let output = run
         .checkout
         .cargo(&args)
+        // Without a target, Cargo merges some build dependencies with the normal ones, and hides their features.
+        .args(["--target", &toolchain::target(Arch::HOST)])
         .args(selection.split(' '))
         .output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
