@@ -155,7 +155,8 @@ def test_a_suspended_holder_is_named(nodes: list[Node], hub: Hub, limit: str):
     eventually(lambda: why(nodes[2], "b")["summary"].endswith("Instances in progress include: a."), what="the holder", every=0.2)
     hub.suspend("a")
     for node in nodes:
-        eventually(lambda node=node: why(node, "b")["summary"].endswith("Instances in progress include: a (suspended)."), what="the remark", every=0.2)
+        eventually(lambda node=node: why(node, "b")["summary"].endswith("Instances in progress include: a (suspended)."),
+                   what="the remark", every=0.2)
 
 
 def test_the_activity_of_a_terminated_instance_is_named_with_its_worker(nodes: list[Node], hub: Hub):
