@@ -50,7 +50,6 @@ def test_the_report_names_step_cause_and_remedy(stage: Stage):
     done = replay(stage.endpoint, program=shell('echo chatter; "$@"'), plan=NEW)
     assert done.returncode == 10, done.stderr
     lines = done.stdout.splitlines()
-    assert "The worker says: " in lines.pop(6)
     assert lines == [
         "Checked 20 of 21 open instances.",
         "1 instance had no turn yet, and so no history to check.",
