@@ -200,8 +200,7 @@ impl Gateway {
             cluster: hex(&spec.cluster_id),
             partitions: node.partitions.map().count(),
         });
-        self.jobs
-            .push(self.gate.follow(node.catalog.clone(), data.path()));
+        self.jobs.push(self.gate.follow(node, data.path()));
         self.metrics.gauges.get_or_init(|| node.gauges(data));
         sdk_service::service(config, node, self.stopping.clone())
     }

@@ -14,6 +14,7 @@ use longhaul_auth::{
 use longhaul_cluster::catalog::{Catalog, Keys};
 use longhaul_config::Auth;
 use longhaul_http_types::Time;
+use longhaul_node::Node;
 use longhaul_partition::Clock;
 use longhaul_proto::admin::v1::Finding;
 use longhaul_types::Timestamp;
@@ -45,7 +46,7 @@ struct Inner {
     generation: AtomicU64,
     open: AtomicBool,
     changes: watch::Sender<u64>,
-    catalog: OnceLock<watch::Receiver<Arc<Catalog>>>,
+    catalog: OnceLock<watch::Receiver<Option<Arc<Catalog>>>>,
     tokens: OnceLock<Tokens>,
     issuers: Arc<Issuers>,
     /// Callers by the hash of their credential, with the rights that they have by the rules in force.
@@ -102,28 +103,24 @@ impl Gate {
 
     /// Accepts the keys of the cluster from now on, and its tokens. Keeps everything up to date until the handle is dropped.
     /// `dir` is the data directory.
-    pub(crate) fn follow(
-        &self,
-        catalog: watch::Receiver<Arc<Catalog>>,
-        dir: &Path,
-    ) -> AbortOnDropHandle<()> {
-        let key = catalog.borrow().spec.token_key;
-        self.0.tokens.get_or_init(|| Tokens::new(&key));
+    pub(crate) fn follow(&self, node: &Node, dir: &Path) -> AbortOnDropHandle<()> {
+        self.0
+            .tokens
+            .get_or_init(|| Tokens::new(&node.spec().token_key));
+        // Unlike `node.catalog`, this copy already contains a change when its proposal returns.
+        let mut catalog = node.meta.catalog();
         self.0.catalog.get_or_init(|| catalog.clone());
         self.refresh();
         let (gate, issuers, dir) = (self.clone(), self.0.issuers.clone(), dir.join("issuers"));
         let following = async move {
-            let (mut catalog, mut files) = (catalog, tokio::time::interval(FILES_CHECK));
-            let mut keys = catalog.borrow_and_update().keys.clone();
+            let mut files = tokio::time::interval(FILES_CHECK);
             loop {
                 tokio::select! {
                     changed = catalog.changed() => {
                         if changed.is_err() {
                             return;
                         }
-                        let newest = catalog.borrow_and_update().keys.clone();
-                        if newest != keys {
-                            keys = newest;
+                        if gate.cluster_keys() != gate.rules().cluster_keys {
                             gate.refresh();
                         }
                     }
@@ -143,14 +140,19 @@ impl Gate {
         }))
     }
 
+    /// Returns the keys and revocations in this node's copy of the catalog.
+    fn cluster_keys(&self) -> Keys {
+        let catalog = self.0.catalog.get().and_then(|it| it.borrow().clone());
+        catalog.map(|it| it.keys.clone()).unwrap_or_default()
+    }
+
     /// Puts changed keys in force, and has all credentials checked again.
     pub(crate) fn refresh(&self) {
-        let catalog = self.0.catalog.get().map(|catalog| catalog.borrow().clone());
-        let keys = catalog.map(|catalog| catalog.keys.clone());
         let generation = {
             let mut rules = self.0.rules.write();
             let generation = rules.generation + 1;
-            let next = self.0.sources.rules(&keys.unwrap_or_default(), generation);
+            // Read under the lock, so that a concurrent refresh cannot replace newer keys with older ones.
+            let next = self.0.sources.rules(&self.cluster_keys(), generation);
             self.0.open.store(next.policy.is_open(), Ordering::Release);
             *rules = Arc::new(next);
             // Under the lock, so that no caller can be added with the old rules.

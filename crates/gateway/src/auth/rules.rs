@@ -15,6 +15,8 @@ pub(super) struct Rules {
     /// Grows with each change.
     pub(super) generation: u64,
     pub(super) policy: Policy,
+    /// The keys in the catalog from which the policy was built.
+    pub(super) cluster_keys: Keys,
     pub(super) admin_key: Option<AdminKey>,
     /// The caller without a credential.
     pub(super) anonymous: Arc<Caller>,
@@ -121,6 +123,7 @@ impl Sources {
             generation,
             anonymous: Arc::new(policy.anonymous_caller()),
             policy,
+            cluster_keys: keys.clone(),
             admin_key,
         }
     }

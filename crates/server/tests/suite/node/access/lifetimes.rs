@@ -24,6 +24,25 @@ async fn an_access_token_buys_neither_another_one_nor_a_session() {
     assert_eq!(node.session(&access).await, None);
 }
 
+/// Uses more threads than a small machine has cores, so that background tasks often run after the next request.
+#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
+async fn a_change_applies_to_the_next_request_on_the_same_node() {
+    let node = Guarded::start(|_| {}).await;
+    for round in 0..50 {
+        let name = format!("shop-{round}");
+        let key = node.key(&name, "reader", &["*"], None).await;
+        let list_hubs = async || {
+            node.ask(Some(&key), Method::GET, "/api/v1/hubs", None)
+                .await
+                .0
+        };
+        assert_eq!(list_hubs().await, StatusCode::OK, "{name}");
+        node.as_admin(Method::DELETE, &format!("/api/v1/keys/{name}"), json!({}))
+            .await;
+        assert_eq!(list_hubs().await, StatusCode::UNAUTHORIZED, "{name}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_of_a_rotated_key_end_after_the_overlap() {
     let node = Guarded::start(|_| {}).await;
