@@ -73,6 +73,12 @@ impl ListenAddress {
         }
     }
 
+    /// Returns the URL for a client on this machine.
+    #[must_use]
+    pub fn client_url(&self, scheme: &str) -> String {
+        format!("{scheme}://{}:{}", self.client_host(), self.port)
+    }
+
     /// Returns the address under which other machines reach it, if `other` is an address of this machine that they reach.
     pub fn beside(&self, other: Option<&Self>) -> Self {
         match other {

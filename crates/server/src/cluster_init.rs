@@ -20,7 +20,8 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use longhaul_auth::NewKey;
 use longhaul_config::{
-    Anonymous, Config, Label, Loaded, OptionalFile, OptionalTls, Peer, Tls, changes, partitions_for,
+    Anonymous, Config, Label, Loaded, MANUAL_URL, OptionalFile, OptionalTls, Peer, Tls, changes,
+    partitions_for,
 };
 use longhaul_config::{ListenAddress, OptionalAddress};
 use longhaul_partition::{Randomness, SystemRandomness};
@@ -92,8 +93,9 @@ fn write_node(
 ) -> anyhow::Result<()> {
     Loaded::of(config.clone()).validate()?;
     fs::create_dir(place)?;
-    let intro = "# All settings: https://github.com/longhaul/longhaul/blob/main/docs/reference/configuration.md, or \
-                 `longhaul config show`.\n";
+    let intro = format!(
+        "# All settings: {MANUAL_URL}reference/configuration.md, or `longhaul config show`.\n"
+    );
     fs::write(place.join(CONFIG), format!("{intro}{}", changes(config)))?;
     if let Some(authority) = authority {
         let key = KeyPair::generate()?;

@@ -29,7 +29,7 @@ pub(crate) fn add_hub(loaded: &mut Loaded) {
 /// Starts a worker for each of these gRPC addresses, which runs as long as the runtime, and prints what to try.
 pub(crate) fn start<'a>(nodes: impl IntoIterator<Item = &'a ListenAddress>) {
     for (nth, node) in nodes.into_iter().enumerate() {
-        let url = format!("http://{}:{}", node.client_host(), node.port);
+        let url = node.client_url("http");
         if nth == 0 {
             let options = custom_endpoint(node).map(|url| format!(" --endpoint {url}"));
             let guide = longhaul_demo::guide(

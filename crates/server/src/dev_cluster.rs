@@ -284,18 +284,11 @@ fn banner(dir: &Path, configs: &[Config]) -> String {
             .map_or("default", |hub| hub.as_str());
         let _ = writeln!(
             text,
-            "  {name:<19}Endpoint=http://{}:{};TaskHub={hub};Authentication=None",
-            grpc.client_host(),
-            grpc.port,
+            "  {name:<19}Endpoint={};TaskHub={hub};Authentication=None",
+            grpc.client_url("http"),
         );
         if let Some(dashboard) = dashboard {
-            let _ = writeln!(
-                text,
-                "  {:<19}http://{}:{}",
-                "",
-                dashboard.client_host(),
-                dashboard.port
-            );
+            let _ = writeln!(text, "  {:<19}{}", "", dashboard.client_url("http"));
         }
     }
     text + &closing_lines(&configs[0].listen.grpc) + "\n"

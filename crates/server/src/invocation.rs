@@ -65,8 +65,8 @@ pub fn print_path_hint() {
 
 /// Returns the URL of a development server as one word for a shell, unless the CLI connects there by default.
 pub(crate) fn custom_endpoint(grpc: &ListenAddress) -> Option<String> {
-    let url = |it: &ListenAddress| format!("http://{}:{}", it.client_host(), it.port);
-    (url(grpc) != url(&Config::dev().listen.grpc)).then(|| shell_word(&url(grpc)))
+    let url = grpc.client_url("http");
+    (url != Config::dev().listen.grpc.client_url("http")).then(|| shell_word(&url))
 }
 
 /// Returns a path as one word for a shell.

@@ -239,7 +239,7 @@ fn banner(node: &Server, config: &Config, authority: Option<PathBuf>) -> Banner 
         has_pages: longhaul_http_api::has_pages(),
         dashboard: ports.dashboard.as_ref().map(|address| {
             let scheme = if authority.is_some() { "https" } else { "http" };
-            format!("{scheme}://{}:{}", address.client_host(), address.port)
+            address.client_url(scheme)
         }),
         authority,
         plain_grpc: ports.plain_grpc,
