@@ -185,7 +185,7 @@ impl Observed<'_> {
                         partitions,
                         are,
                     ),
-                    "start that node again, or replace it as described in the finding for that node",
+                    "start that node again, or follow the advice in this report to replace it",
                 )
             }),
             lacking.map(|(partitions, are)| {

@@ -55,8 +55,8 @@ fn partitions_in_short(cluster: &wire::Cluster) -> String {
     };
     let led = count(|partition| partition.leader.is_some());
     match count(|partition| partition.r#move.is_some()) {
-        0 => format!("{led} led, none moving"),
-        moving => format!("{led} led, {moving} moving"),
+        0 => format!("{led} with a leader, none moving"),
+        moving => format!("{led} with a leader, {moving} moving"),
     }
 }
 

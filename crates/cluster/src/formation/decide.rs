@@ -66,11 +66,11 @@ pub(super) fn decide<'a>(
     let wait = |reason: String| Ok(Verdict::Wait(vec![reason]));
     if !names.contains(&me.name) {
         let first = ours.join(", ");
-        return wait(format!("one of {first} has to found the cluster first"));
+        return wait(format!("one of {first} must create the cluster first"));
     }
     match ours.first() {
         Some(first) if **first == *me.name => Ok(Verdict::Found(nodes)),
-        Some(first) => wait(format!("{first} has to found the cluster first")),
+        Some(first) => wait(format!("{first} must create the cluster first")),
         None => wait("the list of first nodes is empty".to_owned()),
     }
 }

@@ -235,17 +235,17 @@ pub(crate) static TRACE_SIZE: Rule = limit(
 pub(crate) static TIMESTAMP: Rule = rule(
     InvalidArgument,
     "outside the years 1 to 9999, or with nanos outside 0 to 999999999",
-    "{field} is no valid timestamp; it must lie in the years 1 to 9999, with nanos from 0 to 999999999",
+    "{field} is not a valid timestamp; it must be in the years 1 to 9999, with nanos from 0 to 999999999",
 );
 pub(crate) static DURATION: Rule = rule(
     InvalidArgument,
     "negative, or not a valid duration",
-    "{field} is no valid duration; it must be zero or more, at most 10000 years, with nanos from 0 to 999999999",
+    "{field} is not a valid duration; it must be zero or more, at most 10000 years, with nanos from 0 to 999999999",
 );
 pub(crate) static STATUS: Rule = rule(
     InvalidArgument,
     "not a valid status value",
-    "{field} holds {found}, which is no orchestration status",
+    "{field} holds {found}, which is not an orchestration status",
 );
 pub(crate) static NEGATIVE_LIMIT: Rule = rule(
     InvalidArgument,
@@ -270,7 +270,7 @@ pub(crate) static BATCH_COUNT: Rule = limit(
 pub(crate) static PAGE_TOKEN: Rule = rule(
     InvalidArgument,
     "not a token that the same query returned in the same task hub",
-    "{field} is no token of this query: pass it on exactly as it was returned, with the same filters, or leave it out \
+    "{field} is not a token of this query: pass it on exactly as it was returned, with the same filters, or leave it out \
      to begin again",
 );
 
@@ -366,7 +366,7 @@ pub(crate) static EVENT_UNDECODABLE: Rule = rule(
 pub(crate) static CLASSIC_MESSAGE: Rule = rule(
     InvalidArgument,
     "an external event for an entity that is not a Durable Task Framework entity message",
-    "{field} is no message that an entity understands: {found}",
+    "{field} is not a message that an entity understands: {found}",
 );
 pub(crate) static NO_WORK_ITEM: Rule = rule(
     NotFound,

@@ -61,7 +61,7 @@ impl Facts<'_> {
         );
         if let Some(ancestor) = &self.failed_ancestor {
             advice += phrase!(
-                "; {ancestor} has failed with this sub-orchestration, and its rewind includes it",
+                "; {ancestor} failed because of this sub-orchestration, and rewinding it rewinds both",
                 ancestor = Phrase::name(ancestor)
             );
         }

@@ -211,7 +211,7 @@ async fn an_answer_that_cannot_be_committed_fails_its_orchestration() {
             |answer| answer.custom_status = too_large(),
             "customStatus has 101 bytes",
         ),
-        ("entity", event_to_an_entity, "no message that an entity"),
+        ("entity", event_to_an_entity, "not a message that an entity"),
         (
             "output",
             large_output,
