@@ -25,8 +25,8 @@ tests:
             exp_annotations:
               summary: The leader of partition 3 has changed 7 times in 10 minutes
               description: >-
-                Each change delays calls. Either the network between the nodes loses messages, or a node pauses from
-                time to time. Compare the disk latency and CPU load of the nodes that have led the partition.
+                Each change delays requests. Either the network between the nodes is dropping messages, or a node is
+                pausing intermittently. Compare disk latency and CPU load on the nodes that have led the partition.
 
   - name: a replica stays behind for five minutes
     interval: 10s
@@ -55,8 +55,8 @@ tests:
             exp_annotations:
               summary: A replica of partition 3 is 10001 entries behind
               description: >-
-                If another replica fails, the partition waits for this one. It is on the node with the lowest
-                `longhaul_partition_applied_index`. The disk of that node is slow, or the network to it.
+                If another replica fails, the partition has to wait for this one. Find the node with the lowest nonzero
+                `longhaul_partition_applied_index`, and check for a slow disk or network.
 
   - name: a node does not answer for a minute
     interval: 10s
@@ -77,10 +77,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: longhaul, instance: "n1:9090" }
             exp_annotations:
-              summary: Node n1:9090 does not respond
+              summary: Node n1:9090 is not responding
               description: >-
-                If another node fails, partitions may lose their majority. `longhaul cluster health` lists those at
-                risk.
+                If another node fails, partitions may lose their quorum. Run `longhaul cluster health` to see which are
+                at risk.
 
   - name: a partition loses its leader, and no other node is elected
     interval: 10s
@@ -105,8 +105,8 @@ tests:
             exp_annotations:
               summary: Partition 3 has no leader
               description: >-
-                Its instances make no progress, and calls for them fail. A majority of its replicas must be running.
-                Check `longhaul partition list` and `longhaul cluster health`.
+                Instances in this partition make no progress, and requests for them fail. Electing a leader requires a
+                majority of the replicas. Check `longhaul partition list` and `longhaul cluster health`.
 
   - name: work waits for two minutes, and no worker is connected
     interval: 10s
@@ -135,10 +135,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, hub: orders }
             exp_annotations:
-              summary: Work items wait in task hub orders, but no worker is connected
+              summary: Task hub orders has waiting work but no connected workers
               description: >-
-                Start a worker, or check the endpoint and task hub that it connects to. `longhaul worker list -H orders`
-                lists the connected workers.
+                Start a worker, or check your worker's endpoint and task hub. Run `longhaul worker list -H orders` to
+                see the connected workers.
 
   - name: work has waited for more than a minute, for two minutes
     interval: 10s
@@ -157,10 +157,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, hub: orders, kind: activity }
             exp_annotations:
-              summary: The oldest activity work item of task hub orders has waited for 3m 10s
+              summary: The oldest activity work item in task hub orders has been waiting for 3m 10s
               description: >-
-                All workers are busy, or none accepts its name or version: `longhaul backlog -H orders` shows which. Add
-                workers, or connect one that has registered the function.
+                Either all workers are busy, or no worker accepts this name and version. Run
+                `longhaul backlog -H orders` to find out which. Add workers, or deploy one that registers the function.
 
   - name: an activity fails more often than not
     interval: 1m
@@ -186,10 +186,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, hub: orders, activity: Pay }
             exp_annotations:
-              summary: Activity Pay of task hub orders fails more often than not
+              summary: Activity Pay in task hub orders is failing more than half the time
               description: >-
-                The overview of the dashboard shows its last error, and `longhaul instance causes -H orders` counts the
-                causes of failed orchestrations.
+                The dashboard overview shows the activity's last error. Run `longhaul instance causes -H orders` to
+                group failed orchestrations by cause.
 
   - name: work items are parked for five minutes
     interval: 10s
@@ -211,8 +211,9 @@ tests:
             exp_annotations:
               summary: "Parked work items (activity): 3"
               description: >-
-                Workers crash on them or abandon them, so they are retried only every `work_items.park_retry`. `longhaul
-                backlog` lists their names, and the log their instances.
+                Workers repeatedly crash on or abandon these items, so Longhaul retries them only once per
+                `work_items.park_retry` interval. Run `longhaul backlog` to see their names, and check the server log
+                for the affected instances.
 
   - name: an activity waits beside an idle worker once
     interval: 10s
@@ -229,10 +230,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, kind: activity }
             exp_annotations:
-              summary: Work items (activity) have waited beside an idle worker that accepts them
+              summary: Work items (activity) waited even though a matching worker was idle
               description: >-
-                The server has offered them again. `longhaul cluster health` names the work and the worker, and says whether
-                that has helped. Please report this as a bug.
+                Longhaul has offered the items again. `longhaul cluster health` names the work and the worker, and shows
+                whether the items are still waiting. Please report this as a bug.
       - alertname: LonghaulWorkMissed
         eval_time: 16m
 
@@ -252,8 +253,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: &redeliveries
-              summary: More than 1 % of all work items are returned without a result
-              description: Workers lose their connection, crash, or have not registered the function. Check their logs.
+              summary: More than 1% of work items are coming back from workers without a result
+              description: >-
+                Workers are disconnecting or crashing, or have not registered the function. Check the worker logs.
 
   - name: of 100 work items a second, one comes back
     interval: 10s
@@ -303,8 +305,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: Syncing the write-ahead log of n1:9090 takes 75ms
-              description: Calls that change something wait for it. Check what else uses the disk, or use a faster one.
+              summary: Write-ahead log syncs on n1:9090 are taking 75ms
+              description: Every change has to wait for a sync. Check what else is using the disk, or use a faster one.
 
   - name: less than 15 % of a disk is left for five minutes
     interval: 10s
@@ -326,10 +328,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: The disk of n1:9090 has 12.5% left
+              summary: The disk on n1:9090 has 12.5% free space
               description: >-
-                A node whose disk is full refuses changes. Use a larger disk, delete ended instances sooner
-                (`retention`), or add nodes.
+                A node with a full disk rejects changes. Expand the disk, shorten the retention period (`retention`), or
+                add nodes.
 
   - name: a disk does not answer for half a minute
     interval: 10s
@@ -347,9 +349,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: "n1:9090" }
             exp_annotations:
-              summary: The write-ahead log of n1:9090 makes no progress
+              summary: The write-ahead log on n1:9090 has stalled
               description: >-
-                The disk is full or does not respond. If it does not recover, replace the node: see
+                The disk is full or unresponsive. If it does not recover, replace the node. See
                 docs/operate/troubleshooting.md.
 
   # This one compares ten minutes, for ten minutes.
@@ -374,8 +376,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: info, hub: orders }
             exp_annotations:
-              summary: More than 5 % of the orchestrations of task hub orders fail
-              description: "`longhaul instance list -H orders -q status:failed -o wide` shows their errors."
+              summary: More than 5% of orchestrations in task hub orders are failing
+              description: Run `longhaul instance list -H orders -q status:failed -o wide` to see the errors.
 
   - name: a node is started three times in half an hour
     interval: 10s
@@ -393,10 +395,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: "n1:9090" }
             exp_annotations:
-              summary: Node n1:9090 was started 3 times in 30 minutes
+              summary: Node n1:9090 has restarted 3 times in 30 minutes
               description: >-
-                A node exits when its disk fails, and the kernel kills it when it exceeds its memory limit. The last
-                lines of its log before a start show the cause.
+                A node exits if its disk fails, and is killed by the kernel if it exceeds its memory limit. Check the
+                last log lines before a restart for the cause.
 
   - name: something panics
     interval: 10s
@@ -415,7 +417,7 @@ tests:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
               summary: Node n1:9090 has logged a panic
-              description: This is a bug in Longhaul. Please report it with the line of the log that contains "panic".
+              description: This is a bug in Longhaul. Please report it, and include the log line that contains "panic".
 
   - name: a replica differs from the others
     interval: 10s
@@ -432,10 +434,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: "n1:9090" }
             exp_annotations:
-              summary: "Replicas on n1:9090 that have diverged and are not started: 1"
+              summary: "Replicas on n1:9090 that have diverged and are not running: 1"
               description: >-
-                The other replicas continue without them. Stop the node, delete the contents of its data directory and
-                start it again, so that it joins as a new node. Its log names the partitions.
+                The other replicas keep serving, and the node's log names the affected partitions. Stop the node, empty
+                its data directory, and start it again. It rejoins as a new node.
 
   - name: a replica cannot be started for two minutes
     interval: 10s
@@ -455,7 +457,8 @@ tests:
             exp_annotations:
               summary: n1:9090 cannot start or remove a replica
               description: >-
-                Its storage has failed or is full. Its log shows the error. If the disk is lost, replace the node.
+                The node's disk is full or failing. Check the node's log for the error. If the disk is lost, replace the
+                node.
 
   - name: messages to another partition do not arrive
     interval: 10s
@@ -475,10 +478,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, partition: 3 }
             exp_annotations:
-              summary: Messages from partition 3 to another partition have waited for 50s
+              summary: Messages from partition 3 to another partition have been waiting for 50s
               description: >-
-                Orchestrations wait for results from the other partition, which has no leader, or whose leader
-                cannot be reached. Check `longhaul partition list`.
+                Orchestrations are waiting for results from a partition whose leader is missing or unreachable. Check
+                `longhaul partition list`.
 
   - name: waiting work nearly fills its memory
     interval: 10s
@@ -499,10 +502,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: Waiting work takes 85% of its memory on n1:9090
+              summary: Waiting work on n1:9090 is using 85% of its memory limit
               description: >-
-                At 100%, new instances are refused. Start the missing workers, terminate or purge instances, or give
-                the node more memory.
+                At 100%, the node rejects new instances. Start any missing workers, terminate or purge instances, or
+                give the node more memory.
 
   - name: new work is refused for a minute
     interval: 10s
@@ -521,8 +524,8 @@ tests:
             exp_annotations:
               summary: n1:9090 is rejecting new work because its log cannot keep up
               description: >-
-                Clients are told to retry later. If the disk is slow, use a faster one. Otherwise add nodes, or start
-                fewer instances at a time.
+                Clients are told to retry later. If the disk is slow, use a faster one. Otherwise, add nodes or start
+                instances at a lower rate.
 
   - name: clocks are apart for a minute
     interval: 10s
@@ -542,8 +545,8 @@ tests:
             exp_annotations:
               summary: The clocks of two nodes differ by 3s
               description: >-
-                Nodes follow the clocks of the majority. Without a majority, timers fire too early or too late.
-                `longhaul cluster health` names the node. Synchronise all clocks with NTP.
+                Nodes follow the majority's time. If no majority agrees, timers can fire early or late. Run
+                `longhaul cluster health` to identify the node, and synchronize all clocks with NTP.
 
   - name: timers are late for five minutes
     interval: 10s
@@ -570,9 +573,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, hub: orders }
             exp_annotations:
-              summary: Timers of task hub orders fire 6.25s late
+              summary: Timers in task hub orders are firing 6.25s late
               description: >-
-                The leaders of its partitions are overloaded, or their disks are slow. `longhaul cluster health` shows
+                The partition leaders are overloaded or have slow disks. Run `longhaul cluster health` to check for
                 other problems.
 
   # The alert compares what happened in five minutes, and that for five minutes.
@@ -592,10 +595,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, hub: orders, kind: activity }
             exp_annotations:
-              summary: 12 results per minute for activity work items of task hub orders arrive too late
+              summary: 12 activity results per minute are arriving too late in task hub orders
               description: >-
-                They are ignored, because the work items have been leased to other workers and run twice. Workers lose
-                their connection, or take longer than the timeouts under `work_items` in the configuration.
+                Longhaul discards these results because it has reassigned the work, which may run twice. Check whether
+                workers are disconnecting or exceeding the timeouts in the `work_items` settings.
 
   - name: a disk fills up
     interval: 10s
@@ -613,10 +616,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: The disk of n1:9090 will be full in less than 4 hours
+              summary: The disk on n1:9090 will be full in less than 4 hours
               description: >-
-                This assumes the growth of the last hour. Check what else writes to the disk. Otherwise use a larger
-                one, delete ended instances sooner (`retention`), or add nodes.
+                This estimate is based on the last hour's growth. Check whether another process is writing to the disk.
+                If not, expand the disk, shorten the retention period (`retention`), or add nodes.
 
   - name: no backup is taken for two days
     interval: 1m
@@ -642,7 +645,7 @@ tests:
             exp_annotations:
               summary: The last backup was taken 2d 0h 0m 10s ago
               description: &backup >-
-                Check whether the job that calls `longhaul backup create` still runs, and what the command prints.
+                Check that the job that calls `longhaul backup create` still runs, and read its output.
       - alertname: LonghaulBackupTooOld
         eval_time: 50h
         exp_alerts:
@@ -678,8 +681,8 @@ tests:
             exp_annotations:
               summary: The latest restorable time is 2m 0s old
               description: >-
-                Changes since then would be lost with the cluster. `longhaul backup status` shows the last error of the
-                store, and `longhaul cluster health` partitions without a leader.
+                If you lost the cluster now, you would lose all changes since then. Check `longhaul backup status` for
+                the object store's last error, and `longhaul cluster health` for partitions without a leader.
 
   - name: scrapes are more than ten intervals of the backup apart
     interval: 2m
@@ -707,8 +710,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: The continuous backup is damaged, or has no time that can be restored
-              description: "`longhaul cluster health` names the node or the object at fault."
+              summary: The continuous backup is damaged or has no restorable time
+              description: Run `longhaul cluster health` to identify the node or object at fault.
 
   - name: requests to the bucket fail
     interval: 10s
@@ -729,10 +732,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: More than 10 % of the requests of n1:9090 to the bucket fail
+              summary: More than 10% of bucket requests from n1:9090 are failing
               description: >-
-                The cluster continues, and holds its log for the upload. `longhaul backup status` shows the error. Check
-                the credentials, the permissions and the network.
+                The cluster keeps serving, and retains its log for a later upload. Run `longhaul backup status` to see
+                the error, then check the credentials, permissions and network.
 
   - name: a node holds half of the log that may wait for the bucket
     interval: 10s
@@ -754,10 +757,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: n1:9090 holds 50% of the log that may wait for the bucket
+              summary: n1:9090 has used 50% of the space for log entries awaiting upload
               description: >-
-                At `backup.log_max`, the node drops log that is not uploaded, and the backup gets a gap. Repair the
-                access to the bucket, or raise the limit.
+                At `backup.log_max`, the node discards entries that it has not uploaded, which leaves a gap in the
+                backup. Restore access to the bucket, or increase the limit.
 
   - name: the backup gets a gap
     interval: 1m
@@ -775,10 +778,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: The continuous backup has got a gap in the last hour
+              summary: A gap appeared in the continuous backup in the last hour
               description: >-
-                Times inside the gap cannot be restored. A new base ends it once the bucket works. `longhaul backup
-                list` shows the times that can be restored.
+                You cannot restore to a time inside the gap. Once the bucket is available, Longhaul ends the gap with a
+                new base snapshot. Run `longhaul backup list` to see which times you can restore.
       - alertname: LonghaulBackupGap
         eval_time: 1h2m
 
@@ -803,10 +806,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "b1:9090" }
             exp_annotations:
-              summary: The standby b1:9090 is 1m 1s behind
+              summary: Standby b1:9090 is 1m 1s behind
               description: >-
-                If the safe time of the cluster is old, too, repair its backup. Otherwise `longhaul standby status` on
-                the standby shows its error.
+                If the primary cluster's latest restorable time is also behind, repair the backup. Otherwise, run
+                `longhaul standby status` on the standby and look for an error.
 
   - name: ended instances stay for an hour
     interval: 10s
@@ -825,8 +828,8 @@ tests:
             exp_annotations:
               summary: Retention is falling behind on n1:9090
               description: >-
-                For an hour, instances past their retention could not be purged, or there were too many of them. They
-                take up disk space. With `telemetry.log_level` set to `debug`, the log shows the cause.
+                For an hour, purging has failed or has not kept up, so instances past their retention period are still
+                using disk space. Set `telemetry.log_level` to `debug` to log the cause.
 
   - name: a node of the peers never joins
     interval: 10s
@@ -846,8 +849,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: production }
             exp_annotations:
-              summary: "Nodes that have never joined, or with which another node has no contact: 1"
-              description: "`longhaul cluster health` names them. Start them, or repair the network between the nodes."
+              summary: "Nodes that are unreachable from another node or have never joined: 1"
+              description: >-
+                Run `longhaul cluster health` to identify the nodes. Start them, or repair the network between the
+                nodes.
 
   - name: pods stay pending
     interval: 10s
@@ -875,12 +880,16 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: shop, service: longhaul-peers }
             exp_annotations:
-              summary: "Pods of shop/longhaul-peers that have not started: 1"
-              description: "`kubectl --namespace shop get events` shows what they wait for, such as a machine or a volume."
+              summary: "Pods in shop/longhaul-peers that have not started: 1"
+              description: >-
+                Run `kubectl --namespace shop get events` to see what the pods are waiting for, such as a machine or a
+                volume.
           - exp_labels: { severity: warning, namespace: mail, service: longhaul-peers }
             exp_annotations:
-              summary: "Pods of mail/longhaul-peers that have not started: 5"
-              description: "`kubectl --namespace mail get events` shows what they wait for, such as a machine or a volume."
+              summary: "Pods in mail/longhaul-peers that have not started: 5"
+              description: >-
+                Run `kubectl --namespace mail get events` to see what the pods are waiting for, such as a machine or a
+                volume.
 
   - name: a certificate is not renewed
     interval: 10s
@@ -903,8 +912,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, certificate: nodes, instance: "n1:9090" }
             exp_annotations:
-              summary: A certificate of n1:9090 (nodes) expires in 1m 0s
-              description: Renew it, or check the program that should have done so. `longhaul cluster health` names the file.
+              summary: A certificate on n1:9090 (nodes) expires in 1m 0s
+              description: >-
+                Renew the certificate, or check why automatic renewal has not run. Run `longhaul cluster health` to
+                identify the file.
       - alertname: LonghaulCertificateExpired
         eval_time: 3m50s
       - alertname: LonghaulCertificateExpiresSoon
@@ -914,9 +925,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, certificate: nodes, instance: "n1:9090" }
             exp_annotations:
-              summary: A certificate of n1:9090 (nodes) has expired
+              summary: A certificate on n1:9090 (nodes) has expired
               description: >-
-                New connections that depend on it fail. Replace it. `longhaul config check` on that node names the file.
+                New connections that depend on this certificate fail until you replace it. Run `longhaul config check`
+                on that node to identify the file.
 
   - name: lines of the audit log are dropped
     interval: 10s
@@ -934,10 +946,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "n1:9090" }
             exp_annotations:
-              summary: The audit log of n1:9090 lacks lines
+              summary: Node n1:9090 has dropped audit log entries
               description: >-
-                Its file or standard error did not take them fast enough. Check the disk of the file, or the program
-                that reads the log.
+                The node could not write to the audit file or standard error fast enough. Check the file's disk or your
+                log collector.
 
   # Each of the other clusters differs from the first in one label.
   - name: other clusters hide no fault, and cause no alert
@@ -971,8 +983,8 @@ tests:
             exp_annotations:
               summary: Partition 3 has no leader
               description: >-
-                Its instances make no progress, and calls for them fail. A majority of its replicas must be running.
-                Check `longhaul partition list` and `longhaul cluster health`.
+                Instances in this partition make no progress, and requests for them fail. Electing a leader requires a
+                majority of the replicas. Check `longhaul partition list` and `longhaul cluster health`.
       - alertname: LonghaulReplicaBehind
         eval_time: 15m
       - alertname: LonghaulWorkWithoutWorkers
@@ -980,10 +992,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: a, namespace: shop, service: x, hub: orders }
             exp_annotations:
-              summary: Work items wait in task hub orders, but no worker is connected
+              summary: Task hub orders has waiting work but no connected workers
               description: >-
-                Start a worker, or check the endpoint and task hub that it connects to. `longhaul worker list -H orders`
-                lists the connected workers.
+                Start a worker, or check your worker's endpoint and task hub. Run `longhaul worker list -H orders` to
+                see the connected workers.
       - alertname: LonghaulManyRedeliveries
         eval_time: 15m
         exp_alerts:

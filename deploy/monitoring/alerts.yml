@@ -12,9 +12,10 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Node {{ $labels.instance }} does not respond
+          summary: Node {{ $labels.instance }} is not responding
           description: >-
-            If another node fails, partitions may lose their majority. `longhaul cluster health` lists those at risk.
+            If another node fails, partitions may lose their quorum. Run `longhaul cluster health` to see which are at
+            risk.
 
       - alert: LonghaulNodeMissing
         # Also for a node that Prometheus does not know, or that answers it but not the other nodes.
@@ -22,9 +23,9 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Nodes that have never joined, or with which another node has no contact: {{ $value }}"
+          summary: "Nodes that are unreachable from another node or have never joined: {{ $value }}"
           description: >-
-            `longhaul cluster health` names them. Start them, or repair the network between the nodes.
+            Run `longhaul cluster health` to identify the nodes. Start them, or repair the network between the nodes.
 
       - alert: LonghaulPodMissing
         # A pending pod has no address, and so no series `up`. The Helm chart records the number of pods of each release.
@@ -35,27 +36,27 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Pods of {{ $labels.namespace }}/{{ $labels.service }} that have not started: {{ $value }}"
+          summary: "Pods in {{ $labels.namespace }}/{{ $labels.service }} that have not started: {{ $value }}"
           description: >-
-            `kubectl --namespace {{ $labels.namespace }} get events` shows what they wait for, such as a machine or a
-            volume.
+            Run `kubectl --namespace {{ $labels.namespace }} get events` to see what the pods are waiting for, such as a
+            machine or a volume.
 
       - alert: LonghaulNodeRestartsOften
         # An upgrade that is taken back restarts it twice.
         expr: changes(longhaul_process_start_time_seconds[30m]) > 2
         labels: { severity: critical }
         annotations:
-          summary: Node {{ $labels.instance }} was started {{ $value }} times in 30 minutes
+          summary: Node {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes
           description: >-
-            A node exits when its disk fails, and the kernel kills it when it exceeds its memory limit. The last lines
-            of its log before a start show the cause.
+            A node exits if its disk fails, and is killed by the kernel if it exceeds its memory limit. Check the last
+            log lines before a restart for the cause.
 
       - alert: LonghaulPanic
         expr: increase(longhaul_process_panics_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.instance }} has logged a panic
-          description: This is a bug in Longhaul. Please report it with the line of the log that contains "panic".
+          description: This is a bug in Longhaul. Please report it, and include the log line that contains "panic".
 
       - alert: LonghaulPartitionWithoutLeader
         expr: max by (cluster, namespace, service, partition) (longhaul_partition_leader) == 0
@@ -64,8 +65,8 @@ groups:
         annotations:
           summary: Partition {{ $labels.partition }} has no leader
           description: >-
-            Its instances make no progress, and calls for them fail. A majority of its replicas must be running. Check
-            `longhaul partition list` and `longhaul cluster health`.
+            Instances in this partition make no progress, and requests for them fail. Electing a leader requires a
+            majority of the replicas. Check `longhaul partition list` and `longhaul cluster health`.
 
       - alert: LonghaulLeaderMovesOften
         # A restart of every node, one after the other, moves each two or three times.
@@ -74,8 +75,8 @@ groups:
         annotations:
           summary: The leader of partition {{ $labels.partition }} has changed {{ $value }} times in 10 minutes
           description: >-
-            Each change delays calls. Either the network between the nodes loses messages, or a node pauses from time to
-            time. Compare the disk latency and CPU load of the nodes that have led the partition.
+            Each change delays requests. Either the network between the nodes is dropping messages, or a node is pausing
+            intermittently. Compare disk latency and CPU load on the nodes that have led the partition.
 
       - alert: LonghaulReplicaBehind
         # A node without a replica has a zero.
@@ -87,17 +88,17 @@ groups:
         annotations:
           summary: A replica of partition {{ $labels.partition }} is {{ $value }} entries behind
           description: >-
-            If another replica fails, the partition waits for this one. It is on the node with the lowest
-            `longhaul_partition_applied_index`. The disk of that node is slow, or the network to it.
+            If another replica fails, the partition has to wait for this one. Find the node with the lowest nonzero
+            `longhaul_partition_applied_index`, and check for a slow disk or network.
 
       - alert: LonghaulReplicaDiverged
         expr: longhaul_replicas_diverged > 0
         labels: { severity: critical }
         annotations:
-          summary: "Replicas on {{ $labels.instance }} that have diverged and are not started: {{ $value }}"
+          summary: "Replicas on {{ $labels.instance }} that have diverged and are not running: {{ $value }}"
           description: >-
-            The other replicas continue without them. Stop the node, delete the contents of its data directory and start
-            it again, so that it joins as a new node. Its log names the partitions.
+            The other replicas keep serving, and the node's log names the affected partitions. Stop the node, empty its
+            data directory, and start it again. It rejoins as a new node.
 
       - alert: LonghaulReplicaFails
         # Tried again twice a second.
@@ -107,7 +108,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot start or remove a replica"
           description: >-
-            Its storage has failed or is full. Its log shows the error. If the disk is lost, replace the node.
+            The node's disk is full or failing. Check the node's log for the error. If the disk is lost, replace the
+            node.
 
       - alert: LonghaulMessagesStuck
         expr: max by (cluster, namespace, service, partition) (longhaul_partition_outbox_oldest_age_seconds) > 10
@@ -115,11 +117,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            Messages from partition {{ $labels.partition }} to another partition have waited for
+            Messages from partition {{ $labels.partition }} to another partition have been waiting for
             {{ $value | humanizeDuration }}
           description: >-
-            Orchestrations wait for results from the other partition, which has no leader, or whose leader
-            cannot be reached. Check `longhaul partition list`.
+            Orchestrations are waiting for results from a partition whose leader is missing or unreachable. Check
+            `longhaul partition list`.
 
       - alert: LonghaulOverloaded
         expr: sum by (cluster, namespace, service, instance) (rate(longhaul_commands_refused_total[1m])) > 0
@@ -128,8 +130,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is rejecting new work because its log cannot keep up"
           description: >-
-            Clients are told to retry later. If the disk is slow, use a faster one. Otherwise add nodes, or start fewer
-            instances at a time.
+            Clients are told to retry later. If the disk is slow, use a faster one. Otherwise, add nodes or start
+            instances at a lower rate.
 
       - alert: LonghaulWaitingMemory
         expr: >-
@@ -138,10 +140,10 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Waiting work takes {{ $value | humanizePercentage }} of its memory on {{ $labels.instance }}"
+          summary: Waiting work on {{ $labels.instance }} is using {{ $value | humanizePercentage }} of its memory limit
           description: >-
-            At 100%, new instances are refused. Start the missing workers, terminate or purge instances, or give the
-            node more memory.
+            At 100%, the node rejects new instances. Start any missing workers, terminate or purge instances, or give
+            the node more memory.
 
       - alert: LonghaulClocksApart
         expr: max by (cluster, namespace, service) (longhaul_clock_skew_seconds) > 1
@@ -150,8 +152,8 @@ groups:
         annotations:
           summary: The clocks of two nodes differ by {{ $value | humanizeDuration }}
           description: >-
-            Nodes follow the clocks of the majority. Without a majority, timers fire too early or too late. `longhaul
-            cluster health` names the node. Synchronise all clocks with NTP.
+            Nodes follow the majority's time. If no majority agrees, timers can fire early or late. Run
+            `longhaul cluster health` to identify the node, and synchronize all clocks with NTP.
 
       - alert: LonghaulTimersLate
         expr: >-
@@ -160,9 +162,9 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Timers of task hub {{ $labels.hub }} fire {{ $value | humanizeDuration }} late
+          summary: Timers in task hub {{ $labels.hub }} are firing {{ $value | humanizeDuration }} late
           description: >-
-            The leaders of its partitions are overloaded, or their disks are slow. `longhaul cluster health` shows other
+            The partition leaders are overloaded or have slow disks. Run `longhaul cluster health` to check for other
             problems.
 
       - alert: LonghaulWorkWithoutWorkers
@@ -172,10 +174,10 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: Work items wait in task hub {{ $labels.hub }}, but no worker is connected
+          summary: Task hub {{ $labels.hub }} has waiting work but no connected workers
           description: >-
-            Start a worker, or check the endpoint and task hub that it connects to. `longhaul worker list -H
-            {{ $labels.hub }}` lists the connected workers.
+            Start a worker, or check your worker's endpoint and task hub. Run
+            `longhaul worker list -H {{ $labels.hub }}` to see the connected workers.
 
       - alert: LonghaulWorkWaitsTooLong
         expr: max by (cluster, namespace, service, hub, kind) (longhaul_work_item_oldest_age_seconds) > 60
@@ -183,20 +185,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            The oldest {{ $labels.kind }} work item of task hub {{ $labels.hub }} has waited for
+            The oldest {{ $labels.kind }} work item in task hub {{ $labels.hub }} has been waiting for
             {{ $value | humanizeDuration }}
           description: >-
-            All workers are busy, or none accepts its name or version: `longhaul backlog -H {{ $labels.hub }}` shows
-            which. Add workers, or connect one that has registered the function.
+            Either all workers are busy, or no worker accepts this name and version. Run
+            `longhaul backlog -H {{ $labels.hub }}` to find out which. Add workers, or deploy one that registers the
+            function.
 
       - alert: LonghaulWorkMissed
         expr: sum by (cluster, namespace, service, kind) (increase(longhaul_work_missed_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: Work items ({{ $labels.kind }}) have waited beside an idle worker that accepts them
+          summary: Work items ({{ $labels.kind }}) waited even though a matching worker was idle
           description: >-
-            The server has offered them again. `longhaul cluster health` names the work and the worker, and says whether
-            that has helped. Please report this as a bug.
+            Longhaul has offered the items again. `longhaul cluster health` names the work and the worker, and shows
+            whether the items are still waiting. Please report this as a bug.
 
       - alert: LonghaulWorkParked
         expr: sum by (cluster, namespace, service, kind) (longhaul_work_items_parked) > 0
@@ -205,8 +208,9 @@ groups:
         annotations:
           summary: "Parked work items ({{ $labels.kind }}): {{ $value }}"
           description: >-
-            Workers crash on them or abandon them, so they are retried only every `work_items.park_retry`. `longhaul
-            backlog` lists their names, and the log their instances.
+            Workers repeatedly crash on or abandon these items, so Longhaul retries them only once per
+            `work_items.park_retry` interval. Run `longhaul backlog` to see their names, and check the server log for
+            the affected instances.
 
       - alert: LonghaulActivityFailing
         expr: >-
@@ -215,10 +219,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Activity {{ $labels.activity }} of task hub {{ $labels.hub }} fails more often than not"
+          summary: Activity {{ $labels.activity }} in task hub {{ $labels.hub }} is failing more than half the time
           description: >-
-            The overview of the dashboard shows its last error, and `longhaul instance causes -H {{ $labels.hub }}` counts
-            the causes of failed orchestrations.
+            The dashboard overview shows the activity's last error. Run `longhaul instance causes -H {{ $labels.hub }}`
+            to group failed orchestrations by cause.
 
       - alert: LonghaulManyRedeliveries
         # Without the zero, it would be silent where no work item was ever answered.
@@ -231,8 +235,9 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: More than 1 % of all work items are returned without a result
-          description: Workers lose their connection, crash, or have not registered the function. Check their logs.
+          summary: More than 1% of work items are coming back from workers without a result
+          description: >-
+            Workers are disconnecting or crashing, or have not registered the function. Check the worker logs.
 
       - alert: LonghaulStaleAnswers
         expr: 60 * sum by (cluster, namespace, service, hub, kind) (rate(longhaul_stale_completions_total[5m])) > 10
@@ -240,11 +245,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            {{ $value | humanize }} results per minute for {{ $labels.kind }} work items of task hub {{ $labels.hub }}
-            arrive too late
+            {{ $value | humanize }} {{ $labels.kind }} results per minute are arriving too late in task hub
+            {{ $labels.hub }}
           description: >-
-            They are ignored, because the work items have been leased to other workers and run twice. Workers lose their
-            connection, or take longer than the timeouts under `work_items` in the configuration.
+            Longhaul discards these results because it has reassigned the work, which may run twice. Check whether
+            workers are disconnecting or exceeding the timeouts in the `work_items` settings.
 
       - alert: LonghaulDiskSlow
         expr: >-
@@ -253,37 +258,37 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Syncing the write-ahead log of {{ $labels.instance }} takes {{ $value | humanizeDuration }}
-          description: Calls that change something wait for it. Check what else uses the disk, or use a faster one.
+          summary: Write-ahead log syncs on {{ $labels.instance }} are taking {{ $value | humanizeDuration }}
+          description: Every change has to wait for a sync. Check what else is using the disk, or use a faster one.
 
       - alert: LonghaulDiskNearlyFull
         expr: longhaul_disk_free_bytes / longhaul_disk_bytes < 0.15
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left
+          summary: The disk on {{ $labels.instance }} has {{ $value | humanizePercentage }} free space
           description: >-
-            A node whose disk is full refuses changes. Use a larger disk, delete ended instances sooner (`retention`),
-            or add nodes.
+            A node with a full disk rejects changes. Expand the disk, shorten the retention period (`retention`), or add
+            nodes.
 
       - alert: LonghaulDiskFillsUp
         expr: predict_linear(longhaul_disk_free_bytes[1h], 4 * 3600) < 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} will be full in less than 4 hours
+          summary: The disk on {{ $labels.instance }} will be full in less than 4 hours
           description: >-
-            This assumes the growth of the last hour. Check what else writes to the disk. Otherwise use a larger one,
-            delete ended instances sooner (`retention`), or add nodes.
+            This estimate is based on the last hour's growth. Check whether another process is writing to the disk. If
+            not, expand the disk, shorten the retention period (`retention`), or add nodes.
 
       - alert: LonghaulLogStalled
         expr: longhaul_wal_stalled > 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The write-ahead log of {{ $labels.instance }} makes no progress
+          summary: The write-ahead log on {{ $labels.instance }} has stalled
           description: >-
-            The disk is full or does not respond. If it does not recover, replace the node: see
+            The disk is full or unresponsive. If it does not recover, replace the node. See
             docs/operate/troubleshooting.md.
 
       - alert: LonghaulFunctionsFail
@@ -293,8 +298,8 @@ groups:
         for: 10m
         labels: { severity: info }
         annotations:
-          summary: More than 5 % of the orchestrations of task hub {{ $labels.hub }} fail
-          description: "`longhaul instance list -H {{ $labels.hub }} -q status:failed -o wide` shows their errors."
+          summary: More than 5% of orchestrations in task hub {{ $labels.hub }} are failing
+          description: Run `longhaul instance list -H {{ $labels.hub }} -q status:failed -o wide` to see the errors.
 
       - alert: LonghaulBackupTooOld
         # Silent where no backup was ever taken.
@@ -302,8 +307,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The last backup was taken {{ $value | humanizeDuration }} ago
-          description: >-
-            Check whether the job that calls `longhaul backup create` still runs, and what the command prints.
+          description: Check that the job that calls `longhaul backup create` still runs, and read its output.
 
       - alert: LonghaulBackupBehind
         # The age at the time of the scrape, because scrapes may be more than ten intervals apart.
@@ -316,16 +320,16 @@ groups:
         annotations:
           summary: The latest restorable time is {{ $value | humanizeDuration }} old
           description: >-
-            Changes since then would be lost with the cluster. `longhaul backup status` shows the last error of the
-            store, and `longhaul cluster health` partitions without a leader.
+            If you lost the cluster now, you would lose all changes since then. Check `longhaul backup status` for the
+            object store's last error, and `longhaul cluster health` for partitions without a leader.
 
       - alert: LonghaulBackupBroken
         expr: max by (cluster, namespace, service) (longhaul_backup_broken) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The continuous backup is damaged, or has no time that can be restored
-          description: "`longhaul cluster health` names the node or the object at fault."
+          summary: The continuous backup is damaged or has no restorable time
+          description: Run `longhaul cluster health` to identify the node or object at fault.
 
       - alert: LonghaulBackupFailing
         expr: >-
@@ -334,29 +338,31 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: More than 10 % of the requests of {{ $labels.instance }} to the bucket fail
+          summary: More than 10% of bucket requests from {{ $labels.instance }} are failing
           description: >-
-            The cluster continues, and holds its log for the upload. `longhaul backup status` shows the error. Check the
-            credentials, the permissions and the network.
+            The cluster keeps serving, and retains its log for a later upload. Run `longhaul backup status` to see the
+            error, then check the credentials, permissions and network.
 
       - alert: LonghaulBackupLogHeld
         expr: longhaul_backup_held_log_bytes / longhaul_backup_held_log_max_bytes >= 0.5
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the log that may wait for the bucket"
+          summary: >-
+            {{ $labels.instance }} has used {{ $value | humanizePercentage }} of the space for log entries awaiting
+            upload
           description: >-
-            At `backup.log_max`, the node drops log that is not uploaded, and the backup gets a gap. Repair the access
-            to the bucket, or raise the limit.
+            At `backup.log_max`, the node discards entries that it has not uploaded, which leaves a gap in the backup.
+            Restore access to the bucket, or increase the limit.
 
       - alert: LonghaulBackupGap
         expr: sum by (cluster, namespace, service) (increase(longhaul_backup_gaps_total[1h])) > 0
         labels: { severity: warning }
         annotations:
-          summary: The continuous backup has got a gap in the last hour
+          summary: A gap appeared in the continuous backup in the last hour
           description: >-
-            Times inside the gap cannot be restored. A new base ends it once the bucket works. `longhaul backup list`
-            shows the times that can be restored.
+            You cannot restore to a time inside the gap. Once the bucket is available, Longhaul ends the gap with a new
+            base snapshot. Run `longhaul backup list` to see which times you can restore.
 
       - alert: LonghaulStandbyLags
         # A standby that has `backup.url` knows the interval, and may be ten of them behind.
@@ -366,10 +372,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind
+          summary: Standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind
           description: >-
-            If the safe time of the cluster is old, too, repair its backup. Otherwise `longhaul standby status` on the
-            standby shows its error.
+            If the primary cluster's latest restorable time is also behind, repair the backup. Otherwise, run
+            `longhaul standby status` on the standby and look for an error.
 
       - alert: LonghaulRetentionLags
         expr: time() - longhaul_last_retention_timestamp_seconds > 3600
@@ -377,8 +383,8 @@ groups:
         annotations:
           summary: Retention is falling behind on {{ $labels.instance }}
           description: >-
-            For an hour, instances past their retention could not be purged, or there were too many of them. They take
-            up disk space. With `telemetry.log_level` set to `debug`, the log shows the cause.
+            For an hour, purging has failed or has not kept up, so instances past their retention period are still using
+            disk space. Set `telemetry.log_level` to `debug` to log the cause.
 
       - alert: LonghaulCertificateExpiresSoon
         # Nodes warn 21 days before the end, or in the last quarter of a shorter lifetime.
@@ -388,24 +394,26 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            A certificate of {{ $labels.instance }} ({{ $labels.certificate }}) expires in
+            A certificate on {{ $labels.instance }} ({{ $labels.certificate }}) expires in
             {{ $value | humanizeDuration }}
           description: >-
-            Renew it, or check the program that should have done so. `longhaul cluster health` names the file.
+            Renew the certificate, or check why automatic renewal has not run. Run `longhaul cluster health` to identify
+            the file.
 
       - alert: LonghaulCertificateExpired
         expr: time() - longhaul_certificate_expiry_timestamp_seconds >= 0
         labels: { severity: critical }
         annotations:
-          summary: A certificate of {{ $labels.instance }} ({{ $labels.certificate }}) has expired
+          summary: A certificate on {{ $labels.instance }} ({{ $labels.certificate }}) has expired
           description: >-
-            New connections that depend on it fail. Replace it. `longhaul config check` on that node names the file.
+            New connections that depend on this certificate fail until you replace it. Run `longhaul config check` on
+            that node to identify the file.
 
       - alert: LonghaulAuditLinesDropped
         expr: increase(longhaul_audit_lines_dropped_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: The audit log of {{ $labels.instance }} lacks lines
+          summary: Node {{ $labels.instance }} has dropped audit log entries
           description: >-
-            Its file or standard error did not take them fast enough. Check the disk of the file, or the program that
-            reads the log.
+            The node could not write to the audit file or standard error fast enough. Check the file's disk or your log
+            collector.
