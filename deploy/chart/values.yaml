@@ -1,95 +1,96 @@
-# Values of the Longhaul chart. Without any, three nodes form a cluster that survives the loss of one of them.
-# docs/operate/kubernetes.md describes how to use, change and upgrade it.
+# Default values for the Longhaul chart. They create a three-node cluster that tolerates the loss of one node. See
+# docs/operate/kubernetes.md for how to install, configure and upgrade it.
 
-# Number of nodes: 1, or 3 and more. Two nodes would stop when either of them does, so they survive less than one.
+# Number of nodes: 1, or at least 3. A two-node cluster would stop if either node failed, making it less available than a single
+# node.
 replicaCount: 3
 
-# Number of partitions of a new cluster: a power of two. 0 stands for 32, or 4 for each node if that is more. A cluster that
-# exists ignores it, and splits its partitions by itself as it grows.
+# Partition count for a new cluster. Must be a power of two, or 0 for the default: the larger of 32 and 4 per node. An existing
+# cluster ignores this value and splits its partitions automatically as it grows.
 partitions: 0
 
-# The chart of a release names the image in the project's registry. The chart of a checkout names the image that
-# `cargo xtask image` writes, because no registry may have its version.
+# The published chart uses the image in the project's registry. The chart in a Git checkout uses the image that `cargo xtask image`
+# builds, because that version may not be in any registry.
 image:
   repository: longhaul
-  # Defaults to the version of the chart.
+  # Defaults to the chart version.
   tag: ""
-  # Such as `sha256:…`. It replaces the tag, so change it with each upgrade.
+  # Image digest, such as `sha256:…`. Overrides the tag, so you must update it on every upgrade.
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Settings of the nodes, as in docs/reference/configuration.md, such as {hubs: {create: [orders]}, retention: {default_after: 7days}}.
-# The chart sets the addresses, the peers and the certificates. Nodes restart one by one when settings change.
+# Server settings; see docs/reference/configuration.md. The chart sets the addresses, peers and certificates for you. Changing a
+# setting triggers a rolling restart.
+# Example: {hubs: {create: [orders]}, retention: {default_after: 7days}}
 config: {}
 
-# Task queues by task hub and name, with the settings of docs/operate/task-queues.md, such as
-# {orders: {payments: {activities: [ChargeCard], concurrency: 20}}}. The nodes create these task hubs. After each installation,
-# upgrade and rollback, a Job gives them exactly these task queues, and deletes their others unless they are paused. Task hubs
-# that are not named here keep theirs, so write `orders: {}` to delete the last one.
+# Task queues, keyed by task hub and queue name; see docs/operate/task-queues.md. The listed task hubs are created automatically.
+# After every install, upgrade and rollback, a Job applies these queues and deletes any others in the same task hubs, except paused
+# queues. Unlisted task hubs keep their queues, so to delete a task hub's last queue, leave an empty entry such as `orders: {}`.
+# Example: {orders: {payments: {activities: [ChargeCard], concurrency: 20}}}
 queues: {}
 
 auth:
-  # What callers may do without a credential: `none`, or the rights of a role in docs/reference/rights.md. With `admin`, everyone
-  # who reaches the Service may do everything.
+  # Permissions for unauthenticated callers: `none`, or a role from docs/reference/rights.md. With `admin`, anyone who can reach the
+  # Service has full access.
   anonymous: none
 
-  # Pods can sign in with the token of their service account, so that there is no key to distribute. The Service then has
-  # port 443, too. examples/manifests/signed-in-program.yaml shows such a pod.
+  # Lets pods authenticate with their service account tokens, so you have no API keys to distribute. The Service then also exposes
+  # port 443. See examples/manifests/signed-in-program.yaml for an example pod.
   kubernetes:
-    # Roles of service accounts, such as {serviceAccount: "shop:*", role: contributor, hubs: ["orders*"]}. `shop:*` stands
-    # for all service accounts of the namespace `shop`. Without `hubs`, the role applies in all task hubs.
+    # Roles to grant to service accounts, such as {serviceAccount: "shop:*", role: contributor, hubs: ["orders*"]}. `shop:*` matches
+    # every service account in the `shop` namespace. If you omit `hubs`, the role applies to all task hubs.
     grants: []
-    # The `issuer` that `kubectl get --raw /.well-known/openid-configuration` shows.
+    # Must match `issuer` in the output of `kubectl get --raw /.well-known/openid-configuration`.
     issuer: https://kubernetes.default.svc.cluster.local
     audience: longhaul
 
-# A Secret with the certificate of the nodes (`ca.crt`, `tls.crt`, `tls.key`) and the first key (`admin.key`). Without a
-# name here, a Job creates the Secret once. A template would create another authority each time that it is rendered.
+# Secret containing the node certificate (`ca.crt`, `tls.crt`, `tls.key`) and the initial API key (`admin.key`). If the name is
+# empty, a Job creates the Secret once. (A template would generate a new certificate authority on every render.)
 credentials:
   secretName: ""
 
-# Certificates of the nodes from cert-manager. Only `admin.key` is then taken from the Secret above.
+# Issues node certificates with cert-manager. If enabled, only `admin.key` is read from the Secret above.
 certManager:
   enabled: false
-  # The issuer must sign for the name `nodes.longhaul`. All holders of its certificates for this name can become nodes.
+  # The issuer must sign certificates for `nodes.longhaul`. Anyone who holds such a certificate can join as a node.
   issuerRef: { name: "", kind: Issuer }
 
-# TLS for programs, people and the command line.
+# TLS for applications, browsers and the CLI.
 tls:
-  # `optional` accepts connections with and without TLS, `required` only those with TLS, `none` only those without.
+  # `optional` accepts both TLS and plaintext connections, `required` accepts only TLS, and `none` accepts only plaintext.
   mode: optional
-  # A Secret with `tls.crt` and `tls.key`. Without a name here, the certificate of the nodes is used, which is valid for the
-  # names of the Service.
+  # Secret containing `tls.crt` and `tls.key`. Defaults to the node certificate, which is valid for the Service's DNS names.
   secretName: ""
-  # With `required` and a Secret of your own: a host name in its certificate, under which the Service is reached, and the key
-  # of the authority in the Secret, such as `ca.crt`, unless it is a public one.
+  # If you use `required` with your own Secret, set `host` to a hostname in the certificate that reaches the Service. For a private
+  # CA, also set `authorityKey` to the Secret entry that holds the CA certificate, such as `ca.crt`.
   host: ""
   authorityKey: ""
 
-# Nodes listen on IPv6 and IPv4, and not only on IPv4. Needed if pods or the Service have IPv6 addresses.
+# Listens on IPv6 as well as IPv4. Required if the pods or the Service have IPv6 addresses.
 ipv6: false
 
 service:
   type: ClusterIP
   annotations: {}
-  # For clusters with both families, such as `PreferDualStack` and [IPv6, IPv4]. By default, the cluster's first family is used.
+  # Dual-stack settings, such as `PreferDualStack` and [IPv6, IPv4]. Defaults to the Kubernetes cluster's primary IP family.
   ipFamilyPolicy: ""
   ipFamilies: []
 
-# Makes the Service reachable from outside, under one host name for programs and people. docs/operate/proxies.md says which settings
-# a proxy needs so that it does not end streams of workers; the examples have them for nginx and Traefik.
+# Exposes the Service outside the cluster, with one hostname for applications and users. See docs/operate/proxies.md for the proxy
+# settings that keep worker streams open. The nginx and Traefik examples include these settings.
 ingress:
   enabled: false
   className: ""
   host: longhaul.example
-  # A Secret with the certificate for the host name. Programs need TLS, unless the proxy also accepts gRPC without it.
+  # Secret containing the certificate for `host`. Applications need TLS unless the proxy also accepts plaintext gRPC.
   tlsSecretName: ""
-  # Annotations for the gRPC calls of programs, and for the dashboard and the HTTP API.
+  # Annotations for gRPC traffic (applications) and HTTP traffic (the dashboard and HTTP API).
   grpcAnnotations: {}
   httpAnnotations: {}
 
-# The same with an HTTPRoute of the Gateway API, without a time limit.
+# Alternative to `ingress` that uses a Gateway API HTTPRoute with no timeout.
 gateway:
   enabled: false
   # The Gateways to attach to, such as [{name: public, namespace: gateways, sectionName: https}].
@@ -98,123 +99,125 @@ gateway:
 
 persistence:
   size: 20Gi
-  # Defaults to the default class of the cluster. It cannot be changed later.
+  # Defaults to the cluster's default StorageClass. Cannot be changed after installation.
   storageClass: ""
-  # For the claims of the nodes. To change them later, replace the StatefulSet as docs/operate/kubernetes.md shows for larger disks.
+  # Labels and annotations for the nodes' PersistentVolumeClaims (PVCs). To change them after installation, replace the StatefulSet
+  # as you would to expand the disks; see docs/operate/kubernetes.md.
   labels: {}
   annotations: {}
-  # What happens to the claims of pods that are scaled down, and of a deleted release: `Retain` or `Delete`. A claim is the last
-  # copy of its data if a pod was stopped before the others had taken over its replicas.
+  # PVC retention policy when you scale down or uninstall the release: `Retain` or `Delete`. If a pod stops before other nodes have
+  # taken over its replicas, its PVC may hold the last copy of that data.
   whenScaled: Retain
   whenDeleted: Retain
 
-# How long a pod may take to stop, in seconds. It stops as soon as both are done.
+# Graceful shutdown timeouts, in seconds. A pod stops as soon as both steps are done.
 stopping:
-  # For workers to complete the activities that they run. Activities that take longer run again.
+  # Time for workers to finish their running activities. Activities that take longer run again.
   activities: 30
-  # For other nodes to take over its data, when the number of nodes is reduced.
+  # Time for other nodes to take over the pod's data when you scale down.
   replicas: 600
 
 resources:
   requests: { cpu: 250m, memory: 512Mi }
-  # A node divides this memory between its parts. A limit for the CPU would only slow it down.
+  # Each node divides this memory among its components. There is no CPU limit, because it would only slow the node down.
   limits: { memory: 2Gi }
 
-# Lets only some pods connect to the nodes. Needs a network plugin that enforces policies. It does not restrict connections
-# from the nodes, such as those to a bucket.
+# Restricts which pods can connect to the nodes. Requires a network plugin that enforces network policies. Outbound connections,
+# such as those to a backup bucket, are not restricted.
 networkPolicy:
   enabled: false
-  # Which pods may connect to the ports for programs and people. By default, those of all namespaces.
+  # Pods that can connect to the ports for applications and users. Defaults to pods in all namespaces.
   clients: [{ namespaceSelector: {} }]
-  # Which pods may read metrics. Restrict it to the namespace of Prometheus.
+  # Pods that can scrape metrics. Restrict this to your Prometheus namespace.
   monitoring: [{ namespaceSelector: {} }]
 
-# Objects for the operator of Prometheus, and for Grafana.
+# Resources for the Prometheus Operator and Grafana.
 monitoring:
   serviceMonitor: { enabled: false, interval: 10s, labels: {} }
   rules: { enabled: false, labels: {} }
-  # The label by which the side-car of Grafana finds dashboards.
+  # The Grafana sidecar discovers dashboards by this label.
   dashboard: { enabled: false, labels: { grafana_dashboard: "1" } }
 
 backup:
-  # Continuous backup into a bucket: s3://bucket/path, az://container/path or gs://bucket/path. It does not need `enabled`.
+  # Bucket for continuous backup: s3://bucket/path, az://container/path or gs://bucket/path. Does not require `backup.enabled`.
   url: ""
-  # A Secret whose key `credentials` has lines such as AWS_ACCESS_KEY_ID=…, as docs/operate/backups.md lists them. Nodes use a
-  # changed Secret without a restart. This and the next two values also apply to `restore.url` and `standby.url`.
+  # Secret with a `credentials` entry containing lines such as AWS_ACCESS_KEY_ID=…; see docs/operate/buckets.md. Nodes pick up
+  # changes to the Secret without a restart. This value and the next two also apply to `restore.url` and `standby.url`.
   existingSecret: ""
-  # Without a Secret: `platform` for the identity of the pod or machine, see `serviceAccount.annotations`; or `environment`, the
-  # default, for variables in `extraEnv`.
+  # Credential source if there is no Secret. `environment` (the default) reads variables from `extraEnv`. `platform` uses the pod or
+  # machine identity; see `serviceAccount.annotations`.
   credentials: ""
-  # Settings of the store, such as {endpoint: "https://s3.example.org", region: eu-1}. They are visible in the pods' annotations.
+  # Object store options, such as {endpoint: "https://s3.example.org", region: eu-1}. These are visible in pod annotations.
   options: {}
-  # How far back a restore can go. Defaults to 7days.
+  # How far back you can restore. Defaults to 7days.
   keepFor: ""
-  # Time between two uploads of a node, from 1s to 5m. Defaults to 5s.
+  # How often each node uploads its log, from 1s to 5m. Defaults to 5s.
   interval: ""
 
-  # A job that takes single backups into a volume, and verifies each. The remaining values belong to it.
+  # Runs a CronJob that writes on-demand backups to a volume and verifies them. The remaining `backup` values configure this job.
   enabled: false
   schedule: "0 3 * * *"
-  # Number of backups that are kept.
+  # Number of backups to keep.
   keep: 14
-  # A claim for the backups. Without a name here, the chart creates one, which stays when the release is deleted.
+  # Existing PVC for the backups. If empty, the chart creates a PVC that is kept when you uninstall the release.
   claimName: ""
   size: 20Gi
   storageClass: ""
-  # For the claim that the chart creates.
+  # Annotations for the PVC that the chart creates.
   annotations: {}
   resources:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }
 
-# Fills a new cluster from a bucket or from a backup in a claim. It has no effect on a cluster that exists.
+# Restores a new cluster from a bucket or from a backup in a PVC. Has no effect on an existing cluster.
 restore:
   # The `backup.url` of the old cluster.
   url: ""
-  # The time to restore from there, with its zone, such as "2026-12-25 10:14:00+01:00". By default, the newest safe time.
+  # Point in time to restore, with a time zone, such as "2026-12-25 10:14:00+01:00". Defaults to the latest restorable time.
   at: ""
-  # The id of the old cluster or its beginning, in quotes, if the URL has several.
+  # ID or ID prefix of the old cluster, in quotes. Use this if the URL holds backups of several clusters.
   cluster: ""
-  # In place of `url`. All nodes mount the claim, so begin with `replicaCount: 1` if only one machine can do so at a time.
+  # PVC to restore from, instead of `url`. Every node mounts it, so start with `replicaCount: 1` if the volume can be attached to
+  # only one machine at a time.
   claimName: ""
-  # The directory of one backup in the volume. By default, the newest one is restored.
+  # Backup directory within the volume. Defaults to the newest backup.
   path: ""
-  # Number of partitions of the restored cluster. 0 keeps that of the backup.
+  # Partition count for the restored cluster. 0 keeps the backup's partition count.
   partitions: 0
-  # Pauses all task hubs, until `longhaul hub resume NAME`.
+  # Keeps each restored task hub paused until you run `longhaul hub resume NAME`.
   paused: false
 
-# Makes this release a standby, which follows the bucket of a cluster at another site. It needs `replicaCount: 1`. Its pod is not
-# ready until it is promoted, so do not use `helm --wait`. docs/operate/kubernetes-backups.md shows how to promote it.
+# Runs this release as a standby that follows the backup bucket of a cluster at another site. Requires `replicaCount: 1`. The pod is
+# not ready until you promote it, so do not use `helm --wait`. See docs/operate/kubernetes-backups.md for how to promote it.
 standby:
   enabled: false
-  # The bucket to follow. Defaults to `backup.url`, into which the standby uploads after its promotion.
+  # Bucket to follow. Defaults to `backup.url`, where the standby uploads its own backups after promotion.
   url: ""
-  # The id of the cluster to follow or its beginning, in quotes, if the URL has several.
+  # ID or ID prefix of the cluster to follow, in quotes. Use this if the URL holds backups of several clusters.
   cluster: ""
 
-# Prevents evictions of several nodes at a time, such as by `kubectl drain`.
+# Prevents operations such as `kubectl drain` from evicting more than one Longhaul node at a time.
 podDisruptionBudget:
   enabled: true
 
-# Gives each node a machine of its own: `soft` if possible, `hard` always, so that a pod without a free machine stays pending.
-# Both also spread the nodes over zones if possible. `none` leaves it all to the scheduler.
+# Pod placement. `soft` prefers a separate machine for each node. `hard` requires one, so a pod stays pending if no machine is free.
+# Both also spread the nodes across zones where possible. `none` leaves placement to the scheduler.
 spread: soft
 
-# All pods, also those of Jobs, run as user and group 65532. `false` leaves both to a platform that assigns them, as OpenShift
-# does. Choose the user before the installation, because only their owner can read data and backups.
+# Runs all pods, including Job pods, as user and group 65532. Set to `false` on platforms that assign these IDs, such as OpenShift.
+# Choose the user before you install, because data and backups are readable only by their owner.
 fixedUser: true
-# Fields that replace those of the chart in all its pods and containers, such as {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}.
-# The chart's own meet the Pod Security Standard `restricted`, with a read-only root file system.
+# Security context overrides for all pods and containers, such as {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}. The defaults
+# meet the `restricted` Pod Security Standard and use a read-only root file system.
 podSecurityContext: {}
 securityContext: {}
 
-# Labels of all objects and pods, except the claims of the nodes and the Secret that a Job creates.
+# Labels for all resources and pods, except the nodes' PVCs and the Secret that a Job creates.
 commonLabels: {}
 
 nodeSelector: {}
 tolerations: []
-# For the pods of the nodes, in addition to the rules of `spread`.
+# Affinity rules for the server pods, in addition to those from `spread`.
 affinity: {}
 priorityClassName: ""
 podLabels: {}
@@ -222,18 +225,18 @@ podAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
-# Further containers in the pods of the nodes, as they are written here. The init containers run before those of the chart.
+# Additional containers for the server pods, used as written. These init containers run before the chart's own.
 extraContainers: []
 extraInitContainers: []
 
-# `partition: 2` updates only the pods with the numbers 2 and higher, to try a version.
+# For canary upgrades: `partition: 2` updates only the pods with ordinal 2 or higher.
 updateStrategy:
   partition: 0
 
 serviceAccount:
-  # Defaults to one that the chart creates.
+  # Existing service account to use. If empty, the chart creates one.
   name: ""
-  # Such as `eks.amazonaws.com/role-arn`, for `backup.credentials: platform`.
+  # Annotations such as `eks.amazonaws.com/role-arn`, for use with `backup.credentials: platform`.
   annotations: {}
 
 nameOverride: ""
