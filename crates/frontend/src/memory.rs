@@ -13,19 +13,17 @@
 //! Other calls wait for memory in the order of their arrival. They may use all of it, so that workers can complete
 //! their items even if clients use up their part.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Notify;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 /// The memory for messages on one node.
 #[derive(Debug)]
 pub struct MessageMemory {
     bytes_max: u64,
     accounts: Mutex<Accounts>,
-    /// Notified when memory is released, or when a call has left the queue.
-    changed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -37,7 +35,7 @@ struct Accounts {
     /// Number of messages that have arrived completely. Their memory is released without further data from a client.
     arrived: usize,
     /// The waiting calls, oldest first.
-    queue: BTreeSet<u64>,
+    queue: BTreeMap<u64, Waiter>,
     next_in_queue: u64,
 }
 
@@ -49,6 +47,8 @@ pub(crate) struct Permit {
     hub: Option<String>,
     bytes: u64,
     has_arrived: bool,
+    /// Its number in the queue, if it had to wait. It holds no memory while the queue has this number.
+    ticket: Option<u64>,
 }
 
 /// A task hub has no memory left for another message.
@@ -60,10 +60,11 @@ pub(crate) struct HubFull {
     pub(crate) bytes_max: u64,
 }
 
-/// A waiting call's place in the queue, which it leaves when this is dropped.
-struct Place<'a> {
-    memory: &'a Arc<MessageMemory>,
-    number: u64,
+/// A call that waits for memory.
+#[derive(Debug)]
+struct Waiter {
+    bytes: u64,
+    granted: oneshot::Sender<()>,
 }
 
 impl MessageMemory {
@@ -73,7 +74,6 @@ impl MessageMemory {
         Arc::new(Self {
             bytes_max,
             accounts: Mutex::default(),
-            changed: Notify::new(),
         })
     }
 
@@ -99,39 +99,27 @@ impl MessageMemory {
             hub: Some(hub.to_owned()),
             bytes,
             has_arrived: false,
+            ticket: None,
         })
-    }
-
-    /// Ends a change of the accounts, and wakes the waiting calls, because there may be memory for the first of them
-    /// now.
-    fn settle(&self, accounts: MutexGuard<'_, Accounts>) {
-        let is_awaited = !accounts.queue.is_empty();
-        drop(accounts);
-        if is_awaited {
-            self.changed.notify_waiters();
-        }
     }
 
     /// Takes memory for any other call. Waits until it is free, and until all earlier calls have theirs.
     pub(crate) async fn wait_for(self: Arc<Self>, bytes: u64) -> Permit {
-        let place = Place::at_end(&self);
-        loop {
-            // Registered before the check, so that no notification is missed.
-            let changed = self.changed.notified();
-            if self
-                .accounts
-                .lock()
-                .take_in_turn(&place, bytes, self.bytes_max)
-            {
-                return Permit {
-                    memory: self.clone(),
-                    hub: None,
-                    bytes,
-                    has_arrived: false,
-                };
-            }
-            changed.await;
+        let queued = self.accounts.lock().take_or_enqueue(bytes, self.bytes_max);
+        let (ticket, granted) = queued.unzip();
+        let permit = Permit {
+            memory: self,
+            hub: None,
+            bytes,
+            has_arrived: false,
+            ticket,
+        };
+        if let Some(granted) = granted {
+            granted.await.expect("only its own permit cancels a waiter");
+            let memory = &permit.memory;
+            memory.accounts.lock().grant(memory.bytes_max);
         }
+        permit
     }
 }
 
@@ -155,18 +143,46 @@ impl Accounts {
         Ok(())
     }
 
-    /// Takes memory if the call is the first in the queue and its message fits.
+    /// Returns whether the next call in line may take this much memory.
     ///
     /// The message is also admitted if it does not fit, but no other message has arrived completely. In this case,
     /// memory is only released after clients send more, and flow control may keep them from it because of data that is
     /// waiting here.
-    fn take_in_turn(&mut self, place: &Place<'_>, bytes: u64, bytes_max: u64) -> bool {
-        let is_next = self.queue.first() == Some(&place.number);
-        let may = is_next && (self.used + bytes <= bytes_max || self.arrived == 0);
-        if may {
+    fn admits(&self, bytes: u64, bytes_max: u64) -> bool {
+        self.used + bytes <= bytes_max || self.arrived == 0
+    }
+
+    /// Takes memory if that is possible now. Otherwise returns a number in the queue, and the signal that the memory is granted.
+    fn take_or_enqueue(
+        &mut self,
+        bytes: u64,
+        bytes_max: u64,
+    ) -> Option<(u64, oneshot::Receiver<()>)> {
+        if self.queue.is_empty() && self.admits(bytes, bytes_max) {
             self.used += bytes;
+            return None;
         }
-        may
+        let (granted, signal) = oneshot::channel();
+        let ticket = self.next_in_queue;
+        self.next_in_queue += 1;
+        self.queue.insert(ticket, Waiter { bytes, granted });
+        Some((ticket, signal))
+    }
+
+    /// Grants memory to the first waiters, and wakes only those. Stops after a grant that exceeds the limit: that waiter calls
+    /// this again when it runs, by which time another message may have arrived.
+    fn grant(&mut self, bytes_max: u64) {
+        while let Some((_, next)) = self.queue.first_key_value()
+            && self.admits(next.bytes, bytes_max)
+            && let Some((_, waiter)) = self.queue.pop_first()
+        {
+            self.used += waiter.bytes;
+            // If the call is being canceled, its permit releases the memory.
+            let _ = waiter.granted.send(());
+            if self.used > bytes_max {
+                break;
+            }
+        }
     }
 }
 
@@ -195,7 +211,10 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut accounts = self.memory.accounts.lock();
-        accounts.used -= self.bytes;
+        let waiter = self.ticket.and_then(|it| accounts.queue.remove(&it));
+        if waiter.is_none() {
+            accounts.used -= self.bytes;
+        }
         accounts.arrived -= usize::from(self.has_arrived);
         if let Some(hub) = &self.hub
             && let Some(used) = accounts.hubs.get_mut(hub)
@@ -205,25 +224,7 @@ impl Drop for Permit {
                 accounts.hubs.remove(hub);
             }
         }
-        self.memory.settle(accounts);
-    }
-}
-
-impl<'a> Place<'a> {
-    fn at_end(memory: &'a Arc<MessageMemory>) -> Self {
-        let mut accounts = memory.accounts.lock();
-        let number = accounts.next_in_queue;
-        accounts.next_in_queue += 1;
-        accounts.queue.insert(number);
-        Self { memory, number }
-    }
-}
-
-impl Drop for Place<'_> {
-    fn drop(&mut self) {
-        let mut accounts = self.memory.accounts.lock();
-        accounts.queue.remove(&self.number);
-        self.memory.settle(accounts);
+        accounts.grant(self.memory.bytes_max);
     }
 }
 
@@ -286,6 +287,34 @@ mod tests {
         tokio::task::yield_now().await;
         drop(second);
         third.await.expect("let in");
+    }
+
+    #[tokio::test]
+    async fn a_call_does_not_queue_behind_waiters_that_only_have_to_wake_up() {
+        let memory = MessageMemory::new(100);
+        let mut first = memory.clone().wait_for(100).await;
+        first.arrived();
+        let mut asleep = [30, 30].map(|bytes| Box::pin(memory.clone().wait_for(bytes)));
+        assert!(asleep.iter_mut().all(|it| it.now_or_never().is_none()));
+        drop(first);
+        let later = memory.clone().wait_for(30).now_or_never();
+        assert!(later.is_some());
+        assert_eq!(memory.used(), 90);
+        drop(asleep);
+        assert_eq!(memory.used(), 30, "canceled calls release their grants");
+    }
+
+    #[tokio::test]
+    async fn a_release_does_not_admit_all_oversized_waiters() {
+        let memory = MessageMemory::new(100);
+        let mut first = memory.clone().wait_for(100).await;
+        first.arrived();
+        let mut waiters = [200; 3].map(|bytes| Box::pin(memory.clone().wait_for(bytes)));
+        assert!(waiters.iter_mut().all(|it| it.now_or_never().is_none()));
+        drop(first);
+        assert_eq!(memory.used(), 200);
+        let permits = waiters.map(|it| it.now_or_never());
+        assert!(permits.iter().all(Option::is_some));
     }
 
     #[tokio::test]
