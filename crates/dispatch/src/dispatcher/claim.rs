@@ -129,7 +129,8 @@ impl Dispatcher {
             }
             self.count_first_work(stream.spec.hub, kind, &taken.class);
         }
-        self.ready.subtract(kind, taken.class.priority, 1);
+        self.ready
+            .subtract(stream.spec.hub, kind, taken.class.priority, 1);
         Some(taken)
     }
 

@@ -275,8 +275,11 @@ impl Dispatcher {
                 self.woken.push((hub, kind, class));
             }
         }
-        self.ready
-            .replace(&std::mem::replace(&mut limited.offered, offered), &offered);
+        self.ready.replace(
+            hub,
+            &std::mem::replace(&mut limited.offered, offered),
+            &offered,
+        );
         self.woken.extend(
             limited
                 .gate

@@ -223,6 +223,10 @@ impl Fixture {
         let counted = WorkKind::ALL.map(|kind| dispatcher.ready.count(kind));
         let ready = tickets.len() + given_back.len();
         assert_eq!(counted.iter().sum::<usize>(), ready);
+        for ((hub, kind), waiting) in &dispatcher.queues {
+            let items = waiting.queue.len() + waiting.given_back.len();
+            assert_eq!(dispatcher.ready.may_have(*hub, *kind), items > 0);
+        }
         let leases: HashSet<u64> = dispatcher.leases.keys().copied().collect();
         assert_eq!(leases, tracked_leases, "leased items");
         let on_streams = dispatcher.by_stream.values().flatten();

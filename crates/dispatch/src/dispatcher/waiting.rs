@@ -77,7 +77,7 @@ impl Dispatcher {
             End::Back => queue.push_back(&class, &flow, queued, since),
         }
         self.count_first_work(hub, kind, &class);
-        self.ready.add(kind, class.priority);
+        self.ready.add(hub, kind, class.priority);
         self.woken.push((hub, kind, class));
     }
 
@@ -105,7 +105,7 @@ impl Dispatcher {
             let goes = |queued: &Queued| {
                 let goes = matches(queued.ticket);
                 if goes {
-                    self.ready.subtract(kind, queued.priority, 1);
+                    self.ready.subtract(key.hub, kind, queued.priority, 1);
                 }
                 goes
             };

@@ -219,7 +219,7 @@ impl WorkerStreams {
         partitions: &[Arc<dyn HostedPartition>],
         out: &mut VecDeque<Claimed>,
     ) -> Served {
-        let mut ready: Vec<_> = partitions.iter().filter(|it| it.has_ready(kind)).collect();
+        let mut ready: Vec<_> = with_work(stream, kind, partitions).collect();
         if ready.is_empty() || slots == 0 {
             return Served::default();
         }
@@ -275,6 +275,18 @@ impl WorkerStreams {
     }
 }
 
+/// Returns the partitions that may have ready work of the stream's task hub, without locking them.
+fn with_work<'a>(
+    stream: &StreamState,
+    kind: WorkKind,
+    partitions: &'a [Arc<dyn HostedPartition>],
+) -> impl Iterator<Item = Partition<'a>> {
+    let hub = stream.spec.hub;
+    partitions
+        .iter()
+        .filter(move |it| it.ready().may_have(hub, kind))
+}
+
 /// Returns the first priority of the items that are ready for a stream; `None` if there are none. Partitions in which all items
 /// have the default priority are not locked, so their items count even if the stream does not accept them.
 pub(crate) fn first_priority(
@@ -293,7 +305,9 @@ pub(crate) fn first_priority(
             has(Priority::DEFAULT).then_some(Priority::DEFAULT)
         }
     };
-    partitions.iter().filter_map(of_partition).min()
+    with_work(stream, kind, partitions)
+        .filter_map(of_partition)
+        .min()
 }
 
 /// Returns whether the stream's next claim here would take an item that passes.
@@ -307,5 +321,6 @@ pub(super) fn has_passing(
         Priority::ALL.into_iter().any(has)
             && partition.read(|it| it.has_passing(kind, stream)) == Some(true)
     };
-    partitions.iter().any(has_some) && stream.waits.lock().quotas[kind as usize].for_passing() > 0
+    with_work(stream, kind, partitions).any(has_some)
+        && stream.waits.lock().quotas[kind as usize].for_passing() > 0
 }

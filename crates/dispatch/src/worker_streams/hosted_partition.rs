@@ -82,11 +82,13 @@ impl dyn HostedPartition {
         kind: WorkKind,
         admit: impl Fn(&Class) -> bool,
     ) -> bool {
-        self.has_ready(kind) && self.read(|it| it.has_queued(hub, kind, &admit)) == Some(true)
+        self.ready().may_have(hub, kind)
+            && self.read(|it| it.has_queued(hub, kind, &admit)) == Some(true)
     }
 
     /// Returns whether there are items that other streams may take, but this one may not.
     pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
-        self.has_ready(kind) && self.read(|it| it.has_refused(kind, stream)) == Some(true)
+        self.ready().may_have(stream.spec.hub, kind)
+            && self.read(|it| it.has_refused(kind, stream)) == Some(true)
     }
 }

@@ -325,7 +325,7 @@ impl Dispatcher {
             waiting.first_work.end(kind, &self.ready);
             for mut queue in [waiting.given_back, waiting.queue] {
                 for (class, items, _) in queue.classes() {
-                    self.ready.subtract(kind, class.priority, items);
+                    self.ready.subtract(hub, kind, class.priority, items);
                 }
                 let all = std::iter::from_fn(move || queue.pop(Timestamp::EPOCH, |_| true));
                 limited

@@ -127,7 +127,7 @@ async fn work_persists_for_as_long_as_offering_it_again_does_not_help() {
         });
         world.check_for(60).await;
         assert!(worker.instances().is_empty() && world.missed()[0].persists);
-        world.lead(|it| it.dispatcher.ready.add(TURN, Priority::DEFAULT));
+        world.lead(|it| it.dispatcher.ready.add(HUB, TURN, Priority::DEFAULT));
         pass(20).await;
         assert_eq!(worker.instances(), ["a"]);
         assert!(!world.missed()[0].persists);
