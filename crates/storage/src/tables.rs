@@ -23,14 +23,17 @@ mod history_segments;
 mod indexes;
 mod lists;
 mod outbox;
+mod prefetch;
 mod query_snapshot;
 mod reading;
 mod record;
+mod reindexing;
 mod running;
 #[cfg(test)]
 mod tests;
 mod waiting;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -41,6 +44,7 @@ use longhaul_engine::message::Message;
 use longhaul_engine::tables::{PartitionState, TableFault, Tables};
 use longhaul_engine::{Entity, Instance};
 use longhaul_types::{ExecutionId, PartitionId};
+pub use prefetch::{Prefetch, Prefetched};
 pub use query_snapshot::{OpenGroup, OpenInstances, QuerySnapshot};
 pub use reading::Reading;
 pub use running::Running;
@@ -59,6 +63,7 @@ pub(crate) use lists::ListChange;
 use lists::Lists;
 use outbox::Outbox;
 pub(crate) use record::Record;
+use reindexing::Reindexing;
 
 /// The tables of one partition.
 pub struct PartitionTables {
@@ -67,11 +72,14 @@ pub struct PartitionTables {
     /// The partition's row as of the last log entry, without the counts of `counters`.
     row: PartitionRow,
     residents: Residents,
+    /// Rows that were read for the next log entry. In a full cache, they would evict each other.
+    prefetched: BTreeMap<InstanceKey, Bytes>,
     counters: Counters,
     runs: Runs,
     lists: Lists,
     outbox: Outbox,
     indexer: Indexer,
+    reindexing: Reindexing,
     /// See [`PartitionTables::limit_index_upkeep`].
     index_slice: usize,
     /// See [`PartitionTables::removed_bytes`].
@@ -149,12 +157,14 @@ impl PartitionTables {
         Ok(Self {
             counters: Counters::open(&*rows, counts)?,
             residents: Residents::new(resident_bytes_max, is_new),
+            prefetched: BTreeMap::new(),
             runs: Runs::default(),
             lists: Lists::default(),
             removed_bytes: 0,
             read_bytes: 0,
             outbox: Outbox::open(&*rows, &row.state)?,
             indexer: Indexer::open(&*rows)?,
+            reindexing: Reindexing::default(),
             index_slice: SLICE_ROWS,
             rows,
             changes: ChangeLog::default(),
@@ -197,6 +207,8 @@ impl PartitionTables {
             "entries are applied in order"
         );
         self.row.applied = Some(position);
+        self.prefetched.clear();
+        self.reindexing.end_entry(&self.residents);
         self.changed = true;
     }
 
@@ -216,9 +228,10 @@ impl PartitionTables {
 
     /// Returns the size of the records that have changed since the last checkpoint, as it was before the changes.
     /// Records count as a whole, because the next checkpoint rewrites all of a record even after a small change.
+    /// Includes the memory that it needs to update the index for their spilled lists.
     #[must_use]
     pub fn changed_bytes(&self) -> u64 {
-        self.residents.dirty_bytes() as u64
+        self.residents.dirty_bytes() as u64 + self.reindexing.bytes()
     }
 
     /// Returns about how many bytes of records and rows were removed since the tables were opened.
@@ -268,11 +281,15 @@ impl PartitionTables {
         if known.is_some() || self.residents.has_all() || self.absent.as_ref() == Some(key) {
             return Ok(known);
         }
-        let Some(record) = self.rows.get(&keys::instance::record(key))? else {
+        let record = if let Some(record) = self.prefetched.remove(key) {
+            record
+        } else if let Some(record) = self.rows.get(&keys::instance::record(key))? {
+            self.read_bytes += record.len() as u64;
+            record
+        } else {
             self.absent = Some(key.clone());
             return Ok(None);
         };
-        self.read_bytes += record.len() as u64;
         let decoded = Record::decode(key, record.clone())?;
         Ok(Some(self.residents.load(key.clone(), record, decoded)))
     }
@@ -288,7 +305,8 @@ impl PartitionTables {
         };
         self.changed = true;
         self.counters.begin_change(place, &mut self.residents);
-        Ok(self.residents.get_mut(place))
+        let record = self.residents.get_mut(place);
+        Ok(record.inspect(|it| self.reindexing.begin_change(key, it)))
     }
 
     fn put_record(&mut self, key: InstanceKey, record: Record) {

@@ -13,6 +13,7 @@ use super::lists::{self, ListChanges};
 use super::outbox::{self, LaneChanges};
 use super::query_snapshot::Version;
 use super::record::{Derived, Record};
+use super::reindexing::Reindexing;
 use super::{PartitionTables, waiting};
 use crate::division::ChangeLog;
 use crate::keys;
@@ -71,6 +72,7 @@ impl PartitionTables {
         }
         self.checkpointing = true;
         self.changed = false;
+        self.reindexing = Reindexing::default();
         let row = PartitionRow {
             instance_counts: Some(self.counts().clone()),
             ..self.row.clone()

@@ -25,14 +25,15 @@ mod sorted;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use longhaul_engine::ReadBudget;
 use longhaul_engine::key::InstanceKey;
 use longhaul_engine::query::{EndedFilter, EntityQuery, EntityView, InstanceFilter, TimePosition};
 use longhaul_engine::tables::TableFault;
 use longhaul_engine::view::InstanceView;
 use longhaul_types::{HubId, InstanceId, limits};
 
-use super::PartitionTables;
 use super::record::{Derived, Record};
+use super::{PartitionTables, reindexing};
 use crate::fault::fault;
 use crate::keys::{self, Kind};
 use crate::rows::RowsView;
@@ -210,6 +211,42 @@ impl QuerySnapshot {
             }
         }
         Ok(found)
+    }
+
+    /// Returns how many of the first records one command should delete, which is at least one. Deleting reads each record and
+    /// removes its spilled rows from the index, so both count against [`ReadBudget::BYTES`].
+    ///
+    /// # Errors
+    /// [`TableFault`] if rows cannot be read.
+    pub fn deletion_batch_len(
+        &self,
+        keys: impl IntoIterator<Item = InstanceKey>,
+    ) -> Result<usize, TableFault> {
+        let (mut count, mut bytes) = (0, 0);
+        for key in keys {
+            if bytes >= ReadBudget::BYTES {
+                break;
+            }
+            if let Some((record, read_bytes)) = self.record(&key)? {
+                bytes += read_bytes + record.indexed_rows() * reindexing::ROW_BYTES;
+            }
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Returns a record, and the number of bytes that were read from the rows for it.
+    fn record(&self, key: &InstanceKey) -> Result<Option<(Record, u64)>, TableFault> {
+        let row = keys::instance::record(key);
+        let mut newest_first = self.layers().iter().rev();
+        if let Some((_, unwritten)) = newest_first.find_map(|layer| layer.records.get(&row)) {
+            return Ok(unwritten.clone().map(|record| (record, 0)));
+        }
+        let Some(encoded) = self.rows.get(&row)? else {
+            return Ok(None);
+        };
+        let bytes = encoded.len() as u64;
+        Ok(Some((Record::decode(key, encoded)?, bytes)))
     }
 
     /// Reads the instance of an entry of the index by creation.

@@ -129,6 +129,14 @@ impl Record {
         }
     }
 
+    /// Returns the number of its spilled list rows that have entries in the index of waiting work.
+    pub(super) fn indexed_rows(&self) -> u64 {
+        match self {
+            Self::Instance(it) => it.activities.spilled + it.timers.spilled,
+            Self::Entity(it) => it.scheduled.spilled,
+        }
+    }
+
     /// Returns the size of the structure itself in memory, without payloads.
     pub(super) fn structure_bytes(&self) -> usize {
         match self {

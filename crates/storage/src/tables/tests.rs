@@ -2,6 +2,7 @@
 
 mod agreement;
 mod counters;
+mod deletions;
 mod effort;
 mod faults;
 mod indexes;

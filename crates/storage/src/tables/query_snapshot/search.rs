@@ -121,21 +121,8 @@ impl QuerySnapshot {
     ) -> Result<SearchPage, TableFault> {
         let mut found = Vec::new();
         for key in among {
-            let row = keys::instance::record(key);
-            let unwritten = self
-                .layers()
-                .iter()
-                .rev()
-                .find_map(|layer| layer.records.get(&row));
-            let record = match unwritten {
-                Some((_, record)) => record.clone(),
-                None => self
-                    .rows
-                    .get(&row)?
-                    .map(|it| Record::decode(key, it))
-                    .transpose()?,
-            };
-            found.extend(record.and_then(|it| judge(key, it.as_instance()?, wanted)));
+            let record = self.record(key)?;
+            found.extend(record.and_then(|(it, _)| judge(key, it.as_instance()?, wanted)));
         }
         let position = |view: &InstanceView| wanted.order.position(view);
         found.retain(|view| {
