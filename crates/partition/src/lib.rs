@@ -21,6 +21,7 @@ mod completion_guard;
 mod computed;
 mod config;
 mod core;
+mod deletion;
 mod entities;
 mod errors;
 #[cfg(feature = "testing")]

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::FutureExt;
 use longhaul_dispatch::CommandTarget;
+use longhaul_engine::command::Batch;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, Reply, Tables, apply};
 use longhaul_replication::{
@@ -21,11 +22,13 @@ use crate::checkpoint::Frozen;
 use crate::core::{Core, Shared};
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
-use crate::{relief, split, transfer};
+use crate::{deletion, relief, split, transfer};
 
 pub(crate) struct PartitionMachine {
     shared: Arc<Shared>,
     log: GroupLog,
+    /// The next entry, if [`Machine::prefetch`] has decoded it.
+    decoded: Option<Batch>,
     /// The part of the last entry that is still to be applied.
     rest: Option<Relief>,
     metrics: ApplyMetrics,
@@ -48,6 +51,7 @@ impl PartitionMachine {
             metrics: ApplyMetrics::register(shared.id),
             shared,
             log,
+            decoded: None,
             rest: None,
             unwritten: 0,
             outcome: 0,
@@ -114,9 +118,18 @@ impl Machine for PartitionMachine {
         (self.unwritten > max).then(|| relief::run(self.shared.clone(), self.log.clone()).boxed())
     }
 
+    fn prefetch(&mut self, commands: &Bytes) -> Result<Option<Relief>, MachineFault> {
+        let batch = decode_batch(commands.clone()).map_err(MachineFault::new)?;
+        let batch = self.decoded.insert(batch);
+        Ok(deletion::prefetch(&self.shared, &batch.commands))
+    }
+
     fn apply(&mut self, position: Position, commands: Bytes) -> Result<(), MachineFault> {
         let bytes = commands.len() as u64;
-        let batch = decode_batch(commands).map_err(MachineFault::new)?;
+        let batch = match self.decoded.take() {
+            Some(batch) => batch,
+            None => decode_batch(commands).map_err(MachineFault::new)?,
+        };
         if let [Command::Split { map, voters }] = &batch.commands[..]
             && let Some(rest) = split::apply(&self.shared, &self.log, position, map, voters)?
         {

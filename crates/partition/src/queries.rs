@@ -1,4 +1,4 @@
-//! Queries over many instances, and deletions of the instances that they find.
+//! Queries over many instances.
 //!
 //! The partition's lock is held only while a snapshot is taken. The search runs on another thread, where it may wait
 //! for the disk without delaying other calls.
@@ -6,23 +6,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::history::Frames;
 use longhaul_engine::history::read::{Stored, read};
 use longhaul_engine::query::{EndedFilter, EntityQuery, EntityView, InstanceFilter, TimePosition};
-use longhaul_engine::read_budget::load_record;
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
-use longhaul_engine::{
-    Command, InstanceKey, InstanceView, ReadBudget, Reply, Status, TableFault, Tables,
-};
+use longhaul_engine::{InstanceKey, InstanceView, Status, TableFault, Tables};
 use longhaul_storage::{OpenInstances, QuerySnapshot};
 use longhaul_types::{HubId, InstanceId};
 
-use crate::errors::{ProposeError, ReadError};
+use crate::errors::ReadError;
 use crate::partition::Partition;
-
-/// Maximum number of instances that one command deletes. It is so small that other commands hardly wait.
-const PURGE_TARGETS_MAX: usize = 128;
 
 impl Partition {
     /// Returns up to `limit` matching instances after a position, by creation time and id. Returns fewer only if there
@@ -179,43 +172,6 @@ impl Partition {
         Ok(children)
     }
 
-    /// Deletes the ended instances that match a filter, a few at a time, until there are none or `go_on` returns false.
-    /// Returns how many were deleted.
-    ///
-    /// # Errors
-    /// [`ProposeError`]: some instances may have been deleted.
-    pub async fn purge_ended(
-        &self,
-        filter: &EndedFilter,
-        mut go_on: impl FnMut() -> bool + Send,
-    ) -> Result<u64, ProposeError> {
-        let mut deleted = 0;
-        while go_on() {
-            let found = self.query_ended(filter.clone(), None, PURGE_TARGETS_MAX);
-            let found = found.await?;
-            if found.is_empty() {
-                break;
-            }
-            let keys = found
-                .iter()
-                .map(|it| InstanceKey::new(filter.hub, it.id.clone()));
-            let keys = self.first_to_delete(keys.collect())?;
-            let targets = keys.into_iter().zip(found);
-            let targets = targets.map(|(key, position)| PurgeTarget {
-                key,
-                completed_at: Some(position.at),
-            });
-            let purge = Command::Purge {
-                targets: targets.collect(),
-            };
-            match self.propose(purge).await? {
-                Reply::Purged { count, .. } => deleted += u64::from(count),
-                _ => break,
-            }
-        }
-        Ok(deleted)
-    }
-
     /// Returns false if no ended instance matches a filter, as far as this replica knows. Asks no other node.
     pub(crate) async fn may_have_ended(&self, filter: &EndedFilter) -> bool {
         let counts = self.shared.core.lock().tables.count(filter.hub);
@@ -225,32 +181,6 @@ impl Partition {
         let filter = filter.clone();
         let first = self.read_local_snapshot(move |snapshot| snapshot.ended(&filter, None, 1));
         !first.await.is_ok_and(|first| first.is_empty())
-    }
-
-    /// Deletes all instances and entities of a task hub in this partition, a few at a time.
-    ///
-    /// # Errors
-    /// [`ProposeError`]: some instances and entities may be left.
-    pub async fn remove_hub(&self, hub: HubId) -> Result<(), ProposeError> {
-        loop {
-            let keys =
-                self.read_snapshot(move |snapshot| snapshot.keys(hub, None, PURGE_TARGETS_MAX));
-            let keys = keys.await?;
-            if keys.is_empty() {
-                return self.forget_blobs(hub).await;
-            }
-            let keys = self.first_to_delete(keys)?;
-            self.propose(Command::Remove { keys }).await?;
-        }
-    }
-
-    /// Returns those of the keys that one command deletes. Deleting reads their records, so they must fit a [`ReadBudget`].
-    fn first_to_delete(&self, mut keys: Vec<InstanceKey>) -> Result<Vec<InstanceKey>, ReadError> {
-        let count = self
-            .shared
-            .with_leader(|_, tables, _| ReadBudget::read_some(tables, &keys, load_record));
-        keys.truncate(count.ok_or_else(|| self.not_leading())?);
-        Ok(keys)
     }
 
     pub(crate) async fn read_snapshot<T: Send + 'static>(

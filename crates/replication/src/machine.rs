@@ -25,6 +25,15 @@ pub trait Machine: Send + 'static {
         None
     }
 
+    /// Returns a future that reads from disk what these commands need. Called before [`Machine::apply`] gets the same commands,
+    /// which waits for the future.
+    ///
+    /// # Errors
+    /// A fault stops the replica permanently.
+    fn prefetch(&mut self, _commands: &Bytes) -> Result<Option<Relief>, MachineFault> {
+        Ok(None)
+    }
+
     /// Applies the commands of one committed entry.
     ///
     /// # Errors
@@ -94,7 +103,7 @@ pub trait Machine: Send + 'static {
     fn install(&mut self, applied: Applied, state: StagedState) -> Result<(), MachineFault>;
 }
 
-/// Writes applied state to storage, so that it can be dropped from memory. Must not wait for another entry to be
+/// Storage work that an entry waits for, such as writing applied state to free memory. Must not wait for another entry to be
 /// applied or for a call of [`Machine::checkpoint`], because neither happens before it completes.
 pub type Relief = BoxFuture<'static, Result<(), MachineFault>>;
 

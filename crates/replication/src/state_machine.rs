@@ -184,6 +184,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     .map_err(|fault| self.faults.report_machine(fault))?;
             }
             let entry = self.log.load(entry)?;
+            if let EntryPayload::Normal(Content::Commands(commands)) = &entry.payload {
+                let prefetch = self.machine.get_mut().prefetch(commands);
+                if let Some(read) = prefetch.map_err(|fault| self.faults.report_machine(fault))? {
+                    read.await
+                        .map_err(|fault| self.faults.report_machine(fault))?;
+                }
+            }
             self.apply_entry(entry)
                 .map_err(|fault| self.faults.report_machine(fault))?;
             if let Some(rest) = self.machine.get_mut().rest_of_entry() {

@@ -189,6 +189,7 @@ async fn one_command_deletes_only_a_few_of_them() {
         let partition = node.partition();
         let applied = || partition.shared.core.lock().tables.applied();
         let before = applied().expect("applied").index;
+        let read_under_lock = read_bytes(&partition);
         match removes_hub {
             true => partition.remove_hub(HUB).await.expect("removed"),
             false => drop(
@@ -202,5 +203,6 @@ async fn one_command_deletes_only_a_few_of_them() {
         let entries = applied().expect("applied").index - before;
         let entries_min = (INSTANCES * INPUT_BYTES) as u64 / STEP_BYTES_MAX;
         assert!(entries >= entries_min, "{entries} entries");
+        assert_eq!(read_bytes(&partition), read_under_lock);
     }
 }

@@ -1,0 +1,115 @@
+//! Deletes many instances in small batches, and reads their records without holding the partition's lock.
+//!
+//! The leader sizes each batch on a snapshot, which also warms its block cache. Every replica then prefetches the records before it
+//! applies the command. Each search continues after the previous batch, so that it does not scan that batch's tombstones.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use longhaul_engine::command::PurgeTarget;
+use longhaul_engine::query::{EndedFilter, TimePosition};
+use longhaul_engine::{Command, InstanceKey, Reply};
+use longhaul_replication::{MachineFault, Relief};
+use longhaul_types::HubId;
+
+use crate::core::Shared;
+use crate::errors::ProposeError;
+use crate::partition::Partition;
+
+/// Maximum number of instances that one command deletes. It is so small that other commands hardly wait.
+const BATCH_MAX: usize = 128;
+
+impl Partition {
+    /// Deletes the ended instances that match a filter, a few at a time, until there are none or `go_on` returns false.
+    /// Returns how many were deleted.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: some instances may have been deleted.
+    pub async fn purge_ended(
+        &self,
+        filter: &EndedFilter,
+        mut go_on: impl FnMut() -> bool + Send,
+    ) -> Result<u64, ProposeError> {
+        let hub = filter.hub;
+        let key_of = move |it: &TimePosition| InstanceKey::new(hub, it.id.clone());
+        let (mut deleted, mut cursor) = (0, None);
+        while go_on() {
+            let (filter, after) = (filter.clone(), cursor.take());
+            let batch = self.read_snapshot(move |snapshot| {
+                let mut found = snapshot.ended(&filter, after.as_ref(), BATCH_MAX)?;
+                found.truncate(snapshot.deletion_batch_len(found.iter().map(key_of))?);
+                Ok(found)
+            });
+            let mut batch = batch.await?;
+            if batch.is_empty() {
+                break;
+            }
+            let targets = Vec::from_iter(batch.iter().map(|position| PurgeTarget {
+                key: key_of(position),
+                completed_at: Some(position.at),
+            }));
+            cursor = batch.pop();
+            match self.propose(Command::Purge { targets }).await? {
+                Reply::Purged { count, .. } => deleted += u64::from(count),
+                _ => break,
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Deletes all instances and entities of a task hub in this partition, a few at a time.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: some instances and entities may be left.
+    pub async fn remove_hub(&self, hub: HubId) -> Result<(), ProposeError> {
+        let mut cursor: Option<InstanceKey> = None;
+        loop {
+            let after = cursor.take();
+            let batch = self.read_snapshot(move |snapshot| {
+                let mut keys = snapshot.keys(hub, after.as_ref(), BATCH_MAX)?;
+                if keys.is_empty() && after.is_some() {
+                    // Messages in transit may have created records behind the cursor.
+                    keys = snapshot.keys(hub, None, BATCH_MAX)?;
+                }
+                keys.truncate(snapshot.deletion_batch_len(keys.iter().cloned())?);
+                Ok(keys)
+            });
+            let keys = batch.await?;
+            if keys.is_empty() {
+                return self.forget_blobs(hub).await;
+            }
+            cursor = keys.last().cloned();
+            self.propose(Command::Remove { keys }).await?;
+        }
+    }
+}
+
+/// Returns a future that loads the records that these commands delete, unless they are already in memory.
+pub(crate) fn prefetch(shared: &Arc<Shared>, commands: &[Command]) -> Option<Relief> {
+    let mut keys = Vec::new();
+    for command in commands {
+        add_deleted_keys(command, &mut keys);
+    }
+    if keys.is_empty() {
+        return None;
+    }
+    let prefetch = shared.core.lock().tables.prefetch(keys)?;
+    let shared = shared.clone();
+    let load = async move {
+        let read = shared.config.checkpoint_thread.run(move || prefetch.read());
+        let read = read.await.map_err(MachineFault::new)?;
+        let prefetched = read.map_err(MachineFault::new)?;
+        shared.core.lock().tables.load(prefetched);
+        Ok(())
+    };
+    Some(load.boxed())
+}
+
+fn add_deleted_keys<'a>(command: &'a Command, deleted: &mut Vec<&'a InstanceKey>) {
+    match command {
+        Command::Purge { targets } => deleted.extend(targets.iter().map(|it| &it.key)),
+        Command::Remove { keys } => deleted.extend(keys),
+        Command::Once { command, .. } => add_deleted_keys(command, deleted),
+        _ => {}
+    }
+}
