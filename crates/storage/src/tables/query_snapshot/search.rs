@@ -11,8 +11,8 @@ use longhaul_engine::view::InstanceView;
 use longhaul_types::limits;
 
 use super::merge::{Merge, Next};
-use super::order::ByTime;
-use super::{QuerySnapshot, Record, decode_entry};
+use super::order::{ById, ByTime};
+use super::{QuerySnapshot, Record, decode_entry, decode_key};
 use crate::fault::fault;
 use crate::keys::{self, Kind};
 
@@ -25,6 +25,12 @@ const RECORD_EFFORT: usize = 8;
 
 /// Number of bytes of a record that cost as much as one index entry, if conditions may scan its payloads.
 const SCANNED_BYTES_PER_EFFORT: usize = 1 << 10;
+
+/// Number of index entries with other IDs after which a search looks up its ID prefix directly.
+const MISSES_BEFORE_LOOKUP: usize = 256;
+
+/// The effort after which that lookup gives up, because the prefix is too common.
+const LOOKUP_EFFORT_MAX: usize = EFFORT_MAX / 4;
 
 impl QuerySnapshot {
     /// Returns up to `limit` matching instances beyond a position, by time and id in one direction. Ends early
@@ -57,7 +63,7 @@ impl QuerySnapshot {
             Direction::Backwards => Merge::by_time_back(self, &order)?,
         };
         let mut browsed = SearchPage::default();
-        let (mut effort, mut bytes) = (0, 0);
+        let (mut effort, mut bytes, mut misses) = (0, 0, 0);
         while browsed.found.len() < limit && effort < EFFORT_MAX && bytes < limits::SEARCH_BYTES_MAX
         {
             effort += 1;
@@ -70,6 +76,12 @@ impl QuerySnapshot {
                         effort += RECORD_EFFORT;
                         self.read_wanted(&named, wanted, &mut effort)?
                     } else {
+                        misses += 1;
+                        if misses == MISSES_BEFORE_LOOKUP
+                            && let Some(keys) = self.keys_with_rare_prefix(wanted)?
+                        {
+                            return self.search_among(&keys, wanted, direction, beyond, limit);
+                        }
                         None
                     };
                     let position = TimePosition {
@@ -141,6 +153,34 @@ impl QuerySnapshot {
             reached: None,
         }
         .cut(wanted.order, limit))
+    }
+
+    /// Returns all instances with the search's ID prefix, or `None` if there are too many to read.
+    fn keys_with_rare_prefix(
+        &self,
+        wanted: &InstanceSearch,
+    ) -> Result<Option<Vec<InstanceKey>>, TableFault> {
+        let order = ById {
+            kinds: &[Kind::Instance],
+            hub: wanted.hub,
+            id_prefix: &wanted.id_prefix,
+            after: None,
+        };
+        let mut merge = Merge::by_id(self, &order)?;
+        let (mut keys, mut effort) = (Vec::new(), 0);
+        while effort < LOOKUP_EFFORT_MAX {
+            effort += RECORD_EFFORT;
+            match merge.next()? {
+                Next::Row { key, value } => {
+                    effort += value.len() / SCANNED_BYTES_PER_EFFORT;
+                    keys.push(decode_key(Kind::Instance, key)?);
+                }
+                Next::Unwritten { key, .. } => keys.push(key.clone()),
+                Next::Paused => {}
+                Next::End => return Ok(Some(keys)),
+            }
+        }
+        Ok(None)
     }
 
     fn read_wanted(

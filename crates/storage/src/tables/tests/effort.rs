@@ -8,6 +8,7 @@ use bytes::Bytes;
 use longhaul_engine::Status;
 use longhaul_engine::key::InstanceKey;
 use longhaul_engine::query::{InstanceFilter, Span, StatusSet, TimePosition};
+use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::tables::{TableFault, Tables};
 use longhaul_engine::view::InstanceView;
 use longhaul_types::{HubId, InstanceId};
@@ -268,5 +269,38 @@ fn a_page_without_a_prefix_visits_what_it_answers() {
         let (found, cost) = full.page("", after);
         assert_eq!(cost.records, found.len());
         assert!(cost.entries <= found.len() + 1, "{cost:?}");
+    }
+}
+
+#[test]
+fn a_search_finds_old_instances_by_a_rare_prefix_without_scanning_newer_ones() {
+    let mut full = Full::new(|number| match number {
+        ..150 => "rare-",
+        150..2_000 => "common-",
+        _ => "other-",
+    });
+    let snapshot = full.tables.query_snapshot().expect("looked");
+    for (prefix, numbers, entries_max) in [
+        ("rare-", 0..150, 600),
+        ("common-", 150..2_000, 2 * INSTANCES),
+    ] {
+        let wanted = InstanceSearch {
+            id_prefix: prefix.to_owned(),
+            ..InstanceSearch::all_of(HUB)
+        };
+        let (mut found, mut beyond) = (Vec::new(), None);
+        full.visits.take();
+        loop {
+            let page = snapshot.search(&wanted, Direction::Backwards, beyond.as_ref(), PAGE);
+            let page = page.expect("read");
+            found.extend(page.found.into_iter().map(|it| it.key.id));
+            beyond = page.reached;
+            if beyond.is_none() {
+                break;
+            }
+        }
+        assert!(found.iter().eq(full.ids[numbers].iter().rev()), "{prefix}");
+        let cost = full.visits.take();
+        assert!(cost.entries <= entries_max, "{prefix}: {cost:?}");
     }
 }
