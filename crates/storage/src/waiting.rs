@@ -63,7 +63,9 @@ impl Indexer {
             rows.write(batch)?;
         }
         let next_start = match row {
-            Some(_) => reader::alarms(&*rows.view()?, &Alarm::first(AlarmKind::Start), 1)?.pop(),
+            Some(_) => {
+                reader::alarms(&*rows.view()?, &Alarm::first(AlarmKind::Start), None, 1)?.pop()
+            }
             None => None,
         };
         Ok(Self {

@@ -48,8 +48,14 @@ impl Alarm {
     /// Returns a bound before all alarms of a kind.
     #[must_use]
     pub fn first(kind: AlarmKind) -> Self {
+        Self::bound(kind, Timestamp::MIN)
+    }
+
+    /// Returns a bound before the alarms of a kind that are due at this time or later.
+    #[must_use]
+    pub fn bound(kind: AlarmKind, at: Timestamp) -> Self {
         Self {
-            at: Timestamp::MIN,
+            at,
             key: InstanceKey::new(HubId(0), InstanceId::trusted("")),
             kind,
             number: 0,

@@ -33,8 +33,13 @@ pub trait Index: Debug + Send + Sync {
         visit: &mut dyn FnMut(Group, u64),
     ) -> Result<(), TableFault>;
 
-    /// Returns up to `limit` alarms of the kind of `from`, from that one on and in order.
-    fn alarms(&self, from: &Alarm, limit: usize) -> Result<Vec<Alarm>, TableFault>;
+    /// Returns up to `limit` alarms of the kind of `from`, in order, from that one on and before `end`.
+    fn alarms(
+        &self,
+        from: &Alarm,
+        end: Option<&Alarm>,
+        limit: usize,
+    ) -> Result<Vec<Alarm>, TableFault>;
 }
 
 /// The state of an index as a whole.

@@ -23,6 +23,9 @@ use crate::timers::{Alarm, By};
 /// Maximum number of rows in one read.
 const PAGE_ROWS: usize = 64;
 
+/// How far a read looks beyond the alarms that are due.
+const LOOKAHEAD: Duration = Duration::from_secs(60);
+
 /// Number of scheduled starts that are read between two checkpoints. Each checkpoint turns more than that into ready work, which
 /// can leave memory again.
 const STARTS_MAX: usize = INDEX_SLICE_ROWS / 2;
@@ -151,7 +154,8 @@ impl Leader {
         let Some(indexed) = &self.indexed else {
             return Ok(0);
         };
-        let rows = indexed.index.alarms(&from, PAGE_ROWS + 1)?;
+        let end = end_of_read(&from, until);
+        let rows = indexed.index.alarms(&from, end.as_ref(), PAGE_ROWS + 1)?;
         let mut read = 0;
         while let Some(row) = rows.get(read).filter(|it| it.at <= until)
             && read < PAGE_ROWS
@@ -169,7 +173,7 @@ impl Leader {
             }
         }
         let cursors = &mut self.indexed.as_mut().expect("just seen").alarms;
-        *cursors.get_mut(cursor) = rows.into_iter().nth(read);
+        *cursors.get_mut(cursor) = rows.into_iter().nth(read).or(end);
         if from.kind == AlarmKind::Start {
             cursors.starts_left = cursors.starts_left.saturating_sub(read);
         }
@@ -210,6 +214,14 @@ impl Leader {
         }
         Ok(())
     }
+}
+
+/// Returns where a read stops looking for the next alarm, so that it does not scan the tombstones of all canceled timeouts each time.
+///
+/// A read that starts at such a bound has no end. This happens only after a quiet period, and lets an idle partition stop reading.
+fn end_of_read(from: &Row, until: Timestamp) -> Option<Row> {
+    let starts_at_bound = *from == Row::bound(from.kind, from.at);
+    (!starts_at_bound && until < Timestamp::MAX).then(|| Row::bound(from.kind, until + LOOKAHEAD))
 }
 
 /// Returns whether the timers of an instance use the partition's time.
@@ -259,4 +271,23 @@ pub(super) fn stored_alarm(
             at.map(|at| Effect::ExpiryArmed { key, at })
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::key;
+
+    #[test]
+    fn only_a_read_after_a_quiet_period_looks_far_ahead() {
+        let now = Timestamp::EPOCH;
+        let due = Row {
+            key: key("a"),
+            ..Row::bound(AlarmKind::Fire, now)
+        };
+        let end = end_of_read(&due, now).expect("bounded");
+        assert_eq!(end.at, now + LOOKAHEAD);
+        assert_eq!(end_of_read(&end, end.at), None);
+        assert_eq!(end_of_read(&due, Timestamp::MAX), None);
+    }
 }

@@ -63,8 +63,13 @@ impl Index for StoredIndex {
         Ok(())
     }
 
-    fn alarms(&self, from: &Alarm, limit: usize) -> Result<Vec<Alarm>, TableFault> {
-        alarms(&*self.0.view()?, from, limit)
+    fn alarms(
+        &self,
+        from: &Alarm,
+        end: Option<&Alarm>,
+        limit: usize,
+    ) -> Result<Vec<Alarm>, TableFault> {
+        alarms(&*self.0.view()?, from, end, limit)
     }
 }
 
@@ -136,9 +141,11 @@ pub(super) fn rows(
 pub(super) fn alarms(
     view: &dyn RowsView,
     from: &Alarm,
+    end: Option<&Alarm>,
     limit: usize,
 ) -> Result<Vec<Alarm>, TableFault> {
-    let range = waiting::alarm(from)..end_of(&waiting::alarms(from.kind));
+    let end = end.map_or_else(|| end_of(&waiting::alarms(from.kind)), waiting::alarm);
+    let range = waiting::alarm(from)..end;
     read(view, range, limit, |key, _| waiting::decode_alarm(key))
 }
 

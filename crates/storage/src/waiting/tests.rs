@@ -402,10 +402,17 @@ impl World {
             }
         }
         for kind in AlarmKind::ALL {
-            let alarms = index
-                .alarms(&Alarm::first(kind), usize::MAX)
-                .unwrap()
-                .into_iter();
+            let before =
+                |end: Option<&Alarm>| index.alarms(&Alarm::first(kind), end, usize::MAX).unwrap();
+            let alarms = before(None);
+            if let Some(last) = alarms.last() {
+                let earlier = alarms.partition_point(|it| it.at < last.at);
+                assert_eq!(
+                    before(Some(&Alarm::bound(kind, last.at))),
+                    alarms[..earlier]
+                );
+            }
+            let alarms = alarms.into_iter();
             all.extend(alarms.map(|it| ((it.key, Unindexed::Alarm(kind, it.number)), None)));
         }
         all

@@ -103,7 +103,7 @@ impl Indexer {
         let Some(from) = self.next_start.take_if(|it| it.at <= self.now) else {
             return Ok(());
         };
-        for (count, start) in reader::alarms(view, &from, slice + 1)?
+        for (count, start) in reader::alarms(view, &from, None, slice + 1)?
             .into_iter()
             .enumerate()
         {

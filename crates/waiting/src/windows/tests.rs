@@ -61,7 +61,7 @@ impl Index for Disk {
         unreachable!("windows count no groups")
     }
 
-    fn alarms(&self, _: &Alarm, _: usize) -> Result<Vec<Alarm>, TableFault> {
+    fn alarms(&self, _: &Alarm, _: Option<&Alarm>, _: usize) -> Result<Vec<Alarm>, TableFault> {
         unreachable!("windows read no alarms")
     }
 }
