@@ -391,8 +391,9 @@ settings! {
         /// Write buffer size per partition, which cannot exceed `storage.write_buffers`. `auto` is 1/4 of that setting,
         /// up to 16MiB.
         partition_write_buffer: MemorySize = "auto", at_least("64KiB");
-        /// Number of RocksDB flush and compaction threads.
-        background_jobs: u32 = 2, within(1, 64);
+        /// Number of RocksDB flush and compaction threads. 0 uses one per core available to the process, at most one per
+        /// 256MiB of `memory.limit`, and at least two.
+        background_jobs: u32 = 0, within(0, 64);
     }
 
     /// Continuous backup to object storage, for point-in-time recovery. Use the same settings on all nodes. See

@@ -316,7 +316,7 @@ fn limits_are_checked_and_named() {
             "[storage]\nwrite_buffers = \"8MiB\"\npartition_write_buffer = \"16MiB\"\n",
             "storage.write_buffers (",
         ),
-        ("[storage]\nbackground_jobs = 0\n", "from 1 to 64"),
+        ("[storage]\nbackground_jobs = 65\n", "from 0 to 64"),
         (
             "[retention]\nfailed_after = \"200years\"\n",
             "retention.failed_after (",

@@ -189,14 +189,28 @@ pub(crate) fn storage_config(
     memory: &Plan,
     first_partitions: u16,
 ) -> longhaul_storage::Config {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     longhaul_storage::Config {
         block_cache_bytes: bytes(memory.block_cache),
         write_buffers_bytes: bytes(memory.write_buffers),
         partition_write_buffer_bytes: bytes(memory.partition_write_buffer),
-        background_jobs: u16::try_from(config.storage.background_jobs).unwrap_or(u16::MAX),
+        background_jobs: background_jobs(config.storage.background_jobs, cores, memory.limit),
         open_files_max: Shares::of_process().database_files,
         first_partitions,
     }
+}
+
+/// Returns the number of flush and compaction threads. RocksDB only uses them all when compaction falls behind.
+fn background_jobs(configured: u32, cores: usize, memory_limit: u64) -> u16 {
+    /// Each compaction has its own buffers, which are outside the memory plan.
+    const MEMORY_PER_JOB: u64 = 256 << 20;
+    let jobs = match configured {
+        0 => (cores as u64)
+            .min(memory_limit / MEMORY_PER_JOB)
+            .clamp(2, 64),
+        configured => configured.into(),
+    };
+    u16::try_from(jobs).unwrap_or(u16::MAX)
 }
 
 /// Returns the limits for the content of calls and completions.
@@ -246,6 +260,19 @@ mod tests {
             config.work_items.message_max.as_u32(),
             frontend.work_item_bytes_max
         );
+    }
+
+    #[test]
+    fn background_jobs_follow_cores_and_memory_unless_configured() {
+        for (configured, cores, gib, expected) in [
+            (0, 1, 8, 2),
+            (0, 16, 32, 16),
+            (0, 16, 1, 4),
+            (0, 192, 512, 64),
+            (1, 16, 32, 1),
+        ] {
+            assert_eq!(background_jobs(configured, cores, gib << 30), expected);
+        }
     }
 
     #[test]
