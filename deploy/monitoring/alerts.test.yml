@@ -811,6 +811,41 @@ tests:
                 If the primary cluster's latest restorable time is also behind, repair the backup. Otherwise, run
                 `longhaul standby status` on the standby and look for an error.
 
+  - name: compaction falls behind on one node, and briefly on another
+    interval: 1m
+    input_series:
+      - series: longhaul_storage_write_stalled{instance="n1:9090"}
+        values: 1x40
+      - series: longhaul_storage_write_stalled{instance="n2:9090"}
+        values: 1x2 0x37
+      - series: longhaul_storage_pending_compaction_bytes{instance="n1:9090"}
+        values: 35000000000x40
+      - series: longhaul_storage_pending_compaction_bytes{instance="n2:9090"}
+        values: 34000000000x40
+    alert_rule_test:
+      - alertname: LonghaulWriteStalls
+        eval_time: 4m
+      - alertname: LonghaulWriteStalls
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "n1:9090" }
+            exp_annotations:
+              summary: Storage on n1:9090 is stalling writes
+              description: >-
+                Flushes or compactions cannot keep up, which slows all partitions on this node. Give it more cores or a
+                faster disk, use smaller payloads, or add nodes.
+      - alertname: LonghaulCompactionDebt
+        eval_time: 29m
+      - alertname: LonghaulCompactionDebt
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "n1:9090" }
+            exp_annotations:
+              summary: Compaction is falling behind on n1:9090
+              description: >-
+                Writes will stall if the debt keeps growing. Give the node more cores or a faster disk, use smaller
+                payloads, or add nodes.
+
   - name: ended instances stay for an hour
     interval: 10s
     input_series:

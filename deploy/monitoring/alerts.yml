@@ -377,6 +377,27 @@ groups:
             If the primary cluster's latest restorable time is also behind, repair the backup. Otherwise, run
             `longhaul standby status` on the standby and look for an error.
 
+      - alert: LonghaulWriteStalls
+        expr: longhaul_storage_write_stalled == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Storage on {{ $labels.instance }} is stalling writes
+          description: >-
+            Flushes or compactions cannot keep up, which slows all partitions on this node. Give it more cores or a
+            faster disk, use smaller payloads, or add nodes.
+
+      - alert: LonghaulCompactionDebt
+        # RocksDB starts to stall writes at 64 GiB per partition.
+        expr: longhaul_storage_pending_compaction_bytes > 32 * 2^30
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Compaction is falling behind on {{ $labels.instance }}
+          description: >-
+            Writes will stall if the debt keeps growing. Give the node more cores or a faster disk, use smaller
+            payloads, or add nodes.
+
       - alert: LonghaulRetentionLags
         expr: time() - longhaul_last_retention_timestamp_seconds > 3600
         labels: { severity: warning }

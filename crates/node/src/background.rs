@@ -39,7 +39,8 @@ impl Background {
                 async move { router.remove_hub(hub).await }
             },
         );
-        let retention = retention::run(node.hubs.clone(), move |hub, policy| {
+        let health = node.storage_health.clone();
+        let retention = retention::run(node.hubs.clone(), health, move |hub, policy| {
             let partitions = partitions.clone();
             async move {
                 if partitions

@@ -21,6 +21,7 @@ pub(crate) use self::memory::MemoryGauges;
 pub use self::orchestrations::CountedName;
 pub(crate) use self::wal::WalMeters;
 pub use self::work::WorkGauges;
+use crate::storage_health::StorageHealth;
 
 /// One gauge of each partition: its name, and the function that reads its value.
 type PartitionGauge = (&'static str, fn(&Replica) -> u64);
@@ -105,6 +106,7 @@ struct Sources {
     disk_free: Gauge,
     memory: MemoryGauges,
     work: WorkGauges,
+    storage: StorageHealth,
 }
 
 impl NodeGauges {
@@ -114,6 +116,7 @@ impl NodeGauges {
         data: &Path,
         memory: MemoryGauges,
         work: WorkGauges,
+        storage: StorageHealth,
     ) -> Self {
         Self(Arc::new(Sources {
             partitions: partitions.clone(),
@@ -128,6 +131,7 @@ impl NodeGauges {
             disk_free: gauge!(DISK_FREE),
             memory,
             work,
+            storage,
         }))
     }
 
@@ -137,6 +141,7 @@ impl NodeGauges {
         let sources = &*self.0;
         sources.work.refresh();
         sources.memory.refresh();
+        sources.storage.refresh_gauges(&sources.partitions);
         let mut parked = [0; WorkKind::ALL.len()];
         let map = sources.partitions.map();
         gauge!(PARTITIONS).set(map.count());

@@ -46,6 +46,7 @@ pub mod restore;
 pub mod seal;
 pub mod second_cluster;
 pub mod standby;
+pub mod storage_health;
 pub mod strangers;
 mod upgrade;
 

@@ -35,6 +35,7 @@ use crate::replicas::Replicas;
 use crate::restore::first_start;
 use crate::seal::KnownSeal;
 use crate::second_cluster::SecondCluster;
+use crate::storage_health::StorageHealth;
 use crate::strangers::Strangers;
 use crate::upgrade;
 
@@ -79,6 +80,8 @@ pub struct Node {
     pub machine: Machine,
     /// The listed nodes that serve another cluster.
     pub second_cluster: SecondCluster,
+    /// Whether compaction and retention keep up.
+    pub storage_health: StorageHealth,
     /// Whether the cluster accepts changes.
     pub seal: KnownSeal,
     /// Finds members that have lost their data, or belong to another cluster now.
@@ -219,6 +222,7 @@ impl Node {
             payload_limits,
             messages: MessageMemory::new(machine.memory.messages),
             machine: (*machine).clone(),
+            storage_health: StorageHealth::new(&files.store),
             files,
             second_cluster: SecondCluster::default(),
             strangers: Strangers(member.calls.clone()),
@@ -252,7 +256,14 @@ impl Node {
             self.machine.clock.clone(),
             self.labels.clone(),
         );
-        NodeGauges::register(&self.partitions, &self.files.wal, data.path(), memory, work)
+        NodeGauges::register(
+            &self.partitions,
+            &self.files.wal,
+            data.path(),
+            memory,
+            work,
+            self.storage_health.clone(),
+        )
     }
 
     /// Returns the nodes of the cluster, and every change of them.

@@ -122,9 +122,14 @@ impl Server {
 
         let of_gateway = gateway.findings(machine.clock.clone());
         let second_cluster = node.second_cluster.clone();
+        let storage = node.storage_health.clone();
         let findings = move || {
             let of_node = second_cluster.findings().into_iter().chain(ignored.clone());
-            of_gateway().into_iter().chain(of_node).collect()
+            of_gateway()
+                .into_iter()
+                .chain(of_node)
+                .chain(storage.findings())
+                .collect()
         };
         let admin = Admin::start(
             config,

@@ -18,17 +18,20 @@ mod node_metadata;
 mod options;
 mod rows;
 mod staging;
+mod stalls;
 mod view;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 use longhaul_types::PartitionId;
 use parking_lot::Mutex;
+use rocksdb::properties::{self, PropName};
 use rocksdb::{
     BottommostLevelCompaction, BoundColumnFamily, ColumnFamilyDescriptor, CompactOptions,
     DBWithThreadMode, MultiThreaded, Options,
@@ -42,6 +45,7 @@ use disk_full::Room;
 pub(crate) use disk_full::says_full;
 use options::Tuning;
 use staging::RocksStaged;
+use stalls::Stalls;
 
 /// The name of the file that a RocksDB directory always has.
 const CURRENT_FILE: &str = "CURRENT";
@@ -62,6 +66,7 @@ pub(crate) struct Database {
     /// Number of stagings that were begun since the database was opened.
     stagings: AtomicU64,
     room: Room,
+    stalls: Mutex<Stalls>,
     ends_compactions: AtomicBool,
     /// Dropped after `db`.
     open: Arc<()>,
@@ -123,6 +128,7 @@ impl RocksStore {
             families: Mutex::default(),
             stagings: AtomicU64::new(0),
             room: Room::new(dir),
+            stalls: Mutex::default(),
             ends_compactions: AtomicBool::new(false),
             open: Arc::new(()),
         };
@@ -145,6 +151,13 @@ impl RocksStore {
     fn family_of(&self, partition: PartitionId) -> Option<Arc<BoundColumnFamily<'_>>> {
         let copy = self.database.current(partition).ok()??;
         self.database.family(&copy.name()).ok()
+    }
+
+    /// Returns a numeric RocksDB property of a partition, or 0 if the store does not have the partition.
+    fn property(&self, partition: PartitionId, name: &PropName) -> u64 {
+        let family = self.family_of(partition);
+        let value = family.and_then(|it| self.database.db.property_int_value_cf(&it, name).ok()?);
+        value.unwrap_or(0)
     }
 
     /// Returns the rows of a partition like [`Store::partition`], with their concrete type.
@@ -228,14 +241,15 @@ impl Store for RocksStore {
     }
 
     fn file_bytes(&self, partition: PartitionId) -> u64 {
-        let bytes = self.family_of(partition).and_then(|family| {
-            let property = rocksdb::properties::LIVE_SST_FILES_SIZE;
-            self.database
-                .db
-                .property_int_value_cf(&family, property)
-                .ok()?
-        });
-        bytes.unwrap_or(0)
+        self.property(partition, properties::LIVE_SST_FILES_SIZE)
+    }
+
+    fn pending_compaction_bytes(&self, partition: PartitionId) -> u64 {
+        self.property(partition, properties::ESTIMATE_PENDING_COMPACTION_BYTES)
+    }
+
+    fn write_stall(&self) -> Option<Duration> {
+        self.database.observe_stall()
     }
 
     fn compact(&self, partition: PartitionId) -> bool {
@@ -267,6 +281,17 @@ impl Database {
         self.db
             .cf_handle(name)
             .ok_or_else(|| fault(name, "the column family does not exist"))
+    }
+
+    /// Checks whether RocksDB is stalling writes. Returns how long the current stall has lasted.
+    fn observe_stall(&self) -> Option<Duration> {
+        let signs = [
+            properties::IS_WRITE_STOPPED,
+            properties::ACTUAL_DELAYED_WRITE_RATE,
+        ];
+        let is_set = |name: &PropName| matches!(self.db.property_int_value(name), Ok(Some(1..)));
+        let is_stalled = signs.into_iter().any(is_set);
+        self.stalls.lock().observe(is_stalled, Instant::now())
     }
 
     /// Rewrites all files of a column family.

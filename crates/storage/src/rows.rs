@@ -18,6 +18,7 @@ mod batch;
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use batch::{Operation, RowBatch};
 use bytes::Bytes;
@@ -174,6 +175,17 @@ pub trait Store: Send + Sync {
     /// Returns the size of a partition's files, in bytes; 0 if it has none.
     fn file_bytes(&self, _partition: PartitionId) -> u64 {
         0
+    }
+
+    /// Returns an estimate of the bytes that compactions of a partition have to rewrite to catch up.
+    fn pending_compaction_bytes(&self, _partition: PartitionId) -> u64 {
+        0
+    }
+
+    /// Returns how long the store has been delaying writes so that flushes and compactions can catch up, or `None` if it has
+    /// not done so recently.
+    fn write_stall(&self) -> Option<Duration> {
+        None
     }
 
     /// Rewrites all files of a partition without the rows that were removed or replaced. Blocks for a long time. Returns

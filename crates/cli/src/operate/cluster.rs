@@ -18,6 +18,8 @@ use crate::document::Document;
 const LASTING_WARNINGS: &[&str] = &[
     "disk-nearly-full",
     "waiting-memory",
+    "write-stall",
+    "retention-behind",
     "clocks-apart",
     "few-partitions",
     "paused-for-long",

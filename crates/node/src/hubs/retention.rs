@@ -5,28 +5,26 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_telemetry::unix_seconds;
 use longhaul_types::{HubId, RetentionPolicy};
-use metrics::gauge;
 use tokio::sync::watch;
 
 use super::HubRegistry;
+use crate::storage_health::StorageHealth;
 
 /// Pause between two passes. Short, so that instances with an age of zero are purged soon. A pass that finds nothing is
 /// cheap: it reads at most one index entry per final status and partition, and asks no other node.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
-const PASSED: &str = "longhaul_last_retention_timestamp_seconds";
-
 /// Calls `purge` for every task hub in each pass, with the current policy. Never returns.
-pub(crate) async fn run<P, E>(hubs: Arc<HubRegistry>, purge: impl Fn(HubId, RetentionPolicy) -> P)
-where
+pub(crate) async fn run<P, E>(
+    hubs: Arc<HubRegistry>,
+    health: StorageHealth,
+    purge: impl Fn(HubId, RetentionPolicy) -> P,
+) where
     P: Future<Output = Result<u64, E>>,
     E: fmt::Display,
 {
     let policies: watch::Receiver<RetentionPolicy> = hubs.retention();
-    let passed = gauge!(PASSED);
-    passed.set(unix_seconds());
     loop {
         tokio::time::sleep(PASS_INTERVAL).await;
         let mut done = true;
@@ -52,7 +50,7 @@ where
             }
         }
         if done {
-            passed.set(unix_seconds());
+            health.note_retention_pass();
         }
     }
 }

@@ -111,6 +111,7 @@ impl Rows for RocksRows {
             }
             self.database.db.write_opt(writes, &unlogged)
         };
+        self.database.observe_stall();
         let written = self.database.room.wait(write);
         written.map_err(|error| self.broken(error))
     }

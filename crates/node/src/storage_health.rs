@@ -1,0 +1,109 @@
+//! Reports whether compaction and retention keep up with the writes of a node.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use longhaul_partition::Partitions;
+use longhaul_proto::admin::v1::{Finding, Severity};
+use longhaul_storage::Store;
+use longhaul_telemetry::unix_seconds;
+use metrics::gauge;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::findings::finding;
+
+/// A shorter write stall is only a note, because any burst of writes can cause one.
+const LONG_STALL: Duration = Duration::from_secs(60);
+
+/// The same threshold as in the `LonghaulRetentionLags` alert.
+const RETENTION_LAG_MAX: Duration = Duration::from_secs(60 * 60);
+
+const STALLED: &str = "longhaul_storage_write_stalled";
+const PENDING_COMPACTION: &str = "longhaul_storage_pending_compaction_bytes";
+const LAST_RETENTION: &str = "longhaul_last_retention_timestamp_seconds";
+
+/// The source of a node's findings and gauges about storage. Clones share their state.
+#[derive(Clone)]
+pub struct StorageHealth {
+    /// Weak, so that the store closes when the node stops.
+    store: Weak<dyn Store>,
+    last_retention: Arc<Mutex<Instant>>,
+}
+
+impl StorageHealth {
+    pub(crate) fn new(store: &Arc<dyn Store>) -> Self {
+        gauge!(LAST_RETENTION).set(unix_seconds());
+        Self {
+            store: Arc::downgrade(store),
+            last_retention: Arc::new(Mutex::new(Instant::now())),
+        }
+    }
+
+    /// Records that retention has completed a pass over all task hubs.
+    pub(crate) fn note_retention_pass(&self) {
+        gauge!(LAST_RETENTION).set(unix_seconds());
+        *self.last_retention.lock() = Instant::now();
+    }
+
+    /// Returns the current findings.
+    #[must_use]
+    pub fn findings(&self) -> Vec<Finding> {
+        let stall = self.store.upgrade().and_then(|it| it.write_stall());
+        judge(stall, self.last_retention.lock().elapsed())
+    }
+
+    pub(crate) fn refresh_gauges(&self, partitions: &Partitions) {
+        let Some(store) = self.store.upgrade() else {
+            return;
+        };
+        let hosted = partitions.all_hosted();
+        let pending = hosted
+            .iter()
+            .map(|it| store.pending_compaction_bytes(it.id()));
+        gauge!(PENDING_COMPACTION).set(pending.sum::<u64>() as f64);
+        gauge!(STALLED).set(u8::from(store.write_stall().is_some()));
+    }
+}
+
+fn judge(stall: Option<Duration>, retention_lag: Duration) -> Vec<Finding> {
+    let stall = stall.map(|lasted| {
+        finding(
+            if lasted < LONG_STALL { Severity::Note } else { Severity::Warning },
+            "write-stall",
+            "storage is stalling writes because flushes or compactions are falling behind",
+            "if this continues, give the node more cores or a faster disk, use smaller payloads, or add nodes",
+        )
+    });
+    let retention = (retention_lag > RETENTION_LAG_MAX).then(|| {
+        finding(
+            Severity::Warning,
+            "retention-behind",
+            "retention has not caught up for over an hour, so expired instances still use disk space",
+            "wait if you have just shortened the retention period; otherwise, set telemetry.log_level to debug to log the cause",
+        )
+    });
+    stall.into_iter().chain(retention).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lasting_problems_are_warnings() {
+        for (stall, retention_lag, expected) in [
+            (None, 3_600, None),
+            (Some(0), 0, Some(("write-stall", Severity::Note))),
+            (Some(60), 0, Some(("write-stall", Severity::Warning))),
+            (None, 3_601, Some(("retention-behind", Severity::Warning))),
+        ] {
+            let found = judge(
+                stall.map(Duration::from_secs),
+                Duration::from_secs(retention_lag),
+            );
+            let found = Vec::from_iter(found.iter().map(|it| (&*it.kind, it.severity())));
+            assert_eq!(found, expected.as_slice());
+        }
+    }
+}
