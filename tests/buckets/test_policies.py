@@ -36,6 +36,32 @@ def test_a_bucket_that_forbids_deleting_and_replacing_serves_a_change_of_sites(r
     assert rig.hub(new).query() == ["kept"]
 
 
+def test_a_backlog_is_uploaded_in_parallel_and_restores_completely(rig: Rig):
+    store = StandIn(rig)
+    node = rig.backed_up("old", store.bucket, {"memory.limit": "4GiB"})
+    store.rule = lambda *_: (403, b"")
+    hub, instances = rig.hub(node), [f"order-{number:02}" for number in range(48)]
+    for instance in instances:
+        hub.start("any", instance_id=instance, input=json.dumps("x" * 900_000))
+    in_flight, concurrency = set(), []
+
+    def slow_with_one_failure(kind, name, _headers):
+        if kind != "PUT" or "/log/" not in name:
+            return None
+        in_flight.add(name)
+        concurrency.append(len(in_flight))
+        fails = len(concurrency) == 3
+        time.sleep(2)
+        in_flight.discard(name)
+        return (403, b"") if fails else None
+    store.rule = slow_with_one_failure
+    node.wait_safe()
+    assert max(concurrency) > 1
+    node.kill()
+    longhaul("backup", "verify", *store.bucket.arguments)
+    assert sorted(rig.hub(rig.restored("new", store.bucket)).query()) == instances
+
+
 def test_one_of_two_standbys_that_are_promoted_at_once_takes_over(rig: Rig):
     store = StandIn(rig)
     old = rig.backed_up("east", store.bucket)

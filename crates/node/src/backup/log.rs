@@ -2,8 +2,13 @@
 //!
 //! A round reads the clock first, and then passes the read barrier of each partition. So what it uploads includes everything that
 //! was acknowledged before that time. Only applied entries are uploaded, so two leaders can only upload the same ones.
+//!
+//! A round usually fits in one segment. The rest of a larger round is uploaded in parallel lanes. Each partition stays in one lane, so
+//! its segments arrive in order, and readers see the same as if several nodes had uploaded them.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -14,6 +19,7 @@ use longhaul_engine::upload::UploadMark;
 use longhaul_partition::{BackupState, Partition, Partitions};
 use longhaul_replication::read_commands;
 use longhaul_types::{NodeId, PartitionId};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
@@ -30,6 +36,10 @@ use crate::replicas::group_of;
 /// How long a partition may take to confirm its leader, or to commit a note. One that is slower waits for the next round.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A lane holds up to three copies of a segment, so a node gets one lane for this much of its memory.
+const MEMORY_PER_LANE: u64 = 512 << 20;
+const LANES_MAX: u64 = 8;
+
 pub(super) struct LogUploader {
     shared: Arc<Shared>,
     node: NodeId,
@@ -39,10 +49,12 @@ pub(super) struct LogUploader {
     history: History,
     missing: MissingLog,
     /// Counts the segments of this process.
-    number: u64,
+    number: AtomicU64,
+    lanes: u64,
 }
 
 /// The segment that is being filled.
+#[derive(Clone)]
 struct OpenSegment {
     catalog: String,
     through: Millis,
@@ -61,7 +73,8 @@ impl LogUploader {
             catalogs,
             history: History::default(),
             missing: MissingLog::default(),
-            number: 0,
+            number: AtomicU64::new(0),
+            lanes: (node.machine.memory.limit / MEMORY_PER_LANE).clamp(1, LANES_MAX),
         }
     }
 
@@ -122,7 +135,28 @@ impl LogUploader {
             slices: Vec::new(),
             bytes: 0,
         };
-        for (id, state) in prepared {
+        let mut pending = VecDeque::from(prepared);
+        while let Some((id, state)) = pending.front()
+            && self.add_slice(&mut open, *id, state).await?
+        {
+            pending.pop_front();
+        }
+        self.upload(&mut open).await?;
+
+        let pending = Mutex::new(pending);
+        let lanes = (0..self.lanes).map(|_| self.run_lane(open.clone(), &pending));
+        // A failed lane does not cancel the others, so that their progress is recorded.
+        join_all(lanes).await.into_iter().collect()
+    }
+
+    /// Uploads one pending partition after another, until none is left.
+    async fn run_lane(
+        &self,
+        mut open: OpenSegment,
+        pending: &Mutex<VecDeque<(PartitionId, BackupState)>>,
+    ) -> Result<(), String> {
+        let next = || pending.lock().pop_front();
+        while let Some((id, state)) = next() {
             while !self.add_slice(&mut open, id, &state).await? {
                 self.upload(&mut open).await?;
             }
@@ -228,7 +262,7 @@ impl LogUploader {
     }
 
     /// Uploads the segment, unless it is empty, and begins the next one.
-    async fn upload(&mut self, open: &mut OpenSegment) -> Result<(), String> {
+    async fn upload(&self, open: &mut OpenSegment) -> Result<(), String> {
         if open.slices.is_empty() {
             return Ok(());
         }
@@ -237,11 +271,11 @@ impl LogUploader {
             open.catalog.clone(),
             self.shared.exchange.lock().safe_time().map(|it| it.0),
         );
-        (open.bytes, self.number) = (0, self.number + 1);
+        open.bytes = 0;
         let name = names::segment(
             self.shared.now().max(open.through),
             self.node.0,
-            self.number,
+            self.number.fetch_add(1, Ordering::Relaxed) + 1,
         );
         let packed = self.files.blocking.run(move || {
             let segment = Segment {
