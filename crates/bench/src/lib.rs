@@ -28,6 +28,7 @@
 //! |---|---|
 //! | `service`, `extended_sessions` | the gRPC service that client and worker use, and whether the worker keeps instances in memory |
 //! | `scenario`, `count`, `payload_bytes` | the work of one orchestration; for `hello` and `entity-signals`, of one call or signal |
+//! | `document_bytes`, `random_ids`, `activity_delay_ms` | the options that make the work more realistic |
 //! | `mode`, `concurrency`, `rate` | `closed` loop, `counted` (a fixed number), or `open` loop with `rate` starts per second |
 //! | `duration_s`, `warmup_s`, `endpoint`, `spawned` | the conditions of the run; `spawned`: the server was started for it |
 //! | `orchestrations`, `orchestrations_per_s` | completed within the window |
@@ -41,6 +42,10 @@
 //! | `empty_call` | `cpu_us calls_per_s in_flight`: the unit |
 //! | `units_per_orchestration`, `units_per_action` | server CPU time in units |
 //! | `orchestrations_to_empty_calls`, `actions_to_empty_calls` | rate per second, divided by the rate of empty calls |
+//! | `retention` | with `--retention`: `period_s stored_instances`, as the server reports them after the load |
+//! | `nodes` | for each measured process: `pid cpu_us_per_orchestration written_bytes_per_orchestration disk_bytes_per_orchestration threads` |
+//! | `nodes[].threads` | by kind (`runtime wal flush compaction other`): `count cpu_us_per_orchestration written_bytes_per_orchestration` |
+//! | `timeline` | intervals from the start of the warm-up, summed over `nodes`: `start_s end_s orchestrations orchestrations_per_s cpu_us_per_orchestration disk_bytes_per_orchestration rss_bytes` |
 //!
 //! The JSON of the other benchmarks is that of [`idle::Report`], [`restart::Report`], [`stored::Report`],
 //! [`sequence::Report`], [`cluster::Report`], [`counts::Report`], [`scale::Report`] and [`waiting::Report`].

@@ -11,30 +11,29 @@
 
 mod args;
 mod background_load;
+mod combinations;
 mod counts;
 mod entities;
 mod figures;
+mod monitor;
+mod node_cost;
 mod pace;
+mod process_reading;
 mod report;
 mod runners;
 mod scenario;
 mod service;
+mod timeline;
 mod units;
 mod window;
 
-use std::{
-    io::IsTerminal,
-    pin::pin,
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::{process::ExitCode, time::Duration};
 
 use longhaul_client::{
     Client,
-    worker::{Slots, Totals},
+    worker::{Registry, Slots, Totals},
 };
 use longhaul_process::Process;
-use tokio::time::interval;
 
 pub use args::RunArgs;
 pub(super) use args::{connections_for, positive_rate, threads_default, worker_slots_for};
@@ -47,31 +46,33 @@ pub(super) use scenario::{Run, Scenario, called, run_prefix};
 pub(super) use units::Units;
 pub(super) use window::Window;
 
-use longhaul_cli::session::Session;
-
-use super::{interrupted, servers::Target, unless_interrupted};
-use report::Report;
-use service::{Caller, Host, Hosts, Service};
-
-/// The interval between updates of the progress bar, long enough not to affect the measurement.
-const BAR_INTERVAL: Duration = Duration::from_secs(1);
+use super::{interrupted, orchestrators, servers::Target, unless_interrupted};
+use node_cost::NodeCost;
+use process_reading::ProcessReading;
+use report::{Details, Report};
+use scenario::Realism;
+use service::{Caller, Host, Hosts};
 
 /// Runs the scenario against the selected server, or against a scratch server.
 pub(super) async fn run(args: RunArgs) -> anyhow::Result<ExitCode> {
-    anyhow::ensure!(
-        args.extended_sessions.is_none() || args.service == Service::Backend,
-        "only --service backend has extended sessions"
-    );
+    combinations::check(&args)?;
     if args.worker_only {
         return serve_as_worker(&args).await;
     }
-    let target = unless_interrupted(Target::find(&args.target)).await?;
-    // A worker in another process would not know the task hub.
-    let target = match args.no_worker {
-        true => target,
-        false => target.with_own_hub(&args.target).await,
+    let mut target = unless_interrupted(Target::find(&args.target)).await?;
+    let prepared = match args.retention {
+        Some(period) => target.use_expiring_hub(period).await,
+        // A worker in another process would not know the task hub.
+        None if args.no_worker => Ok(()),
+        None => {
+            target = target.with_own_hub(&args.target).await;
+            Ok(())
+        }
     };
-    let report = unless_interrupted(measure(&args, &target)).await;
+    let report = match prepared {
+        Ok(()) => unless_interrupted(measure(&args, &target)).await,
+        Err(error) => Err(error),
+    };
     target.release().await?;
     let report = report?;
     crate::output::print(args.output, &report)
@@ -113,12 +114,16 @@ async fn measure(args: &RunArgs, target: &Target) -> anyhow::Result<Report> {
         false => Some(start_hosts(args, target).await?),
     };
     let client = Client::connect_many(&target.endpoint, args.client_connections()).await?;
-    let run = Run::new(
+    let run = Run::with_realism(
         vec![Caller::over(args.service, client)],
         args.scenario,
         args.plan(),
         args.entities(),
         args.timeout,
+        Realism {
+            random_ids: args.random_ids,
+            document_bytes: args.document_bytes,
+        },
     );
     let rss_before = target.process.and_then(Process::rss_bytes);
     let load = Load {
@@ -126,16 +131,26 @@ async fn measure(args: &RunArgs, target: &Target) -> anyhow::Result<Report> {
         runners: args.runners(),
         drain_max: args.timeout,
     };
-    let driving = drive(
-        load,
-        || run.runner(),
-        || Usage::read(target.process, worker.as_ref().map(Hosts::totals)),
-    );
-    let readings = match args.orchestrations {
-        Some(_) => driving.await,
-        None => with_bar(args.warmup + args.duration, driving).await,
+    let nodes = target.processes();
+    let read = || {
+        let usage = Usage::read(target.process, worker.as_ref().map(Hosts::totals));
+        let by_node: Vec<_> = nodes.iter().copied().map(ProcessReading::of).collect();
+        (usage, by_node)
     };
+    let driving = drive(load, || run.runner(), read);
+    let (readings, samples) = monitor::watch(args, &run, &nodes, driving).await;
+    let (readings, (before, after)) = readings.split();
     let entities = run.settle_entities().await?;
+    let details = Details {
+        retention: match args.retention {
+            Some(_) => target.retained().await,
+            None => None,
+        },
+        nodes: std::iter::zip(&before, &after)
+            .map(|(before, after)| NodeCost::between(before, after, readings.counts.completed))
+            .collect(),
+        timeline: timeline::intervals(&samples),
+    };
     if let Some(worker) = worker {
         worker.stop().await;
     }
@@ -148,27 +163,8 @@ async fn measure(args: &RunArgs, target: &Target) -> anyhow::Result<Report> {
         &Figures::of(&readings),
         entities,
         unit.report(),
+        details,
     ))
-}
-
-/// Runs `work` and, on a terminal, shows the elapsed part of `length` as a progress bar.
-async fn with_bar<T>(length: Duration, work: impl Future<Output = T>) -> T {
-    let mut work = pin!(work);
-    if !std::io::stderr().is_terminal() {
-        return work.await;
-    }
-    let mut session = Session::of_process();
-    let begun = Instant::now();
-    let mut ticks = interval(BAR_INTERVAL);
-    loop {
-        tokio::select! {
-            done = &mut work => return done,
-            _ = ticks.tick() => {
-                let passed = begun.elapsed().min(length).as_secs();
-                session.tell_share(passed, length.as_secs(), format_args!("{passed} s"));
-            }
-        }
-    }
 }
 
 fn pace(args: &RunArgs) -> Pace {
@@ -181,6 +177,12 @@ fn pace(args: &RunArgs) -> Pace {
         "measuring {name} for {:?} after {:?} of warm-up",
         args.duration, args.warmup
     );
+    if let Some(period) = args.retention.filter(|period| *period >= args.warmup) {
+        eprintln!(
+            "the results include time before any instance expires; to measure only the steady state, \
+             set --warmup to more than {period:?}"
+        );
+    }
     let window = Window::starting_now(args.warmup, args.duration);
     match args.rate {
         Some(rate) => Pace::open(window, rate),
@@ -201,9 +203,23 @@ async fn start_hosts(args: &RunArgs, target: &Target) -> anyhow::Result<Hosts> {
         hosts.push(Host::start(
             args.service,
             client,
+            registry(args),
             slots,
             args.extended_sessions,
         ));
     }
     Ok(Hosts(hosts))
+}
+
+/// Returns the worker's orchestrators and activities. Each name becomes a work item filter on the server, so the chain is
+/// only registered if it may be used.
+fn registry(args: &RunArgs) -> Registry {
+    let mut registry = orchestrators::registry();
+    if let Some(delay) = args.activity_delay {
+        registry = orchestrators::with_slow_echo(registry, delay);
+    }
+    if args.document_bytes.is_some() || args.worker_only {
+        registry = orchestrators::with_chain(registry, args.activity_delay.unwrap_or_default());
+    }
+    registry
 }

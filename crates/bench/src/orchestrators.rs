@@ -3,13 +3,19 @@
 //!
 //! All of them run `count` steps, one after the other or all at once, and complete with the number of steps as output.
 //! They read the [`Plan`] from the instance's input, so that a worker in any process can run them.
+//! The exception is [`CHAIN`], whose input and output are each a [`Document`].
 
+mod chain;
 pub(super) mod counter;
+mod document;
 mod plan;
 mod relay;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
+pub(super) use document::Document;
 use longhaul_client::{
     request_id,
     worker::{ActivityCall, Progress, Registry, Turn, actions},
@@ -32,6 +38,10 @@ pub(super) const EVENTS: &str = "bench-events";
 pub(super) const ENTITY_CALLS: &str = "bench-entity-calls";
 /// `count` activities, one after the other, by an orchestrator that does not need the history.
 pub(super) const RELAY: &str = "bench-relay";
+/// Activities in sequence, each of which receives the previous result.
+pub(super) const CHAIN: &str = "bench-chain";
+/// The activity of [`CHAIN`], which verifies a document and returns the next one.
+const TRANSFORM: &str = "bench-transform";
 /// The name of the entity.
 const COUNTER: &str = "bench-counter";
 /// The name of the activity, which returns its input.
@@ -117,6 +127,21 @@ pub(super) fn registry() -> Registry {
         .activity(ECHO, echo)
 }
 
+/// Replaces [`ECHO`] with an activity that waits for `delay` before it returns its input.
+pub(super) fn with_slow_echo(registry: Registry, delay: Duration) -> Registry {
+    registry.activity(ECHO, move |call: ActivityCall| async move {
+        wait(delay).await;
+        echo(call).await
+    })
+}
+
+/// Adds [`CHAIN`] and its activity, which waits for `delay` before it returns.
+pub(super) fn with_chain(registry: Registry, delay: Duration) -> Registry {
+    registry
+        .orchestrator(CHAIN, chain::decide)
+        .activity(TRANSFORM, move |call: ActivityCall| transform(call, delay))
+}
+
 /// Returns the registry for [`RELAY`], which also runs work items that have no history.
 pub(super) fn relay_registry() -> Registry {
     Registry::default()
@@ -131,6 +156,22 @@ pub(super) fn counter_id(key: &str) -> String {
 
 async fn echo(call: ActivityCall) -> Result<Option<String>, TaskFailureDetails> {
     Ok(call.input)
+}
+
+async fn transform(
+    call: ActivityCall,
+    delay: Duration,
+) -> Result<Option<String>, TaskFailureDetails> {
+    wait(delay).await;
+    let result = call.input.as_deref().and_then(chain::transform);
+    result.map(Some).ok_or_else(chain::bad_document)
+}
+
+async fn wait(delay: Duration) {
+    // Even a timer of zero length can take a millisecond.
+    if !delay.is_zero() {
+        tokio::time::sleep(delay).await;
+    }
 }
 
 /// The next step of an orchestrator.

@@ -64,3 +64,8 @@ pub(super) fn or_dash(value: Option<f64>, unit: &str) -> String {
 pub(super) fn mebibytes(bytes: Option<u64>) -> String {
     or_dash(bytes.map(|bytes| bytes as f64 / f64::from(1 << 20)), "MiB")
 }
+
+/// Formats a number of bytes in kB.
+pub(super) fn kilobytes(bytes: Option<f64>) -> String {
+    or_dash(bytes.map(|bytes| bytes / 1e3), "kB")
+}

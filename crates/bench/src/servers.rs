@@ -18,6 +18,7 @@ use longhaul_types::build::FULL_SPEED_ADVICE;
 use tokio::time::timeout;
 
 use own_hub::OwnHub;
+pub(super) use own_hub::Retained;
 pub(super) use scratch::{ScratchArgs, ScratchServer, Stop, free_port};
 
 use longhaul_cli::{SignInArgs, manage::Api};
@@ -43,10 +44,10 @@ pub(super) struct TargetArgs {
     #[arg(long)]
     spawn: bool,
 
-    /// ID of the server process whose CPU and memory to measure [default: the local process listening on the endpoint's
-    /// port]
+    /// ID of the server process whose CPU and memory to measure; repeat it for each local node of a cluster [default:
+    /// the local process listening on the endpoint's port]
     #[arg(long, value_name = "PID")]
-    server_pid: Option<u32>,
+    server_pid: Vec<u32>,
 
     #[command(flatten)]
     sign_in: SignInArgs,
@@ -60,6 +61,8 @@ pub(super) struct Target {
     pub(super) endpoint: Endpoint,
     /// `None` for a server on another machine or of another user.
     pub(super) process: Option<Process>,
+    /// Additional nodes of the same cluster to measure.
+    peers: Vec<Process>,
     scratch: Option<ScratchServer>,
     own_hub: Option<OwnHub>,
 }
@@ -76,6 +79,7 @@ impl Target {
             return Ok(Self {
                 endpoint,
                 process: scratch.process(),
+                peers: Vec::new(),
                 scratch: Some(scratch),
                 own_hub: None,
             });
@@ -103,6 +107,28 @@ impl Target {
         self
     }
 
+    /// Switches to a new task hub that purges finished instances after `period`. Unlike [`Self::with_own_hub`], this
+    /// never falls back to an existing task hub. Call [`Self::release`] even if it fails.
+    pub(super) async fn use_expiring_hub(&mut self, period: Duration) -> anyhow::Result<()> {
+        let hub = OwnHub::create(&self.endpoint).await.context(
+            "cannot create the temporary task hub for --retention; use --spawn, or an API key that can manage task hubs",
+        )?;
+        self.endpoint = self.endpoint.clone().with_task_hub(hub.name.clone());
+        let outcome = hub.set_retention(period).await;
+        self.own_hub = Some(hub);
+        outcome.context("cannot set the retention period of the temporary task hub")
+    }
+
+    /// Returns the state of the benchmark's own task hub, if it has one. A failure only prints a warning, so that the
+    /// results of a long run are not lost.
+    pub(super) async fn retained(&self) -> Option<Retained> {
+        let retained = self.own_hub.as_ref()?.retained().await;
+        Some(retained.unwrap_or_else(|failure| {
+            eprintln!("warning: cannot count the stored instances: {failure}");
+            Retained::default()
+        }))
+    }
+
     /// Connects to the server that the arguments select, which must be running.
     pub(super) async fn attach(args: &TargetArgs) -> anyhow::Result<Self> {
         let endpoint = args.running_endpoint()?;
@@ -118,16 +144,22 @@ impl Target {
                 "warning: the server is unoptimized, so the results are not representative; {FULL_SPEED_ADVICE}"
             );
         }
-        let process = match args.server_pid {
-            Some(pid) => Some(Process { pid }),
-            None => local_port(endpoint.url()).and_then(Process::listening_on),
-        };
+        let mut named = args.server_pid.iter().map(|&pid| Process { pid });
+        let process = named
+            .next()
+            .or_else(|| local_port(endpoint.url()).and_then(Process::listening_on));
         Ok(Self {
             endpoint,
             process,
+            peers: named.collect(),
             scratch: None,
             own_hub: None,
         })
+    }
+
+    /// Returns the processes of all nodes to measure.
+    pub(super) fn processes(&self) -> Vec<Process> {
+        self.process.iter().chain(&self.peers).copied().collect()
     }
 
     pub(super) fn is_scratch(&self) -> bool {
@@ -136,7 +168,10 @@ impl Target {
 
     /// Deletes what the benchmark has created: its task hub, or the scratch server.
     pub(super) async fn release(self) -> anyhow::Result<()> {
-        if let Some(hub) = self.own_hub {
+        // A task hub on a scratch server is deleted with the server's directory.
+        if let Some(hub) = self.own_hub
+            && self.scratch.is_none()
+        {
             let name = hub.name.clone();
             let deleted = hub.delete().await;
             deleted.map_err(|failure| {
@@ -151,6 +186,11 @@ impl Target {
 }
 
 impl TargetArgs {
+    /// Returns whether the user chose a task hub, with the option or in the connection string.
+    pub(super) fn names_task_hub(&self) -> bool {
+        self.task_hub.is_some() || self.endpoint.as_ref().is_some_and(Endpoint::names_task_hub)
+    }
+
     fn running_endpoint(&self) -> anyhow::Result<Endpoint> {
         let endpoint = match &self.endpoint {
             Some(endpoint) => endpoint.clone(),

@@ -87,6 +87,24 @@ pub struct RunArgs {
     #[arg(long, default_value_t = 0, value_name = "BYTES")]
     pub(super) payload_bytes: usize,
 
+    /// Use realistic JSON documents of this size in hello5 and sequence: each activity receives the previous result and
+    /// returns a new document
+    #[arg(long, value_name = "BYTES")]
+    pub(super) document_bytes: Option<usize>,
+
+    /// Use random instance IDs, as the SDKs do by default, instead of sequential ones
+    #[arg(long)]
+    pub(super) random_ids: bool,
+
+    /// Time that the worker waits in each activity, such as `1500ms` [default: none]
+    #[arg(long, value_name = "DURATION", value_parser = longhaul_cli::typed::duration)]
+    pub(super) activity_delay: Option<Duration>,
+
+    /// Run in a temporary task hub that purges finished instances after this period; use a longer --warmup to measure
+    /// the steady state
+    #[arg(long, value_name = "DURATION", value_parser = longhaul_cli::typed::duration)]
+    pub(super) retention: Option<Duration>,
+
     /// Duration of each timer in the `timers` scenario
     #[arg(long, default_value = "10ms", value_parser = longhaul_cli::typed::duration)]
     pub(super) timer_delay: Duration,
@@ -137,6 +155,13 @@ impl RunArgs {
             payload: ".".repeat(self.payload_bytes).into(),
             ..Plan::default()
         }
+    }
+
+    /// Returns how long the load runs, including the warm-up, or `None` for a fixed number of orchestrations.
+    pub(super) fn length(&self) -> Option<Duration> {
+        self.orchestrations
+            .is_none()
+            .then(|| self.warmup + self.duration)
     }
 
     /// Returns the number of orchestrations in flight.
@@ -205,7 +230,7 @@ pub(crate) fn positive_rate(text: &str) -> Result<f64, String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use clap::Parser;
 
     use super::*;
@@ -216,7 +241,7 @@ mod tests {
         run: RunArgs,
     }
 
-    fn parse(line: &str) -> Result<RunArgs, String> {
+    pub(crate) fn parse(line: &str) -> Result<RunArgs, String> {
         Cli::try_parse_from(line.split(' '))
             .map(|cli| cli.run)
             .map_err(|refusal| refusal.to_string())

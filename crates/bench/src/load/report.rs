@@ -6,11 +6,13 @@ use super::{
     args::RunArgs,
     entities::Settled,
     figures::{Errors, Figures, Latency},
+    node_cost::NodeCost,
+    timeline::Interval,
 };
 use crate::{
     empty_call,
-    output::{Measured, Rows, mebibytes, or_dash, ratio, rounded},
-    servers::Target,
+    output::{Measured, Rows, mebibytes, milliseconds, or_dash, ratio, rounded},
+    servers::{Retained, Target},
 };
 
 #[derive(Debug, Serialize)]
@@ -23,6 +25,9 @@ pub(super) struct Report {
     counted: (&'static str, &'static str),
     count: usize,
     payload_bytes: usize,
+    document_bytes: Option<usize>,
+    random_ids: bool,
+    activity_delay_ms: Option<f64>,
     mode: &'static str,
     concurrency: usize,
     rate: Option<f64>,
@@ -46,8 +51,18 @@ pub(super) struct Report {
     units_per_action: Option<f64>,
     orchestrations_to_empty_calls: Option<f64>,
     actions_to_empty_calls: Option<f64>,
+    #[serde(flatten)]
+    details: Details,
     #[serde(skip)]
     is_clean: bool,
+}
+
+/// The measurements that show whether a server can sustain the load.
+#[derive(Debug, Serialize)]
+pub(super) struct Details {
+    pub(super) retention: Option<Retained>,
+    pub(super) nodes: Vec<NodeCost>,
+    pub(super) timeline: Vec<Interval>,
 }
 
 #[derive(Debug, Serialize)]
@@ -68,6 +83,7 @@ impl Report {
         figures: &Figures,
         entities: Option<Settled>,
         empty_call: Option<empty_call::Report>,
+        details: Details,
     ) -> Self {
         let seconds = figures.elapsed.as_secs_f64();
         let done = figures.done;
@@ -95,6 +111,9 @@ impl Report {
             counted: args.scenario.nouns(),
             count: args.plan().count,
             payload_bytes: args.payload_bytes,
+            document_bytes: args.document_bytes,
+            random_ids: args.random_ids,
+            activity_delay_ms: args.activity_delay.map(milliseconds),
             mode: match (args.rate, args.orchestrations) {
                 (Some(_), _) => "open",
                 (None, Some(_)) => "counted",
@@ -135,6 +154,7 @@ impl Report {
             units_per_action: in_units(cpu_us_per_action),
             orchestrations_to_empty_calls: to_empty_calls(figures.per_s()),
             actions_to_empty_calls: to_empty_calls(actions_per_s),
+            details,
             is_clean: figures.is_clean(),
         }
     }
@@ -149,13 +169,7 @@ impl Measured for Report {
     fn rows(&self) -> Rows {
         let (latency, (one, several)) = (&self.latency_ms, self.counted);
         let mut rows = vec![
-            (
-                "scenario",
-                format!(
-                    "{} ({} steps, {} payload bytes)",
-                    self.scenario, self.count, self.payload_bytes
-                ),
-            ),
+            ("scenario", self.scenario_text()),
             ("load", self.load()),
             ("service", self.service_text()),
             (
@@ -205,11 +219,49 @@ impl Measured for Report {
         if let Some(unit) = &self.empty_call {
             rows.extend(self.unit_rows(unit));
         }
+        rows.extend(self.detail_rows());
         rows
     }
 }
 
 impl Report {
+    fn scenario_text(&self) -> String {
+        let payload = match self.document_bytes {
+            Some(bytes) => format!("{bytes}-byte documents"),
+            None => format!("{} payload bytes", self.payload_bytes),
+        };
+        let mut parts = vec![format!("{} steps", self.count), payload];
+        parts.extend(self.random_ids.then(|| "random IDs".to_owned()));
+        parts.extend(
+            self.activity_delay_ms
+                .map(|ms| format!("{ms} ms per activity")),
+        );
+        format!("{} ({})", self.scenario, parts.join(", "))
+    }
+
+    fn detail_rows(&self) -> Rows {
+        let Details {
+            retention,
+            nodes,
+            timeline,
+        } = &self.details;
+        let mut rows = Rows::new();
+        if let Some(retained) = retention {
+            let [period, stored] = [retained.period_s, retained.stored_instances]
+                .map(|value| value.map_or_else(|| "-".to_owned(), |value| value.to_string()));
+            rows.push((
+                "retention",
+                format!("{period} s, {stored} instances stored at the end"),
+            ));
+        }
+        rows.extend(nodes.iter().flat_map(|node| node.rows(self.counted.0)));
+        if timeline.len() > 1 {
+            let labels = std::iter::once("over time").chain(std::iter::repeat(""));
+            rows.extend(labels.zip(timeline.iter().map(Interval::text)));
+        }
+        rows
+    }
+
     fn error_rows(&self) -> Rows {
         let Errors {
             count, unfinished, ..

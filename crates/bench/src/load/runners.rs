@@ -40,6 +40,19 @@ pub(crate) struct Readings<R> {
     pub(crate) elapsed: Duration,
 }
 
+impl<A, B> Readings<(A, B)> {
+    /// Separates the second value of each reading, and returns those as `(before, after)`.
+    pub(super) fn split(self) -> (Readings<A>, (B, B)) {
+        let first = Readings {
+            counts: self.counts,
+            before: self.before.0,
+            after: self.after.0,
+            elapsed: self.elapsed,
+        };
+        (first, (self.before.1, self.after.1))
+    }
+}
+
 /// Runs the load. `runner` creates the operation of each runner. `read` is called at the start and the end of the
 /// window, which ends after its duration or when the last of a fixed number of operations is done.
 pub(crate) async fn drive<R, O, F>(
@@ -65,7 +78,8 @@ where
             let (before, begun) = (read(), Instant::now());
             spawn_all(&mut runners);
             while runners.join_next().await.is_some() {}
-            (before, read(), begun.elapsed())
+            let elapsed = begun.elapsed();
+            (before, read(), elapsed)
         }
         Some(end) => {
             spawn_all(&mut runners);

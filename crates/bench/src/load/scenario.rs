@@ -22,7 +22,7 @@ use super::{
     entities::{Counters, Settled},
     service::Caller,
 };
-use crate::orchestrators::{self, Plan, counter};
+use crate::orchestrators::{self, Document, Plan, counter};
 
 const EVENT: &str = "go";
 const COUNT_DEFAULT: usize = 5;
@@ -111,7 +111,7 @@ impl Scenario {
         }
     }
 
-    fn orchestrator(self) -> Option<&'static str> {
+    pub(super) fn orchestrator(self) -> Option<&'static str> {
         match self {
             Self::Hello | Self::EntitySignals => None,
             Self::Hello5 | Self::Sequence => Some(orchestrators::SEQUENCE),
@@ -131,6 +131,23 @@ impl Scenario {
     }
 }
 
+/// Options that make a scenario's instances resemble those of a real application.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Realism {
+    pub(super) random_ids: bool,
+    /// If set, the run uses [`orchestrators::CHAIN`] with documents of this size.
+    pub(super) document_bytes: Option<usize>,
+}
+
+impl Realism {
+    fn instance_id(self, prefix: &str, nth: u64) -> String {
+        match self.random_ids {
+            true => format!("{:032x}", fastrand::u128(..)),
+            false => format!("{prefix}-{nth}"),
+        }
+    }
+}
+
 /// One run of a scenario against a server. All runners share it.
 pub(crate) struct Run {
     shared: Arc<Shared>,
@@ -141,11 +158,13 @@ struct Shared {
     callers: Vec<Caller>,
     scenario: Scenario,
     plan: Plan<'static>,
+    realism: Realism,
     output: String,
     timeout: Duration,
     /// The prefix of the instance ids, which is unique to this run.
     prefix: String,
     started: AtomicU64,
+    completed: AtomicU64,
     counters: Option<Counters>,
 }
 
@@ -160,16 +179,37 @@ impl Run {
         entities: usize,
         timeout: Duration,
     ) -> Self {
+        Self::with_realism(
+            callers,
+            scenario,
+            plan,
+            entities,
+            timeout,
+            Realism::default(),
+        )
+    }
+
+    /// Creates a run like [`Self::new`], with a choice of instance IDs and payloads.
+    pub(super) fn with_realism(
+        callers: Vec<Caller>,
+        scenario: Scenario,
+        plan: Plan<'static>,
+        entities: usize,
+        timeout: Duration,
+        realism: Realism,
+    ) -> Self {
         let prefix = run_prefix(scenario.name());
         let shared = Shared {
             callers,
             scenario,
+            realism,
             output: plan.count.to_string(),
             plan,
             timeout,
             counters: (entities > 0).then(|| Counters::new(&prefix, entities)),
             prefix,
             started: AtomicU64::new(0),
+            completed: AtomicU64::new(0),
         };
         Self {
             shared: Arc::new(shared),
@@ -188,6 +228,11 @@ impl Run {
             }
             .boxed()
         }
+    }
+
+    /// Returns the number of operations that have succeeded so far, including those of the warm-up.
+    pub(super) fn completed(&self) -> u64 {
+        self.shared.completed.load(Ordering::Relaxed)
     }
 
     /// Waits until the entities, if there are any, have applied their operations, and compares their states with the
@@ -213,10 +258,12 @@ impl Shared {
     async fn once(&self) -> Result<(), Failure> {
         let nth = self.started.fetch_add(1, Ordering::Relaxed);
         match (self.scenario.orchestrator(), &self.counters) {
-            (Some(name), counters) => self.orchestrate(name, nth, counters.as_ref()).await,
-            (None, Some(counters)) => self.signal(nth, counters).await,
-            (None, None) => self.caller(nth).hello().await.map_err(called),
+            (Some(name), counters) => self.orchestrate(name, nth, counters.as_ref()).await?,
+            (None, Some(counters)) => self.signal(nth, counters).await?,
+            (None, None) => self.caller(nth).hello().await.map_err(called)?,
         }
+        self.completed.fetch_add(1, Ordering::Relaxed);
+        Ok(())
     }
 
     async fn signal(&self, nth: u64, counters: &Counters) -> Result<(), Failure> {
@@ -251,11 +298,20 @@ impl Shared {
             }
         };
         let caller = self.caller(nth);
-        let instance_id = format!("{}-{nth}", self.prefix);
+        let instance_id = self.realism.instance_id(&self.prefix, nth);
+        let document = self.realism.document_bytes.map(|bytes| Document {
+            seed: fastrand::u64(..),
+            steps_left: plan.count,
+            bytes,
+        });
+        let (name, input) = match document {
+            Some(document) => (orchestrators::CHAIN, document.to_json()),
+            None => (name, plan.to_json()),
+        };
         let request = CreateInstanceRequest {
             instance_id: instance_id.clone(),
             name: name.to_owned(),
-            input: Some(plan.to_json()),
+            input: Some(input),
             ..CreateInstanceRequest::default()
         };
         caller.start(request).await.map_err(called)?;
@@ -269,21 +325,23 @@ impl Shared {
             .wait_for_completion(&instance_id)
             .await
             .map_err(called)?;
-        self.check(state.ok_or_else(|| Failure::of_kind("instance no longer exists"))?)?;
+        let state = state.ok_or_else(|| Failure::of_kind("instance no longer exists"))?;
+        match document {
+            Some(document) => check(&state, &document.after_all_steps().to_json())?,
+            None => check(&state, &self.output)?,
+        }
         if let Some(counters) = counters {
             counters.acknowledged(self.plan.count);
         }
         Ok(())
     }
+}
 
-    fn check(&self, state: OrchestrationState) -> Result<(), Failure> {
-        match state.orchestration_status() {
-            OrchestrationStatus::Completed if state.output.as_deref() == Some(&*self.output) => {
-                Ok(())
-            }
-            OrchestrationStatus::Completed => Err(Failure::of_kind("wrong output")),
-            other => Err(Failure::of_kind(other.as_str_name())),
-        }
+fn check(state: &OrchestrationState, output: &str) -> Result<(), Failure> {
+    match state.orchestration_status() {
+        OrchestrationStatus::Completed if state.output.as_deref() == Some(output) => Ok(()),
+        OrchestrationStatus::Completed => Err(Failure::of_kind("wrong output")),
+        other => Err(Failure::of_kind(other.as_str_name())),
     }
 }
 
@@ -304,5 +362,22 @@ pub(crate) fn called(error: CallError) -> Failure {
     Failure {
         kind: format!("{}: {:?}", error.rpc, error.code),
         message: Some(error.message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instance_ids_are_sequential_unless_random_ones_are_requested() {
+        assert_eq!(Realism::default().instance_id("run", 7), "run-7");
+        let random = Realism {
+            random_ids: true,
+            document_bytes: None,
+        };
+        let ids: Vec<String> = (0..100).map(|nth| random.instance_id("run", nth)).collect();
+        assert!(ids.iter().all(|id| id.len() == 32));
+        assert!(!ids.is_sorted());
     }
 }

@@ -6,14 +6,12 @@ use clap::ValueEnum;
 use longhaul_client::{
     BackendClient, CallError, Client, Detail, Dispatcher, Worker,
     dispatcher::Sessions,
-    worker::{History, Slots, Totals},
+    worker::{History, Registry, Slots, Totals},
 };
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, EntityOperationSignaledEvent, OrchestrationState, SignalEntityRequest,
     history_event::EventType,
 };
-
-use crate::orchestrators;
 
 /// The gRPC service that client and worker use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -149,10 +147,10 @@ impl Host {
     pub(super) fn start(
         service: Service,
         client: Client,
+        registry: Registry,
         slots: Slots,
         kept: Option<Duration>,
     ) -> Self {
-        let registry = orchestrators::registry();
         match service {
             Service::Sidecar => {
                 Self::Worker(Worker::start(client, registry, slots, History::Streamed))

@@ -100,6 +100,7 @@ fn played(action: &OrchestratorAction) -> Option<(HistoryEvent, HistoryEvent)> {
 fn decide(name: &str, past: &[HistoryEvent], new: &[HistoryEvent]) -> Vec<OrchestratorAction> {
     let registry = match name {
         RELAY => relay_registry(),
+        CHAIN => with_chain(registry(), Duration::ZERO),
         _ => registry(),
     };
     let orchestrator: &dyn Orchestrator =
@@ -369,4 +370,47 @@ fn a_relay_fails_with_its_step_and_waits_for_nothing_new() {
         describe(&decide(RELAY, &[], &without_steps)),
         "1: Completed 0"
     );
+}
+
+#[test]
+fn a_chain_passes_each_result_on_and_returns_the_last() {
+    let first = Document {
+        seed: 1,
+        steps_left: 2,
+        bytes: 500,
+    };
+    let mut latest = first.to_json();
+    let start = ExecutionStartedEvent {
+        input: Some(latest.clone()),
+        ..Default::default()
+    };
+    let mut history = vec![inbound(EventType::ExecutionStarted(start))];
+    for id in 1..=2 {
+        let actions = decide(CHAIN, &history, &[]);
+        assert_eq!(describe(&actions), format!("{id}: {TRANSFORM} {latest}"));
+        history.push(played(&actions[0]).unwrap().0);
+        assert_eq!(describe(&decide(CHAIN, &history, &[])), "");
+        latest = chain::transform(&latest).unwrap();
+        history.push(inbound(EventType::TaskCompleted(TaskCompletedEvent {
+            task_scheduled_id: id,
+            result: Some(latest.clone()),
+        })));
+    }
+    assert_eq!(
+        describe(&decide(CHAIN, &history, &[])),
+        format!("3: Completed {}", first.after_all_steps().to_json())
+    );
+}
+
+#[test]
+fn a_chain_rejects_damaged_documents() {
+    let document = Document {
+        seed: 1,
+        steps_left: 2,
+        bytes: 500,
+    };
+    let json = document.to_json();
+    assert_eq!(chain::transform(&json.replace("title", "tible")), None);
+    assert_eq!(chain::transform(&json[..499]), None);
+    assert_eq!(play(CHAIN, &Plan::default()), ["1: Failed BadInput"]);
 }

@@ -5,6 +5,8 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
+use serde_json::Value;
+
 use super::dev::{Dev, longhaul};
 
 fn bench() -> Command {
@@ -73,4 +75,35 @@ fn a_benchmark_uses_the_bucket_of_its_own_file_and_not_that_of_the_environment()
 
     assert!(!is_empty(own.path()));
     assert!(is_empty(other.path()));
+}
+
+#[test]
+fn a_realistic_benchmark_sets_retention_on_its_own_task_hub_and_reports_costs() {
+    let server = Dev::start(&["--ephemeral"]);
+    let endpoint = format!("http://127.0.0.1:{}", server.port());
+    let json = |line: &str| -> Value {
+        let mut command = longhaul(&line.split(' ').collect::<Vec<_>>());
+        command.args(["--endpoint", endpoint.as_str(), "--output", "json"]);
+        let output = command.output().expect("the binary runs");
+        assert!(output.status.success(), "{output:?}");
+        serde_json::from_slice(&output.stdout).expect("the output is JSON")
+    };
+    let before = json("hub get default");
+
+    let report = json(
+        "bench run hello5 --orchestrations 4 --unit-duration 0s --timeout 600s \
+         --random-ids --document-bytes 1000 --activity-delay 1ms --retention 1h",
+    );
+
+    assert_eq!(report["orchestrations"], 4, "{report}");
+    assert_eq!(report["retention"]["period_s"], 3_600, "{report}");
+    let intervals = report["timeline"].as_array().unwrap().iter();
+    let completed = intervals.map(|it| it["orchestrations"].as_u64().unwrap());
+    assert_eq!(completed.sum::<u64>(), 4, "{report}");
+    for kind in ["runtime", "wal"] {
+        let cost = &report["nodes"][0]["threads"][kind];
+        assert!(cost["cpu_us_per_orchestration"].is_number(), "{report}");
+    }
+    assert!(before["retention"].is_object(), "{before}");
+    assert_eq!(json("hub get default")["retention"], before["retention"]);
 }
