@@ -238,6 +238,24 @@ async fn written_timers_leave_memory_and_fire_in_time_under_the_next_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn written_timers_fire_in_time_however_far_apart_they_are() {
+    const DUE: [u32; 6] = [10, 69, 129, 190, 400, 1_000];
+    let node = Node::start(config()).await;
+    let (mut stream, began, now) = (node.stream(1), Instant::now(), node.clock.now());
+    node.create("a").await;
+    let timers = DUE.map(|due| Action::CreateTimer {
+        fire_at: now + due * SECOND,
+    });
+    answer(&node, &mut stream, timers.into()).await;
+    for due in DUE {
+        let turn = answer(&node, &mut stream, Vec::new());
+        let turn = tokio::time::timeout_at(began + due * SECOND + SECOND / 10, turn);
+        assert_eq!(turn.await.expect("fires in time").1, 1);
+        assert!(began.elapsed() >= due * SECOND);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timer_in_memory_does_not_pass_one_on_disk() {
     let node = Node::start(config()).await;
     // Between two checkpoints.
