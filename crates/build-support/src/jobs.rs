@@ -8,6 +8,9 @@ use std::{fs, path::Path};
 /// Memory per job. The largest RocksDB compilation unit peaks at 1.7 GiB.
 const BYTES_PER_JOB: u64 = 2 << 30;
 
+/// Linux reports a little less than the installed memory. Without this allowance, a 4 GiB machine would run one job.
+const ROUNDING_BYTES: u64 = 384 << 20;
+
 /// Returns the number of jobs that fit in memory, if that is fewer than `requested`.
 #[must_use]
 pub fn limit_below(requested: usize) -> Option<usize> {
@@ -16,7 +19,8 @@ pub fn limit_below(requested: usize) -> Option<usize> {
 }
 
 fn jobs_for(memory_bytes: u64) -> usize {
-    usize::try_from(memory_bytes / BYTES_PER_JOB).map_or(usize::MAX, |jobs| jobs.max(1))
+    usize::try_from((memory_bytes + ROUNDING_BYTES) / BYTES_PER_JOB)
+        .map_or(usize::MAX, |jobs| jobs.max(1))
 }
 
 /// Returns the smallest of the machine's memory and the cgroup limits. Returns `None` outside Linux.
@@ -47,6 +51,7 @@ mod tests {
             [1, 3, 4, 7, 64].map(|gib| jobs_for(gib << 30)),
             [1, 1, 2, 3, 32]
         );
+        assert_eq!(jobs_for(3_800 << 20), 2);
     }
 
     #[test]
