@@ -39,6 +39,7 @@ pub(super) fn missing_pages(root: &Path, texts: &[Text]) -> Vec<String> {
     let mut found = Vec::new();
     for text in texts {
         for (index, line) in text.content.lines().enumerate() {
+            let line = line.replace(REPOSITORY, " ");
             let words = line.split(|it: char| !it.is_alphanumeric() && !"/._-".contains(it));
             let paths = words.map(|word| word.trim_matches(['.', '/']));
             let missing = paths.filter(|path| {
@@ -132,9 +133,16 @@ mod tests {
     #[test]
     fn messages_name_pages_that_exist() {
         let message = text("src/a.rs", "\"see docs/a.md, or ../docs/b.md.\"");
+        let with_url = Text {
+            path: "src/b.rs".into(),
+            content: format!("see <{REPOSITORY}docs/gone.md>"),
+        };
         assert_eq!(
-            missing_pages(checkout().path(), &[message]),
-            ["src/a.rs:1: no page docs/b.md"]
+            missing_pages(checkout().path(), &[message, with_url]),
+            [
+                "src/a.rs:1: no page docs/b.md",
+                "src/b.rs:1: no page docs/gone.md"
+            ]
         );
     }
 }
