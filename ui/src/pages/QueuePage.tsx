@@ -65,7 +65,7 @@ function State({ queue: { pause, waiting, oldestSince, heldBy, instances, settin
     <section className="line">
       <PauseState pause={pause} />
       <span className="soft">
-        {waiting === 0 ? "Queue is empty" : plural(waiting, "work item is waiting", "work items are waiting")}
+        {waiting === 0 ? "No work is waiting" : plural(waiting, "work item is waiting", "work items are waiting")}
         {oldestSince && (
           <>
             , the oldest for <Lasted from={oldestSince} />

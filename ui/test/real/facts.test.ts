@@ -1,4 +1,4 @@
-/** Tests with the demo what the pages say about a run's past and failure and about nodes. */
+/** Tests with the demo what the pages say about a run's past and failure, about throughput and about nodes. */
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { launch, visit } from "../support/browser";
@@ -97,6 +97,13 @@ test("the wheel with Ctrl zooms the timeline instead of the page", async () => {
     );
   expect(reachesBrowser).toBe(false);
   await page.getByLabel("Visible part").waitFor();
+});
+
+test("the overview counts started and failed instances", async () => {
+  const page = await open("/?hub=demo");
+  await expect
+    .poll(() => page.getByRole("region", { name: "Figures" }).textContent())
+    .toMatch(/^Started[1-9].*Failed or terminated[1-9]/);
 });
 
 test("a node has a card with the use of its disk", async () => {
