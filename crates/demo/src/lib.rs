@@ -49,7 +49,8 @@ pub fn guide(program: &str, options: &str) -> String {
     });
     format!(
         "  A demo shop is running in the task hub {HUB}. Open it in the dashboard, or try these in another terminal:\n\n{}\n  \
-         Then kill the server and start it again: unless it is --ephemeral, every order resumes where it left off.\n",
+         Each simulated outage lasts 20 seconds, so a workflow that you rewind sooner fails again.\n  \
+         Finally, kill the server and start it again: unless it is --ephemeral, every order resumes where it left off.\n",
         String::from_iter(steps)
     )
 }

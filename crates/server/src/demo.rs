@@ -32,10 +32,15 @@ pub(crate) fn start<'a>(nodes: impl IntoIterator<Item = &'a ListenAddress>) {
         let url = node.client_url("http");
         if nth == 0 {
             let options = custom_endpoint(node).map(|url| format!(" --endpoint {url}"));
-            let guide = longhaul_demo::guide(
-                &Invocation::of_process().program,
-                &options.unwrap_or_default(),
-            );
+            let Invocation {
+                program,
+                export_path,
+            } = Invocation::of_process();
+            let needs_exports = export_path.is_some() || options.is_some();
+            let mut guide = longhaul_demo::guide(&program, &options.unwrap_or_default());
+            if needs_exports {
+                guide += "\n  These commands suggest others. To paste those too, first run each `export` line above.\n";
+            }
             // Errors are ignored, because standard output may be closed.
             let _ = writeln!(std::io::stdout(), "{guide}");
             tokio::spawn(add_task_queue(url.clone()));

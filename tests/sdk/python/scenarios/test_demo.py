@@ -37,7 +37,7 @@ def test_the_guide(tmp_path: Path):
         eventually(lambda: text in paste(command), what=f"{text} from {command}", every=0.5, within=60)
 
     try:
-        eventually(lambda: "Then kill the server" in server.log_tail(), what="the guide")
+        eventually(lambda: "Finally, kill the server" in server.log_tail(), what="the guide")
         steps = re.findall(r"^  \d\. .*  (\S.*)$", server.log.read_text(), re.MULTILINE)
         _, why, approve, causes, retry, stuck, limits, failure, agent = steps
         prints(causes, "no free truck")
