@@ -20,6 +20,43 @@ use crate::partition::Partition;
 const BATCH_MAX: usize = 256;
 
 impl Partition {
+    /// Proposes a command like [`Partition::propose`]. If it purges more than one command should, the first targets are purged in
+    /// batches of their own. A repeated call counts only the instances of the last batch.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: some instances may have been deleted.
+    pub async fn propose_in_batches(&self, mut command: Command) -> Result<Reply, ProposeError> {
+        let (mut deleted, mut skipped) = (0, 0);
+        while let Some(targets) = purge_targets(&mut command).filter(|it| it.len() > 1) {
+            let keys = Vec::from_iter(targets.iter().map(|it| it.key.clone()));
+            let reads_payloads = self.purge_reads_payloads(keys[0].hub);
+            let len =
+                self.read_local_snapshot(move |it| it.deletion_batch_len(keys, reads_payloads));
+            let len = len.await?;
+            if len == targets.len() {
+                break;
+            }
+            let targets = targets.drain(..len).collect();
+            match self.propose(Command::Purge { targets }).await? {
+                Reply::Purged { count, live } => {
+                    (deleted, skipped) = (deleted + count, skipped + live)
+                }
+                other => return Ok(other),
+            }
+        }
+        Ok(match self.propose(command).await? {
+            Reply::Purged { count, live } => Reply::Purged {
+                count: deleted + count,
+                live: skipped + live,
+            },
+            other => other,
+        })
+    }
+
+    fn purge_reads_payloads(&self, hub: HubId) -> bool {
+        self.shared.core.lock().tables.purge_reads_payloads(hub)
+    }
+
     /// Deletes the ended instances that match a filter, a few at a time, until there are none or `go_on` returns false.
     /// Returns how many were deleted.
     ///
@@ -34,7 +71,7 @@ impl Partition {
         let key_of = move |it: &TimePosition| InstanceKey::new(hub, it.id.clone());
         let (mut deleted, mut cursor) = (0, None);
         while go_on() {
-            let reads_payloads = self.shared.core.lock().tables.purge_reads_payloads(hub);
+            let reads_payloads = self.purge_reads_payloads(hub);
             let (filter, after) = (filter.clone(), cursor.take());
             let batch = self.read_snapshot(move |snapshot| {
                 let mut found = snapshot.ended(&filter, after.as_ref(), BATCH_MAX)?;
@@ -84,6 +121,15 @@ impl Partition {
             cursor = keys.last().cloned();
             self.propose(Command::Remove { keys }).await?;
         }
+    }
+}
+
+/// Returns the targets of a command if it is a purge.
+pub fn purge_targets(command: &mut Command) -> Option<&mut Vec<PurgeTarget>> {
+    match command {
+        Command::Purge { targets } => Some(targets),
+        Command::Once { command, .. } => purge_targets(command),
+        _ => None,
     }
 }
 

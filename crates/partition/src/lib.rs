@@ -59,6 +59,7 @@ pub use blobs::NeededBlobs;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
 pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
+pub use deletion::purge_targets;
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
 pub use leases::{ActivityLease, BatchLease, TurnLease};

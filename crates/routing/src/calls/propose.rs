@@ -1,8 +1,7 @@
 //! Proposes commands.
 
-use longhaul_engine::command::PurgeTarget;
-use longhaul_engine::query::EndedFilter;
-use longhaul_engine::{Command, InstanceKey, Reply, Status, split};
+use longhaul_engine::{Command, Reply, Status, split};
+use longhaul_partition::purge_targets;
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records;
 use longhaul_types::HashRange;
@@ -15,17 +14,15 @@ use crate::errors::{Failure, ProposeError};
 use crate::idempotency;
 use crate::partition_client::PartitionClient;
 
-/// Instances deleted in one command. Small, because other commands of the partition wait for it.
-const PURGE_TARGETS_MAX: usize = 128;
-
 impl PartitionClient {
     /// Proposes a command and waits until it has been applied.
     ///
     /// # Errors
     /// [`ProposeError`] says whether the command may have had an effect.
-    pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
-        // A split that begins later is in the log after this command.
-        if let Some(partition) = self.alone().filter(|it| !it.is_splitting())
+    pub async fn propose(&self, mut command: Command) -> Result<Reply, ProposeError> {
+        // A split that begins later is in the log after this command, but could come between the batches of a purge.
+        let is_one_batch = purge_targets(&mut command).is_none_or(|it| it.len() <= 1);
+        if let Some(partition) = self.alone().filter(|it| is_one_batch && !it.is_splitting())
             && split::range_of(&command)
                 .is_none_or(|keys| partition.halvings() == 0 || partition.range().covers(keys))
         {
@@ -35,36 +32,6 @@ impl PartitionClient {
         Ok(self
             .call(Propose(self.router.for_all_nodes(command)))
             .await?)
-    }
-
-    /// Deletes the ended instances that match a filter, in batches, until none is left or `should_continue` returns false.
-    /// Returns how many it has deleted.
-    ///
-    /// # Errors
-    /// [`ProposeError`]: earlier batches may have been deleted.
-    pub async fn purge_ended(
-        &self,
-        filter: &EndedFilter,
-        mut should_continue: impl FnMut() -> bool + Send,
-    ) -> Result<u64, ProposeError> {
-        let mut deleted = 0;
-        while should_continue() {
-            let found = self.query_ended(filter.clone(), None, PURGE_TARGETS_MAX);
-            let found = found.await?;
-            if found.is_empty() {
-                break;
-            }
-            let targets = found.into_iter().map(|position| PurgeTarget {
-                key: InstanceKey::new(filter.hub, position.id),
-                completed_at: Some(position.at),
-            });
-            let targets = targets.collect();
-            match self.propose(Command::Purge { targets }).await? {
-                Reply::Purged { count, .. } => deleted += u64::from(count),
-                _ => break,
-            }
-        }
-        Ok(deleted)
     }
 }
 
@@ -77,7 +44,7 @@ impl Call for Propose {
     type Message = longhaul_proto::storage::v1::Command;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(leader.partition.propose(self.0).await?)
+        Ok(leader.partition.propose_in_batches(self.0).await?)
     }
 
     fn keys(&self) -> Option<HashRange> {
@@ -86,11 +53,7 @@ impl Call for Propose {
 
     fn for_half(&self, half: HashRange) -> Self {
         let mut command = self.0.clone();
-        let inner = match &mut command {
-            Command::Once { command, .. } => &mut **command,
-            command => command,
-        };
-        if let Command::Purge { targets } = inner {
+        if let Some(targets) = purge_targets(&mut command) {
             targets.retain(|it| half.covers(it.key.hashed()));
         }
         Self(command)

@@ -191,7 +191,18 @@ async fn queries_and_purges_reach_all_partitions_from_all_nodes() {
             };
             let purged = client.propose(purge).await;
             assert_eq!(purged, Ok(Reply::Purged { count: 1, live: 0 }));
-            deleted += 1 + client.purge_ended(&filter, || true).await.expect("purged");
+            let rest = client.query_ended(filter.clone(), None, 100).await;
+            let targets = rest.expect("read").into_iter().map(|it| PurgeTarget {
+                key: key(it.id.as_str()),
+                completed_at: Some(it.at),
+            });
+            let targets = targets.collect();
+            let Ok(Reply::Purged { count, live: 0 }) =
+                client.propose(Command::Purge { targets }).await
+            else {
+                panic!("the rest was not purged");
+            };
+            deleted += 1 + u64::from(count);
         }
         assert_eq!((found, deleted), (ids.len(), ids.len() as u64));
     }

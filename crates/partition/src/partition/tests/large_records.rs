@@ -1,5 +1,6 @@
 //! Tests that work on many large records holds the partition's lock for a few of them at a time, and reaches all of them.
 
+use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::query::{EndedFilter, Span, StatusSet};
 use longhaul_engine::{FeatureLevel, Now, ReadBudget};
 use longhaul_limiter::{Change, Definition, Limits};
@@ -215,4 +216,29 @@ async fn one_command_deletes_only_a_few_of_them_if_it_reads_their_payloads() {
         }
         assert_eq!(read_bytes(&partition), read_under_lock);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_purges_large_histories_in_batches_and_gets_the_total() {
+    let node = with_large_instances(None, |key| match key.id.as_str() {
+        "0" | "39" => Vec::new(),
+        _ => vec![Command::ForceTerminate { key, reason: None }],
+    })
+    .await;
+    let partition = node.partition();
+    let core = &partition.shared.core;
+    core.lock().tables.partition_mut().purges_blobs.insert(HUB);
+    let applied = || core.lock().tables.applied().expect("applied").index;
+    let (before, read_under_lock) = (applied(), read_bytes(&partition));
+    let targets = Vec::from_iter((0..INSTANCES).map(|number| PurgeTarget {
+        key: key(&number.to_string()),
+        completed_at: None,
+    }));
+    let reply = partition.propose_in_batches(Command::Purge { targets });
+    let (count, live) = (INSTANCES as u32 - 2, 2);
+    assert_eq!(reply.await.expect("purged"), Reply::Purged { count, live });
+    let entries = applied() - before;
+    let entries_min = (INSTANCES * INPUT_BYTES) as u64 / STEP_BYTES_MAX;
+    assert!(entries >= entries_min, "{entries} entries");
+    assert_eq!(read_bytes(&partition), read_under_lock);
 }
