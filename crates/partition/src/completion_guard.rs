@@ -65,7 +65,6 @@ impl Drop for CompletionGuard {
         let now = self.shared.now();
         self.shared.with_leader(|leader, tables, notifications| {
             let again = leader.dispatcher.settle(self.lease, settled);
-            notifications.work.extend(leader.dispatcher.take_woken());
             again.map_or(Ok(()), |key| {
                 leader.reconsider(tables, &key, now, notifications)
             })

@@ -178,7 +178,7 @@ impl Shared {
         let page = self.config.rebuild_page;
         leader.read_next_page(&mut core.tables, page, self.now(), notifications)?;
         notifications.reading = true;
-        leader.sort(&mut core.tables, notifications)
+        leader.end_access(&mut core.tables, notifications)
     }
 
     pub(crate) fn waiting_limits(&self) -> WaitingLimits {
@@ -289,7 +289,11 @@ impl Shared {
             let Core { tables, leader, .. } = &mut *core;
             let leader = leader.as_mut()?;
             let result = act(leader, tables, &mut notifications);
-            result.and_then(|value| leader.sort(tables, &mut notifications).map(|()| value))
+            result.and_then(|value| {
+                leader
+                    .end_access(tables, &mut notifications)
+                    .map(|()| value)
+            })
         };
         self.wake(notifications);
         match result {

@@ -75,7 +75,6 @@ impl HostedPartition for Partition {
             leader.reconsider_released(tables, request.now, notifications)?;
             let Overlong { held, ended } = leader.dispatcher.take_overlong();
             leader.delay(held, notifications);
-            notifications.work.extend(leader.dispatcher.take_woken());
             Ok((served, ended))
         });
         let (served, ended) = claimed.unwrap_or_default();

@@ -174,7 +174,6 @@ impl Leader {
         if let CommandTarget::Turn(key) = target {
             self.follow_instance(tables, key)?;
         }
-        notifications.work.extend(self.dispatcher.take_woken());
         Ok(())
     }
 
@@ -385,7 +384,6 @@ impl Leader {
         };
         if let Some(effect) = effect {
             self.run(tables, effect, notifications)?;
-            notifications.work.extend(self.dispatcher.take_woken());
         }
         Ok(())
     }
@@ -445,7 +443,6 @@ impl Leader {
         while let Some(offer) = self.timers.take_delayed() {
             self.dispatcher.offer_delayed(offer);
         }
-        notifications.work.extend(self.dispatcher.take_woken());
         Ok(due)
     }
 
@@ -467,7 +464,6 @@ impl Leader {
         for (offer, delay) in delayed {
             notifications.timers |= self.timers.delay(delay, offer);
         }
-        notifications.work.extend(self.dispatcher.take_woken());
     }
 }
 

@@ -199,7 +199,7 @@ impl Machine for PartitionMachine {
             }
             if let Some(leader) = leader {
                 leader
-                    .sort(tables, &mut notifications)
+                    .end_access(tables, &mut notifications)
                     .map_err(MachineFault::new)?;
                 leader.count_memory();
             }

@@ -504,12 +504,11 @@ impl Partition {
     /// Offers turns that their workers have had for long to other streams, too.
     pub(crate) fn offer_slow_turns(&self) {
         let now = self.shared.now().at;
-        self.shared.with_leader(|leader, _, notifications| {
+        self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.time_is(now);
             leader
                 .dispatcher
                 .offer_slow_turns(self.shared.config.turn_patience);
-            notifications.work.extend(leader.dispatcher.take_woken());
             Ok(())
         });
     }
@@ -529,11 +528,9 @@ impl Partition {
     /// [`ReadError`] if this replica does not lead.
     pub fn offer_parked(&self, key: &InstanceKey) -> Result<u32, ReadError> {
         let now = self.shared.now();
-        let offered = self.shared.with_leader(|leader, _, notifications| {
+        let offered = self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.time_is(now.at);
-            let offered = leader.dispatcher.offer_parked(key);
-            notifications.work.extend(leader.dispatcher.take_woken());
-            Ok(offered)
+            Ok(leader.dispatcher.offer_parked(key))
         });
         offered.ok_or_else(|| self.not_leading())
     }

@@ -143,11 +143,9 @@ impl Proposer {
             leader: Some(leader),
             ..
         } = &mut *core
+            && let Err(fault) = leader.end_access(tables, &mut notifications)
         {
-            notifications.work = leader.dispatcher.take_woken();
-            if let Err(fault) = leader.sort(tables, &mut notifications) {
-                (shared.on_fault)(shared.id, fault);
-            }
+            (shared.on_fault)(shared.id, fault);
         }
         drop(core);
         self.taken = taken;

@@ -22,8 +22,8 @@ impl Partition {
         if let Some(worker_streams) = self.shared.worker_streams.upgrade() {
             worker_streams.report_leases(self, term).await;
         }
-        self.shared.with_leader(|leader, _, notifications| {
-            leader.offer_withheld(notifications);
+        self.shared.with_leader(|leader, _, _| {
+            leader.offer_withheld();
             Ok(())
         });
     }

@@ -17,7 +17,7 @@ impl Partition {
         answer: TokenlessAnswer,
     ) -> Attribution<TurnLease> {
         let now = self.shared.now().at;
-        let found = self.shared.with_leader(|leader, tables, notifications| {
+        let found = self.shared.with_leader(|leader, tables, _| {
             let created_at = tables
                 .instance(key)?
                 .map_or(Timestamp::EPOCH, |it| it.created_at);
@@ -25,7 +25,6 @@ impl Partition {
             dispatcher.time_is(now);
             dispatcher.note_worker_without_tokens(key.hub);
             let attribution = dispatcher.attribute(key, created_at, answer);
-            notifications.work.extend(dispatcher.take_woken());
             Ok(attribution.and_then(|id| dispatcher.begin_turn(id)))
         });
         let found = found.unwrap_or(Attribution::Late);

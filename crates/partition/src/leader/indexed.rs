@@ -106,9 +106,8 @@ impl Leader {
                 (report.state, limits, written_bytes);
         }
         self.follow_state()?;
-        self.sort(tables, notifications)?;
+        self.end_access(tables, notifications)?;
         self.count_memory();
-        notifications.work.extend(self.dispatcher.take_woken());
         notifications.reading |= self.has_marks_to_read() || self.dispatcher.has_unread(None);
         Ok(())
     }
@@ -190,7 +189,6 @@ impl Leader {
             self.dispatcher
                 .read_windows(tables, PAGE_ROWS, now, activities)?;
             self.reconsider_released(tables, now, notifications)?;
-            notifications.work.extend(self.dispatcher.take_woken());
             notifications.reading |= self.dispatcher.wants_rows();
         }
         Ok(())

@@ -176,7 +176,6 @@ impl Leader {
             self.follow_instance(tables, key)?;
         }
         self.reconsider_released(tables, now, notifications)?;
-        notifications.work.extend(self.dispatcher.take_woken());
         self.count_memory();
         Ok(())
     }
@@ -269,7 +268,7 @@ impl Leader {
     }
 
     /// Offers the activities from before this leadership that are not leased, now and when they are read.
-    pub(crate) fn offer_withheld(&mut self, notifications: &mut Notifications) {
+    pub(crate) fn offer_withheld(&mut self) {
         if self.is_superseded() {
             return;
         }
@@ -278,6 +277,5 @@ impl Leader {
             self.dispatcher.offer_withheld(offer);
         }
         self.dispatcher.wake_windows();
-        notifications.work.extend(self.dispatcher.take_woken());
     }
 }

@@ -25,19 +25,29 @@ impl Leader {
         }
     }
 
-    /// Fills the windows, and selects the task queues of everything that has changed. Must be called before the partition's lock is
+    /// Sorts the work that has become ready, and collects the wake-ups for it. Must be called before the partition's lock is
     /// released.
+    pub(crate) fn end_access(
+        &mut self,
+        tables: &mut dyn Tables,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        self.sort(tables, notifications)?;
+        notifications.work.extend(self.dispatcher.take_woken());
+        Ok(())
+    }
+
+    /// Fills the windows, and selects the task queues of everything that has changed.
     pub(crate) fn sort(
         &mut self,
         tables: &mut dyn Tables,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
         self.fill_windows(tables, notifications)?;
-        if self.dispatcher.has_unsorted() {
-            if let Some(due) = self.dispatcher.sort(tables)? {
-                self.tend_by(due, notifications);
-            }
-            notifications.work.extend(self.dispatcher.take_woken());
+        if self.dispatcher.has_unsorted()
+            && let Some(due) = self.dispatcher.sort(tables)?
+        {
+            self.tend_by(due, notifications);
         }
         Ok(())
     }
