@@ -112,11 +112,12 @@ impl Timers {
         is_first
     }
 
-    /// Arms an alarm again that was due and has failed. Such alarms keep their order, and get times before 1970 for that.
+    /// Arms an alarm again that was due and has failed. Such alarms keep their order and go before all others, because they
+    /// get times before 1970 by the partition's time, whose alarms are taken first.
     pub(crate) fn arm_again(&mut self, alarm: Alarm) {
         self.last += 1;
         let at = Timestamp::from_nanos(i128::from(i64::MIN) + i128::from(self.last));
-        self.arm(By::RealTime, at, alarm);
+        self.arm(By::PartitionTime, at, alarm);
     }
 
     fn alarms(&mut self, by: By) -> &mut BTreeMap<Row, Alarm> {
@@ -281,6 +282,26 @@ mod tests {
         assert!(ids[0].contains("\"a\"") || ids[0].contains("1/a"));
         assert_eq!(timers.len(), 1);
         assert_eq!(timers.take_due(at(5).into(), 10).len(), 1);
+    }
+
+    #[test]
+    fn failed_alarms_go_before_those_that_become_due_later() {
+        let at = |seconds| Timestamp { seconds, nanos: 0 };
+        let alarm = |id: &str| Alarm::Expire(InstanceKey::new(HubId(1), InstanceId::trusted(id)));
+        for by in By::ALL {
+            let mut timers = Timers::default();
+            for (seconds, id) in [(1, "c"), (2, "b"), (3, "a")] {
+                timers.arm(by, at(seconds), alarm(id));
+            }
+            for now in 1..=3 {
+                for failed in timers.take_due(at(now).into(), 10) {
+                    timers.arm_again(failed);
+                }
+            }
+            let due = timers.take_due(at(3).into(), 10);
+            let ids = Vec::from_iter(due.iter().map(|it| it.key().id.as_str()));
+            assert_eq!(ids, ["c", "b", "a"], "{by:?}");
+        }
     }
 
     #[test]
