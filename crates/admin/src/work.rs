@@ -166,6 +166,7 @@ fn stream(node: NodeId, draining: bool, view: StreamView) -> wire::WorkerStream 
         windows: view.windows.to_vec(),
         filters: view.spec.filters.map(filters),
         draining: draining || view.draining,
+        credential_expired: !draining && view.expired,
         unresponsive: view.unresponsive,
         unread_ms: view.unread_for.map(super::view::milliseconds),
     }

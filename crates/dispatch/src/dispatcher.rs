@@ -48,6 +48,7 @@ use longhaul_waiting::{Index, Windows};
 
 use super::backlogs::{Backlogs, LedPartition};
 use super::batch_limits::BatchLimits;
+use super::eligibility::{Work, check_leases};
 use super::fair_queue::Class;
 use super::history_fetch::HistoryFetch;
 use super::late_answers::LateAnswers;
@@ -55,13 +56,14 @@ use super::lease::{ActivityOut, Body, Lease};
 use super::recent_work::WorkerTimes;
 use super::redelivery_policy::RedeliveryPolicy;
 use super::tracker::{ItemState, ItemTracker};
-use super::{DispatchStats, Item, LeaseId, ReadyCounts, StreamState, Tokens, WorkKind};
+use super::{Blocked, DispatchStats, Item, LeaseId, ReadyCounts, StreamState, Tokens, WorkKind};
 
 pub use claim::{ClaimRequest, Served};
 use early::EarlyMessage;
 pub use extended_sessions::{Asked, Continued};
 pub use inspect::{Backlog, HeldWork, ItemLocation, ItemStatus, StreamAddress};
 pub use memory::ClassCounts;
+pub(crate) use memory::STREAM_LEASES_MIN;
 pub use overdue::OverdueClass;
 pub use redelivery::Overlong;
 use slow_workers::Stalled;
@@ -361,16 +363,19 @@ impl Dispatcher {
         lanes.any(|(lane, _)| lane.class.0 == kind && stream.can_take(kind, &lane.class.1))
     }
 
-    /// Returns whether there are items that other streams may claim but this one may not: it has abandoned them, has too many
-    /// suspects or leases, or is stalled.
+    /// Returns whether there are items that suit a stream's profile, but that only other streams may claim.
     pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
         self.offered(stream.spec.hub, kind).any(|(class, _)| {
-            let is_refused = class.is_refused_by(stream.id)
-                || !stream.has_room_for(kind, class)
-                || stream.is_stalled()
-                || self.lacks_memory_for(stream, kind);
-            is_refused && stream.admits(kind, class)
+            let checked = Work::for_any_fit(kind, class).check_claim(stream);
+            let checked = checked.and_then(|()| check_leases(stream, kind, || self.is_full_of_leases()));
+            checked.is_err_and(|it| it != Blocked::FilterMismatch)
         })
+    }
+
+    /// Returns the class under which an instance has work with the name and version of `like` in the ordinary queue.
+    pub(crate) fn queued_class(&self, key: &InstanceKey, kind: WorkKind, like: &Class) -> Option<&Class> {
+        let mut classes = self.queues.get(&(key.hub, kind))?.queue.classes_of(key);
+        classes.find(|it| (&it.name, &it.version) == (&like.name, &like.version))
     }
 
     /// Returns the number of parked items by kind.

@@ -40,6 +40,8 @@ pub struct Class {
     refused_by: Option<Arc<[u64]>>,
     /// How strongly it is suspected of ending its workers.
     pub(crate) suspicion: Suspicion,
+    /// Whether it is known to refer to payloads in an external store. Items are examined only when a worker without one claims them.
+    pub(crate) has_references: bool,
     /// Whether it is the first turn of an instance, or an activity of that turn.
     is_first: bool,
     /// Whether its permit passes those of larger tenants. Only set in the classes with which streams are woken.
@@ -68,6 +70,7 @@ impl Class {
             dialect,
             refused_by: None,
             suspicion: Suspicion::default(),
+            has_references: false,
             is_first: false,
             passes: false,
             priority: Priority::DEFAULT,
@@ -84,8 +87,15 @@ impl Class {
         self.is_first
     }
 
+    pub(crate) fn with_references(self) -> Self {
+        Self {
+            has_references: true,
+            ..self
+        }
+    }
+
     /// Creates the class of an entity's batches.
-    pub(crate) fn of_entity(key: &InstanceKey) -> Self {
+    pub fn of_entity(key: &InstanceKey) -> Self {
         Self::new(key.id.entity_name().unwrap_or_default().into(), None, None)
     }
 
@@ -319,6 +329,12 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             let (_, flow) = queue.flows.first_key_value()?;
             Some((class, queue.len, flow.items.front()?))
         })
+    }
+
+    /// Returns the classes in which a flow has items.
+    pub(crate) fn classes_of(&self, of: &F) -> impl Iterator<Item = &Class> {
+        let has_flow = move |it: &&Class| self.classes[*it].ranks.contains_key(of);
+        self.heads.values().filter(has_flow)
     }
 
     /// Returns the flows of a class after a rank, in order.

@@ -1,15 +1,16 @@
 //! Leases of work items. A lease lasts as long as the stream that got the item.
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_engine::InstanceKey;
 use longhaul_engine::batch::{Batch, BatchContext};
-use longhaul_engine::dispatch::{Turn, TurnContext};
+use longhaul_engine::dispatch::{Past, Turn, TurnContext};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::turn::Answer;
+use longhaul_engine::{InstanceKey, blobs};
 use longhaul_limiter::Account;
 use longhaul_types::{ExecutionId, HubId, Timestamp, limits};
 use tokio::sync::oneshot;
@@ -124,6 +125,23 @@ impl Claimed {
             }
             Self::Encoded(item) => &item.token,
         }
+    }
+
+    /// Returns the parts that contain its payloads, without a history that the worker fetches separately.
+    fn contents(&self) -> impl Iterator<Item = &Bytes> {
+        let parts: [&[Bytes]; 2] = match self {
+            Self::Turn { turn, .. } => [turn.past.inline(), &turn.new],
+            Self::Batch { batch, .. } => [batch.state.as_slice(), &batch.events],
+            Self::Activity { activity, .. } => [slice::from_ref(&activity.event), &[]],
+            Self::Encoded(item) => [slice::from_ref(&item.bytes), &[]],
+        };
+        parts.into_iter().flatten()
+    }
+
+    /// Returns whether it may refer to a payload in an external store. A history that was not read always may.
+    pub(crate) fn may_have_references(&self) -> bool {
+        matches!(self, Self::Turn { turn, .. } if !matches!(turn.past, Past::Inline(_)))
+            || self.contents().any(|it| blobs::may_have_reference(it))
     }
 
     /// Returns whether it is an activity that was lost with a worker.

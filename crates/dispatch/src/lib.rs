@@ -17,6 +17,8 @@ pub mod claims;
 mod command_target;
 pub mod deadlocks;
 mod dispatcher;
+mod eligibility;
+mod extensions;
 mod fair_queue;
 mod fan_out;
 mod filters;
@@ -56,6 +58,8 @@ pub use dispatcher::{
     Attribution, Backlog, FailureCause, HeldWork, Holders, ItemLocation, ItemStatus, Orphans,
     QueueFigures, RECONNECT_MAX, RunningItem, StreamAddress, TenantFigures, TokenlessAnswer,
 };
+pub use eligibility::{Blocked, BlockedWork, Capacity, HasWorker};
+pub use extensions::Extensions;
 pub use fair_queue::Class;
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use history_fetch::HistoryFetch;

@@ -2,6 +2,7 @@
 
 use longhaul_types::HubId;
 
+use crate::eligibility::Work;
 use crate::{Capabilities, Class, Filters, StreamSpec, WorkKind};
 
 /// The properties that streams must share to take the same work.
@@ -29,8 +30,8 @@ impl Profile {
         filters.is_none_or(|filters| filters.admit(kind, class))
     }
 
-    /// Returns whether the workers accept the class and can replay its histories.
-    pub(crate) fn is_native(&self, kind: WorkKind, class: &Class) -> bool {
-        class.is_spoken_by(self.capabilities) && self.admits(kind, class)
+    pub(crate) fn may_take(&self, work: Work<'_>) -> bool {
+        let filters = self.filters.as_ref();
+        work.check_profile(filters, self.capabilities).is_ok()
     }
 }

@@ -13,6 +13,7 @@ use longhaul_types::{HubId, NodeId, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
+use super::eligibility::{Capacity, Work};
 use super::fair_queue::Class;
 use super::fan_out::{FanOutShare, ShortActivities};
 use super::filters::worker_pool;
@@ -21,7 +22,7 @@ use super::pacing::{Ends, Pace};
 use super::suspicion::{Suspects, Suspicion};
 use super::tiers::Tier;
 use super::waits::Waits;
-use super::{Filters, StreamAddress, WorkKind};
+use super::{Extensions, Filters, StreamAddress, WorkKind};
 
 /// The settings with which a worker opens a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +64,8 @@ pub struct Capabilities {
     pub message_bytes_max: Option<u32>,
     /// Its SDK may echo no tokens, and does not show task ids to activities. So it can get a number that names the activity instead.
     pub accepts_task_aliases: bool,
+    /// The optional features of its SDK that it has enabled.
+    pub extensions: Extensions,
 }
 
 /// The share of the ready items that a stream may take at once.
@@ -244,36 +247,32 @@ impl StreamState {
         }
     }
 
-    /// Returns the used slots and the window of a kind. They are read in this order, because a window shrinks before a slot is freed.
-    fn usage(&self, kind: WorkKind) -> (u32, u32) {
+    pub(crate) fn capacity(&self, kind: WorkKind) -> Capacity {
+        // Read before the window, because that shrinks before a slot is freed.
         let used = self.out[kind as usize].load(Ordering::Acquire);
-        (used, self.windows[kind as usize].load(Ordering::Relaxed))
+        Capacity {
+            is_draining: self.is_draining(),
+            is_expired: self.expired.load(Ordering::Relaxed),
+            is_unresponsive: self.unresponsive.load(Ordering::Relaxed),
+            is_stalled: self.is_stalled(),
+            used,
+            window: self.windows[kind as usize].load(Ordering::Relaxed),
+            slots: self.spec.limits[kind as usize],
+        }
     }
 
-    /// Returns the number of free slots. There are none while the stream drains, its worker does not answer pings, or the
-    /// worker's credential has expired.
+    /// Returns the number of further items that it may take.
     pub(crate) fn free(&self, kind: WorkKind) -> u32 {
-        if self.is_held() {
-            return 0;
-        }
-        let (used, window) = self.usage(kind);
-        window.saturating_sub(used)
+        self.capacity(kind).free_slots().unwrap_or(0)
     }
 
     /// Returns by how many slots the stream exceeds its window; `u32::MAX` while it takes no new items.
     pub(crate) fn excess(&self, kind: WorkKind) -> u32 {
-        if self.is_held() {
-            return u32::MAX;
+        let capacity = self.capacity(kind);
+        match capacity.check_connection() {
+            Ok(()) => capacity.used.saturating_sub(capacity.window),
+            Err(_) => u32::MAX,
         }
-        let (used, window) = self.usage(kind);
-        used.saturating_sub(window)
-    }
-
-    pub(crate) fn is_held(&self) -> bool {
-        self.is_draining()
-            || self.is_stalled()
-            || self.unresponsive.load(Ordering::Relaxed)
-            || self.expired.load(Ordering::Relaxed)
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -295,11 +294,6 @@ impl StreamState {
     /// Returns whether the results of its activities may have to be recognised by their task ids.
     pub(super) fn needs_task_aliases(&self) -> bool {
         self.spec.capabilities.accepts_task_aliases && !self.echoes_tokens()
-    }
-
-    /// Returns whether it may take an item of this class beside the suspects that it has.
-    pub(super) fn has_room_for(&self, kind: WorkKind, class: &Class) -> bool {
-        self.suspects.admit(kind, class.suspicion)
     }
 
     pub(crate) fn set_connection(&self, connection: u64) {
@@ -423,12 +417,9 @@ impl StreamState {
         !self.late.load(Ordering::Relaxed) && self.can_take(kind, class)
     }
 
-    /// Returns whether the stream gets an item of this class if it claims one.
+    /// Returns whether the stream gets an item of this class if it claims one, whichever other streams there are.
     pub(crate) fn can_take(&self, kind: WorkKind, class: &Class) -> bool {
-        self.free(kind) > 0
-            && self.is_native(kind, class)
-            && !class.is_refused_by(self.id)
-            && self.has_room_for(kind, class)
+        Work::for_best_fit(kind, class).check(self).is_ok()
     }
 
     /// Wakes the stream if it waits for work. Returns whether it does.
@@ -445,13 +436,6 @@ impl StreamState {
             .filters
             .as_ref()
             .is_none_or(|filters| filters.admit(kind, class))
-    }
-
-    /// Returns whether the stream accepts the class and can replay its histories.
-    pub(crate) fn is_native(&self, kind: WorkKind, class: &Class) -> bool {
-        !self.is_draining()
-            && class.is_spoken_by(self.spec.capabilities)
-            && self.admits(kind, class)
     }
 }
 

@@ -90,6 +90,12 @@ pub fn reference(payload: &[u8]) -> Option<&str> {
     std::str::from_utf8(payload).ok()
 }
 
+/// Returns whether encoded data may contain a reference of any version.
+#[must_use]
+pub fn may_have_reference(encoded: &[u8]) -> bool {
+    memchr::memmem::find(encoded, b"blob:v").is_some()
+}
+
 /// Returns the references among the payloads of an event. A payload that only mentions one does not count.
 pub(crate) fn in_event(event: &[u8]) -> Vec<&str> {
     if memchr::memmem::find(event, PREFIX.as_bytes()).is_none() {

@@ -54,16 +54,16 @@ impl HostedPartition for Partition {
         out: &mut VecDeque<Claimed>,
     ) -> Served {
         let hub = stream.spec.hub;
-        let has_native = |class: &Class| {
+        let has_worker = |class: &Class, needed| {
             let worker_streams = self.shared.worker_streams.upgrade();
-            worker_streams.is_some_and(|worker_streams| worker_streams.has_native(hub, kind, class))
+            worker_streams.is_some_and(|it| it.has_worker(hub, kind, class, needed))
         };
         let request = ClaimRequest {
             stream,
             kind,
             share,
             now: self.shared.now(),
-            has_native: &has_native,
+            has_worker: &has_worker,
         };
         let mut nonce = || fresh_number(&*self.shared.randomness);
         let claimed = self.shared.with_leader(|leader, tables, notifications| {

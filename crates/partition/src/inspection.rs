@@ -2,12 +2,13 @@
 //!
 //! It contains only facts. Callers draw the conclusions.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    Backlog, DispatchStats, Dispatcher, Item, ItemStatus, RecentWork, ignored_priority,
+    Backlog, BlockedWork, Class, DispatchStats, Dispatcher, Item, ItemLocation, ItemStatus, RecentWork, WorkKind, WorkerStreams, ignored_priority,
 };
 use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
@@ -39,6 +40,8 @@ pub struct Inspection {
     pub is_sealed: bool,
     /// Action ids of the activities that have succeeded too late for a failed instance. A rewind uses their results.
     pub late_activities: Vec<i32>,
+    /// The streams to which the leader does not give its queued work, although they accept it.
+    pub blocked: Vec<BlockedWork>,
 }
 
 /// The relevant part of the stored record of an instance or entity.
@@ -120,9 +123,11 @@ impl Partition {
         self.barrier().await?;
         let now = self.shared.now();
         let node = self.group.node();
+        let worker_streams = self.shared.worker_streams.upgrade();
         let inspected = self.shared.with_leader(|leader, tables, _| {
             let here = Here {
                 dispatcher: &leader.dispatcher,
+                worker_streams: worker_streams.as_ref(),
                 node,
                 now,
                 is_sealed: tables.partition().seal != Seal::Open,
@@ -240,6 +245,7 @@ impl FirstEntries {
 /// The leader's state at the time of an inspection.
 struct Here<'a> {
     dispatcher: &'a Dispatcher,
+    worker_streams: Option<&'a WorkerStreams>,
     node: NodeId,
     now: Now,
     is_sealed: bool,
@@ -249,6 +255,25 @@ impl Here<'_> {
     /// Converts the times of an item to the real time. The dispatcher uses the partition's time.
     fn in_real_time(&self, standing: Option<ItemStatus>) -> Option<ItemStatus> {
         standing.map(|it| it.in_real_time(self.now.ahead))
+    }
+
+    /// Adds the streams that do not get the queued work of an inspection. `main` is the class of its turn or batch.
+    fn with_blocked(&self, key: &InstanceKey, main: (WorkKind, Class), mut inspection: Inspection) -> Inspection {
+        let is_queued = |it: &Option<ItemStatus>| it.as_ref().is_some_and(|it| it.place == ItemLocation::Queued);
+        let activities = inspection.awaited.iter().filter_map(|it| match it {
+            Awaited::Activity { name, version, standing, .. } if is_queued(standing) => Some((name.clone(), version.clone())),
+            _ => None,
+        });
+        let activities = BTreeSet::from_iter(activities).into_iter();
+        let activities = activities.map(|(name, version)| (WorkKind::Activity, Class::new(name, version, None)));
+        let queued = is_queued(&inspection.work).then_some(main);
+        if let Some(streams) = self.worker_streams {
+            for (kind, class) in queued.into_iter().chain(activities) {
+                let blocked = streams.blocked(self.dispatcher, key, (kind, &class), self.node);
+                inspection.blocked.extend(blocked);
+            }
+        }
+        inspection
     }
 
     fn of_instance(
@@ -329,7 +354,7 @@ impl Here<'_> {
             AWAITED_MAX => (count - AWAITED_MAX) as u64,
             _ => 0,
         };
-        Inspection {
+        let inspection = Inspection {
             at: self.now.real(),
             record,
             work: self
@@ -346,7 +371,11 @@ impl Here<'_> {
             more,
             is_sealed: self.is_sealed,
             late_activities: lists.late_activities.clone(),
-        }
+            blocked: Vec::new(),
+        };
+        let (name, version) = (instance.name.clone(), instance.version.clone());
+        let class = Class::new(name, version, instance.history_dialect());
+        self.with_blocked(key, (WorkKind::Orchestration, class), inspection)
     }
 
     fn of_entity(
@@ -371,7 +400,7 @@ impl Here<'_> {
             state_bytes: entity.state.as_ref().map_or(0, Bytes::len) as u64,
             failures: entity.failures.clone(),
         };
-        Inspection {
+        let inspection = Inspection {
             at: self.now.real(),
             record,
             work: self.in_real_time(
@@ -383,6 +412,8 @@ impl Here<'_> {
             more: 0,
             is_sealed: self.is_sealed,
             late_activities: Vec::new(),
-        }
+            blocked: Vec::new(),
+        };
+        self.with_blocked(key, (WorkKind::Entity, Class::of_entity(key)), inspection)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_dispatch::{
-    IdleStream, IdleTransport, StreamAddress, WaitingClass, WorkKind, WorkerStreams,
+    Extensions, IdleStream, IdleTransport, StreamAddress, WaitingClass, WorkKind, WorkerStreams,
 };
 use longhaul_peer::{Contact, WeakRpcEndpoint};
 use longhaul_proto::routing::v1 as wire;
@@ -84,6 +84,8 @@ fn encode_class(class: WaitingClass) -> wire::WaitingClass {
         name: class.name.to_string(),
         version: class.version.as_deref().map(str::to_owned),
         computes_turns: class.computes_turns,
+        needs_schedules: class.extensions.schedules,
+        needs_large_payloads: class.extensions.large_payloads,
         excluded: class.excluded,
     }
 }
@@ -95,6 +97,7 @@ fn decode_class(class: wire::WaitingClass) -> Option<WaitingClass> {
         name: class.name.into(),
         version: class.version.map(Into::into),
         computes_turns: class.computes_turns,
+        extensions: Extensions { schedules: class.needs_schedules, large_payloads: class.needs_large_payloads },
         excluded: class.excluded,
     })
 }

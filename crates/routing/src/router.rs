@@ -99,8 +99,7 @@ impl Router {
             node,
             worker_streams: partitions.worker_streams().clone(),
             cluster: cluster.as_ref().map(|it| {
-                let requests: Arc<dyn IdleTransport> = Arc::new(IdleRequests(it.rpc.downgrade()));
-                (it.claims.claims.clone(), requests)
+                Arc::new(IdleRequests(it.rpc.downgrade())) as Arc<dyn IdleTransport>
             }),
         };
         let mut checking = JoinSet::new();

@@ -42,7 +42,7 @@ pub use self::messages::{
 use self::server::Server;
 pub(crate) use self::server::Subscription;
 pub use self::transport::{ClaimTransport, LinkId, NoResponse, Sent};
-use crate::{StreamState, WorkerStreams};
+use crate::WorkerStreams;
 
 /// Sends the claims of this node, and handles those of other nodes. Cheap to clone.
 #[derive(Clone)]
@@ -116,11 +116,6 @@ impl Claims {
     /// announced that it stops.
     pub fn caller_lost(&self, caller: LinkId) {
         self.server.caller_lost(caller);
-    }
-
-    /// Returns the streams of other nodes that have claimed here.
-    pub(crate) fn remote_streams(&self) -> Vec<Arc<StreamState>> {
-        self.server.remote_streams()
     }
 
     /// Returns the number of profiles of other nodes that are subscribed here.

@@ -24,7 +24,7 @@ use super::messages::{
     Ask, Claim, Given, Gone, Leased, LeasedByStream, Polled, Response, Returned,
 };
 use super::transport::{ClaimTransport, LinkId};
-use crate::{Claimed, EncodedItem, Profile, StreamLease, StreamState, WorkKind, WorkerStreams};
+use crate::{Claimed, EncodedItem, Profile, StreamLease, WorkKind, WorkerStreams};
 
 const CLAIMS: &str = "longhaul_claims_total";
 const NOTICES: &str = "longhaul_work_notices_total";
@@ -109,14 +109,6 @@ impl Server {
         let lost = self.0.callers.lock().remove(&id);
         drop(lost);
         self.0.notices.forget(id);
-    }
-
-    pub(super) fn remote_streams(&self) -> Vec<Arc<StreamState>> {
-        let mut states = Vec::new();
-        for node in self.0.callers.lock().values() {
-            states.extend(node.streams.lock().values().map(|it| it.state.clone()));
-        }
-        states
     }
 
     /// Returns the number of profiles of other nodes that are subscribed.

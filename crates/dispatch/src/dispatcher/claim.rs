@@ -10,14 +10,15 @@ use longhaul_limiter::Permitted;
 use longhaul_types::{Feature, HubId};
 
 use super::load_item::{overlong, take};
-use super::{Dispatcher, Queued, instant};
+use super::{Dispatcher, End, Queued, instant};
+use crate::eligibility::{Work, check_leases};
 use crate::fair_queue::Taken;
 use crate::fan_out::{FAN_OUT_MIN, FAN_OUT_PAUSE};
 use crate::history_fetch::HistoryFetch;
 use crate::lease::{Charge, Lease};
 use crate::tiers::Tier;
 use crate::tracker::ItemState;
-use crate::{Claimed, Class, Item, LeaseId, Share, StreamState, WorkKind, fingerprint};
+use crate::{Claimed, Class, Extensions, HasWorker, Item, LeaseId, Share, StreamState, WorkKind, fingerprint};
 
 /// A stream's request for work.
 pub struct ClaimRequest<'a> {
@@ -29,8 +30,8 @@ pub struct ClaimRequest<'a> {
     pub share: Share,
     /// The partition's time.
     pub now: Now,
-    /// Returns whether some stream accepts the class and can replay its histories.
-    pub has_native: &'a dyn Fn(&Class) -> bool,
+    /// Tells which other workers are connected.
+    pub has_worker: HasWorker<'a>,
 }
 
 /// The outcome of a claim, beside its items.
@@ -62,7 +63,6 @@ impl Dispatcher {
         let (hub, kind) = (request.stream.spec.hub, request.kind);
         let tier = Some(request.share.tier).filter(|it| *it != Tier::Backlog)?;
         let gate = self.task_queues.gate_mut(hub)?;
-        let takes = |class: &Class| !class.is_refused_by(request.stream.id) && takes(class);
         let accepts = |(of, class): &(WorkKind, Class)| *of == kind && takes(class);
         let (now, slots) = (
             instant(),
@@ -73,7 +73,7 @@ impl Dispatcher {
         let other = self
             .queues
             .get(&(hub, kind))
-            .and_then(|it| it.first_priority(tier, takes));
+            .and_then(|it| it.first_priority(tier, &takes));
         if !self.task_queues.gate_goes_first(hub, kind, priority, other) {
             return None;
         }
@@ -109,7 +109,7 @@ impl Dispatcher {
     ) -> Option<Taken<Queued>> {
         let (stream, kind) = (request.stream, request.kind);
         let waiting = self.queues.get_mut(&(stream.spec.hub, kind))?;
-        let mut taken = waiting.pop(stream.id, (request.share.tier, self.now), takes)?;
+        let mut taken = waiting.pop((request.share.tier, self.now), takes)?;
         if !taken.class.is_given_back() {
             let entry = self.tracker.get_mut(&taken.item.item);
             let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
@@ -174,7 +174,7 @@ impl Dispatcher {
             kind,
             share,
             now,
-            has_native,
+            has_worker,
         } = *request;
         self.time_is(now.at);
         let hub = stream.spec.hub;
@@ -199,17 +199,15 @@ impl Dispatcher {
         let limit = share.of(ready);
         let capabilities = stream.spec.capabilities;
         let takes = |class: &Class| {
-            class.priority <= share.last_priority
-                && stream.admits(kind, class)
-                && stream.has_room_for(kind, class)
-                && (class.is_spoken_by(capabilities) || !has_native(class))
+            let work = Work { kind, class, has_worker };
+            class.priority <= share.last_priority && work.check_claim(stream).is_ok()
         };
         let (mut left, mut served) = (limit, Served::default());
         let fan_out = share.fan_out.filter(|_| ready >= FAN_OUT_MIN);
         let fan_out_max = fan_out.map(|it| it.of(ready));
         let budget = ReadBudget::begin(tables);
-        while left > 0 && fan_out_max != Some(served.of_fan_outs) && !stream.is_stalled() {
-            if self.lacks_memory_for(stream, kind) {
+        while left > 0 && fan_out_max != Some(served.of_fan_outs) {
+            if check_leases(stream, kind, || self.is_full_of_leases()).is_err() {
                 return Ok(served);
             }
             // Otherwise, work of a later priority would overtake the rows that are not read yet.
@@ -282,6 +280,11 @@ impl Dispatcher {
                 }
                 continue;
             };
+            if is_for_payload_store(request, &class, &claimed) {
+                self.refund(hub, charge.as_deref());
+                self.queue(item, class.with_references(), None, End::Front);
+                continue;
+            }
             if !capabilities.computes_turns {
                 self.repeat_turn(&mut body, &mut claimed);
             }
@@ -343,4 +346,16 @@ impl Dispatcher {
         served.left_to_others = left == 0 && limit < share.free && (limit as usize) < ready;
         Ok(served)
     }
+}
+
+/// Returns whether an item has to be left to another worker, because it may refer to payloads that only that one can read.
+fn is_for_payload_store(request: &ClaimRequest<'_>, class: &Class, claimed: &Claimed) -> bool {
+    if request.stream.spec.capabilities.extensions.large_payloads || class.has_references {
+        return false;
+    }
+    let needed = Extensions {
+        large_payloads: true,
+        ..Extensions::needed_for(request.kind, class)
+    };
+    (request.has_worker)(class, needed) && claimed.may_have_references()
 }

@@ -6,7 +6,7 @@ use foldhash::HashSet;
 use longhaul_types::HubId;
 
 use super::Dispatcher;
-use crate::{Item, StreamState, WorkKind};
+use crate::{Item, WorkKind};
 
 /// An instance or entity that has items, with its turn or batch.
 const INSTANCE_BYTES: usize = 740;
@@ -27,7 +27,7 @@ const WHOLE_LEASE_BYTES: usize = 1_600;
 
 /// Numbers of leases that a partition, and a stream for each kind of work, get even if memory is full, so that the node can drain.
 const PARTITION_LEASES_MIN: usize = 512;
-const STREAM_LEASES_MIN: u32 = 16;
+pub(crate) const STREAM_LEASES_MIN: u32 = 16;
 
 /// The numbers of a task hub's classes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -53,17 +53,12 @@ impl Dispatcher {
     }
 
     /// Returns whether the node's memory is full, and leases take most of this partition's.
-    pub(super) fn is_full_of_leases(&self) -> bool {
+    pub(crate) fn is_full_of_leases(&self) -> bool {
         // Without the lost ones, which would hold back the workers that have to take them again.
         let at_streams = || self.by_stream.values().map(HashSet::len).sum::<usize>();
         self.is_memory_full
             && at_streams() >= PARTITION_LEASES_MIN
             && 2 * self.lease_bytes() >= self.memory_bytes()
-    }
-
-    /// Returns whether a stream has to wait for further items because of that.
-    pub(super) fn lacks_memory_for(&self, stream: &StreamState, kind: WorkKind) -> bool {
-        stream.leased()[kind as usize] >= STREAM_LEASES_MIN && self.is_full_of_leases()
     }
 
     /// Returns the number of a task hub's items that wait in memory for a worker or a permit.

@@ -15,6 +15,7 @@ use longhaul_types::{ExecutionId, InstanceId, PartitionCount};
 
 mod cluster;
 mod extended_sessions;
+mod extensions;
 mod failures;
 mod fairness;
 mod memory;
@@ -28,7 +29,7 @@ use super::*;
 use crate::CommandTarget;
 use crate::fair_queue::FairQueue;
 use crate::worker_streams::{WorkerStream, WorkerStreams};
-use crate::{Capabilities, Claimed, Filters, NameFilter, Share, StreamSpec, Tokens};
+use crate::{Capabilities, Claimed, Extensions, Filters, NameFilter, Share, StreamSpec, Tokens};
 
 const HUB: HubId = HubId(1);
 
@@ -257,7 +258,7 @@ impl Fixture {
             kind,
             share,
             now: self.now.into(),
-            has_native: &|class| self.worker_streams.has_native(HUB, kind, class),
+            has_worker: &|class, needed| self.worker_streams.has_worker(HUB, kind, class, needed),
         };
         let nonces = &mut self.nonce;
         let mut nonce = || {

@@ -25,15 +25,13 @@ impl Waiting {
     /// Takes the next item of a tier for a stream that accepts the classes for which `takes` returns true.
     pub(super) fn pop(
         &mut self,
-        stream: u64,
         (tier, now): (Tier, Timestamp),
         takes: impl Fn(&Class) -> bool,
     ) -> Option<Taken<Queued>> {
         let takes =
             |class: &Class| tier.has_queued(self.first_work.is_backlog(class)) && takes(class);
-        let others = |class: &Class| !class.is_refused_by(stream) && takes(class);
         self.given_back
-            .pop(now, others)
+            .pop(now, takes)
             .or_else(|| self.queue.pop(now, takes))
     }
 

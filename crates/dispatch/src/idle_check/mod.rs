@@ -30,8 +30,8 @@ pub(crate) use self::idleness::Idleness;
 use self::missed::MissedLog;
 pub use self::missed::MissedWork;
 use self::sightings::{Due, Sightings};
-use crate::claims::Claims;
-use crate::{OverdueClass, StreamAddress, StreamState, WorkKind, WorkerStreams};
+use crate::eligibility::Work;
+use crate::{Extensions, OverdueClass, StreamAddress, StreamState, WorkKind, WorkerStreams};
 
 const MISSED: &str = "longhaul_work_missed_total";
 
@@ -51,6 +51,8 @@ pub struct WaitingClass {
     pub version: Option<Arc<str>>,
     /// Whether only streams that compute turns get the work, or only the others; `None` if all do.
     pub computes_turns: Option<bool>,
+    /// The extensions without which a stream does not get the work.
+    pub extensions: Extensions,
     /// Numbers of the streams to which the leader does not give it at present.
     pub excluded: Vec<u64>,
 }
@@ -96,8 +98,8 @@ pub struct IdleCheck {
     pub node: NodeId,
     /// Its streams and partitions.
     pub worker_streams: WorkerStreams,
-    /// Its claims, and the way to the other nodes; `None` on a single node.
-    pub cluster: Option<(Claims, Arc<dyn IdleTransport>)>,
+    /// The way to the other nodes; `None` on a single node.
+    pub cluster: Option<Arc<dyn IdleTransport>>,
 }
 
 impl IdleCheck {
@@ -152,7 +154,7 @@ impl IdleCheck {
         let mut requests = self.requests(classes);
         let own = requests.remove(&self.node).unwrap_or_default();
         let mut responses = vec![(self.node, self.worker_streams.idle_streams(&own))];
-        if let Some((_, transport)) = &self.cluster {
+        if let Some(transport) = &self.cluster {
             let asked = requests.into_iter().map(|(node, request)| async move {
                 (node, transport.idle_streams(node, request).await)
             });
@@ -168,11 +170,10 @@ impl IdleCheck {
     /// or are stalled here.
     fn requests(&self, classes: &[OverdueClass]) -> BTreeMap<NodeId, Vec<WaitingClass>> {
         let for_all = Vec::from_iter(classes.iter().map(|it| self.waiting_class(it)));
-        let others = self.cluster.iter().flat_map(|(_, it)| it.nodes());
+        let others = self.cluster.iter().flat_map(|it| it.nodes());
         let nodes = others.chain([self.node]);
         let mut requests = BTreeMap::from_iter(nodes.map(|node| (node, for_all.clone())));
-        let remote = self.cluster.iter().flat_map(|(it, _)| it.remote_streams());
-        for stream in remote.chain(self.worker_streams.states()) {
+        for stream in self.worker_streams.all_states() {
             let StreamAddress {
                 node,
                 stream: number,
@@ -188,22 +189,25 @@ impl IdleCheck {
 
     fn waiting_class(&self, overdue: &OverdueClass) -> WaitingClass {
         let (hub, kind, class) = (overdue.instance.hub, overdue.kind, &overdue.class);
-        // Streams that cannot replay a history get it only if there are no others.
+        // Streams that are a poor fit get the work only if there are no others.
         let has_native = |_: &_| self.worker_streams.has_native(hub, kind, class);
         let dialect = class.dialect.filter(has_native);
+        let needed = Some(Extensions::needed_for(kind, class));
+        let needed = needed.filter(|it| self.worker_streams.has_worker(hub, kind, class, *it));
         WaitingClass {
             hub,
             kind,
             name: class.name.clone(),
             version: class.version.clone(),
             computes_turns: dialect.map(|it| it.is_written_by_clients()),
+            extensions: needed.unwrap_or_default(),
             excluded: Vec::new(),
         }
     }
 
     async fn offer_again(&self, stream: StreamAddress) -> bool {
         match &self.cluster {
-            Some((_, transport)) if stream.node != self.node => transport.offer_again(stream).await,
+            Some(transport) if stream.node != self.node => transport.offer_again(stream).await,
             _ => {
                 let streams = &self.worker_streams;
                 streams.offer_again(stream.stream, self.node).await
@@ -250,8 +254,7 @@ fn is_excluded(stream: &StreamState, overdue: &OverdueClass) -> bool {
     let OverdueClass { kind, class, .. } = overdue;
     stream.spec.hub == overdue.instance.hub
         && (stream.is_stalled()
-            || class.is_refused_by(stream.id)
-            || !stream.has_room_for(*kind, class)
+            || Work::for_any_fit(*kind, class).check_setbacks(stream).is_err()
             || (class.suspicion.is_lost() && stream.suspects.may_have_others()))
 }
 

@@ -22,6 +22,7 @@ impl WaitingClass {
             && self
                 .computes_turns
                 .is_none_or(|it| it == spec.capabilities.computes_turns)
+            && spec.capabilities.extensions.include(self.extensions)
             && !self.excluded.contains(&stream.id)
             && filters.is_none_or(|it| it.admits(self.kind, &self.name, version))
     }

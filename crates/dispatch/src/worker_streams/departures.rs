@@ -6,6 +6,7 @@ use std::time::Duration;
 use longhaul_types::HubId;
 use tokio::time::Instant;
 
+use crate::eligibility::Work;
 use crate::{Class, Profile, WorkKind};
 
 /// Number of different workers that are remembered.
@@ -41,8 +42,8 @@ impl Departures {
 
     /// Returns the time that has at least passed since a worker left that accepted the class.
     pub(super) fn since_last(&self, hub: HubId, kind: WorkKind, class: &Class) -> Duration {
-        let mut left = self.left.iter();
-        let last = left.rfind(|(it, _)| it.hub == hub && it.is_native(kind, class));
+        let (mut left, work) = (self.left.iter(), Work::for_native_fit(kind, class));
+        let last = left.rfind(|(it, _)| it.hub == hub && it.may_take(work));
         last.map_or(self.known_since, |(_, at)| *at).elapsed()
     }
 }

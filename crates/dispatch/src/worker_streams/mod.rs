@@ -6,6 +6,7 @@
 //!   wake.rs     wakes one stream for each work item that becomes ready
 //!   repeat.rs   wakes them again while work stays queued
 //!   claim.rs    takes a stream's share of the ready items, the oldest first
+//!   blocked.rs  reports why streams get none of the waiting work
 //!   pacer.rs    gives a stream no more items than its worker has threads for
 //!   hosted_partition.rs  the partitions of this node, as streams see them
 //!   remote.rs   the subscriptions of other nodes
@@ -14,6 +15,7 @@
 //! ```
 
 mod arrivals;
+mod blocked;
 mod claim;
 mod departures;
 mod hosted_partition;
@@ -44,10 +46,11 @@ pub use self::stream::WorkerStream;
 pub use self::wake::Reminder;
 use self::wake::Rotation;
 use crate::claims::{Client, LeasesRequest, Subscription};
+use crate::eligibility::Work;
 use crate::fan_out::FanOutShares;
 use crate::idle_check::CheckState;
 use crate::{
-    Backlogs, Capabilities, Class, Dispatcher, Foreign, Introduction, LeaseHolder, Profile,
+    Backlogs, Capabilities, Class, Dispatcher, Extensions, Foreign, Introduction, LeaseHolder, Profile,
     StreamAddress, StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
 };
 
@@ -70,6 +73,10 @@ impl WeakWorkerStreams {
 struct Registry {
     by_hub: RwLock<HashMap<HubId, HubStreams>>,
     partitions: RwLock<Arc<[Arc<dyn HostedPartition>]>>,
+    /// The streams of other nodes that have claimed work here. Closed ones are removed when the next one is added.
+    foreign: Mutex<Vec<Weak<StreamState>>>,
+    /// Whether any worker with a store for large payloads has connected. Most claims need not search for one.
+    has_seen_payload_store: AtomicBool,
     last_id: AtomicU64,
     draining: AtomicBool,
     /// Claims work of other nodes; not set on a single node.
@@ -134,6 +141,8 @@ pub struct StreamView {
     pub windows: [u32; 3],
     /// Whether it gets no new items, because its worker is about to disconnect or has an expired credential.
     pub draining: bool,
+    /// Whether its worker has an expired credential, and is not about to disconnect.
+    pub expired: bool,
     /// Whether its worker does not answer pings.
     pub unresponsive: bool,
     /// For how long its client is known not to have read it, while work has waited.
@@ -142,13 +151,15 @@ pub struct StreamView {
 
 impl StreamView {
     fn of(state: &StreamState) -> Self {
+        let is_expired = state.expired.load(Ordering::Relaxed);
         Self {
             number: state.id,
             spec: state.spec.clone(),
             introduction: state.introduction.get().cloned(),
             out: state.leased(),
             windows: state.windows(),
-            draining: state.is_draining() || state.expired.load(Ordering::Relaxed),
+            draining: state.is_draining() || is_expired,
+            expired: is_expired && !state.is_draining(),
             unresponsive: state.unresponsive.load(Ordering::Relaxed),
             unread_for: state.idleness.unread_for(tokio::time::Instant::now()),
         }
@@ -203,7 +214,19 @@ impl WorkerStreams {
 
     pub(crate) fn new_state(&self, spec: StreamSpec, foreign: Option<Foreign>) -> Arc<StreamState> {
         let id = self.0.last_id.fetch_add(1, Ordering::Relaxed) + 1;
-        Arc::new(StreamState::new(id, spec, foreign))
+        self.note_capabilities(spec.capabilities);
+        let state = Arc::new(StreamState::new(id, spec, foreign));
+        if state.origin.is_some() {
+            let mut foreign = self.0.foreign.lock();
+            foreign.retain(|it| it.strong_count() > 0);
+            foreign.push(Arc::downgrade(&state));
+        }
+        state
+    }
+
+    fn note_capabilities(&self, worker: Capabilities) {
+        let seen = &self.0.has_seen_payload_store;
+        seen.fetch_or(worker.extensions.large_payloads, Ordering::Relaxed);
     }
 
     /// Must be called before the stream stops taking work.
@@ -305,6 +328,13 @@ impl WorkerStreams {
         streams.cloned().collect()
     }
 
+    /// Returns those, and the streams of other nodes that have claimed work here.
+    pub(crate) fn all_states(&self) -> Vec<Arc<StreamState>> {
+        let mut states = self.states();
+        states.extend(self.0.foreign.lock().iter().filter_map(Weak::upgrade));
+        states
+    }
+
     /// Returns the streams of all nodes that get no work from this one, because others have just taken over their turns.
     #[must_use]
     pub fn stalled(&self, here: NodeId) -> Vec<StreamAddress> {
@@ -379,12 +409,24 @@ impl WorkerStreams {
     /// Returns whether a stream that takes work now, here or on another node, accepts the class and can replay its
     /// histories.
     pub fn has_native(&self, hub: HubId, kind: WorkKind, class: &Class) -> bool {
+        self.has_worker(hub, kind, class, Extensions::NONE)
+    }
+
+    /// Returns whether there is such a stream with certain extensions.
+    pub fn has_worker(&self, hub: HubId, kind: WorkKind, class: &Class, needed: Extensions) -> bool {
+        if needed.large_payloads && !self.0.has_seen_payload_store.load(Ordering::Relaxed) {
+            return false;
+        }
+        let work = Work::for_native_fit(kind, class);
+        let fits = |filters: &Option<_>, worker: Capabilities| {
+            worker.extensions.include(needed) && work.check_profile(filters.as_ref(), worker).is_ok()
+        };
         let by_hub = self.0.by_hub.read();
         by_hub.get(&hub).is_some_and(|of_hub| {
-            let mut streams = of_hub.streams.iter();
-            let mut subscriptions = of_hub.subscriptions.iter();
-            streams.any(|it| it.is_native(kind, class))
-                || subscriptions.any(|it| it.profile.is_native(kind, class))
+            let mut streams = of_hub.streams.iter().filter(|it| !it.is_draining());
+            let mut profiles = of_hub.subscriptions.iter().map(|it| &it.profile);
+            streams.any(|it| fits(&it.spec.filters, it.spec.capabilities))
+                || profiles.any(|it| fits(&it.filters, it.capabilities))
         })
     }
 

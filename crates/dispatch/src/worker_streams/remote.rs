@@ -22,6 +22,7 @@ impl WorkerStreams {
     }
 
     pub(crate) fn subscribe(&self, subscription: Arc<Subscription>) {
+        self.note_capabilities(subscription.profile.capabilities);
         let mut by_hub = self.0.by_hub.write();
         let of_hub = by_hub.entry(subscription.profile.hub).or_default();
         of_hub.subscriptions.push(subscription);

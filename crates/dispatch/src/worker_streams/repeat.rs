@@ -11,7 +11,8 @@ use foldhash::HashSet;
 use longhaul_types::{HubId, PartitionId};
 
 use super::WorkerStreams;
-use crate::{Class, Dispatcher, Profile, StreamState, WorkKind};
+use crate::eligibility::Work;
+use crate::{Class, Dispatcher, Extensions, Profile, StreamState, WorkKind};
 
 /// Pause between two rounds. Work counts when it is queued in two of them in a row.
 const ROUND: Duration = Duration::from_millis(500);
@@ -23,25 +24,32 @@ type Queued = HashSet<(PartitionId, HubId, WorkKind, Class)>;
 pub(crate) struct WaitingWork {
     kind: WorkKind,
     pub(crate) class: Class,
-    /// Whether some stream accepts it and can replay its histories. No other stream gets it then.
+    /// Whether some stream accepts it and can replay its histories.
     has_native: bool,
+    /// Whether such a stream also has the extensions that it needs.
+    has_best_fit: bool,
 }
 
 impl WaitingWork {
     /// Returns whether streams of a profile get it, unless one of them is refused.
     pub(crate) fn suits(&self, profile: &Profile) -> bool {
-        profile.admits(self.kind, &self.class)
-            && (self.class.is_spoken_by(profile.capabilities) || !self.has_native)
+        self.passes(|work| profile.may_take(work))
     }
 
     /// Returns whether a stream gets it now.
     pub(crate) fn is_for(&self, stream: &StreamState) -> bool {
-        let (kind, class) = (self.kind, &self.class);
-        stream.free(kind) > 0
-            && stream.admits(kind, class)
-            && (class.is_spoken_by(stream.spec.capabilities) || !self.has_native)
-            && !class.is_refused_by(stream.id)
-            && stream.has_room_for(kind, class)
+        self.passes(|work| work.check(stream).is_ok())
+    }
+
+    fn passes(&self, check: impl FnOnce(Work<'_>) -> bool) -> bool {
+        check(Work {
+            kind: self.kind,
+            class: &self.class,
+            has_worker: &|_, needed| match needed {
+                Extensions::NONE => self.has_native,
+                _ => self.has_best_fit,
+            },
+        })
     }
 }
 
@@ -78,11 +86,12 @@ impl WorkerStreams {
                 let of_kind = waiting.entry((hub, kind)).or_default();
                 let entry = (partition.id(), hub, kind, class.clone());
                 if before.contains(&entry) {
-                    let has_native = self.has_native(hub, kind, &class);
+                    let needed = Extensions::needed_for(kind, &class);
                     of_kind.push(WaitingWork {
                         kind,
+                        has_native: self.has_native(hub, kind, &class),
+                        has_best_fit: self.has_worker(hub, kind, &class, needed),
                         class,
-                        has_native,
                     });
                 }
                 queued.insert(entry);

@@ -11,7 +11,8 @@ use longhaul_types::HubId;
 use tokio::sync::Notify;
 
 use super::{HubStreams, WorkerStreams};
-use crate::{Class, WorkKind};
+use crate::eligibility::Work;
+use crate::{Class, Extensions, WorkKind};
 
 /// How long woken streams have to take an item before further ones are woken.
 const REMIND_AFTER: Duration = Duration::from_millis(10);
@@ -69,11 +70,12 @@ impl HubStreams {
         let more = self.next_stream[kind as usize].wake(&self.streams, items, |stream| {
             stream.can_take(kind, class) && stream.wake_if_looking()
         });
-        if !more && class.dialect.is_some() {
-            // Streams that cannot replay the history get the item if there are no others.
+        let prefers_some = || class.dialect.is_some() || Extensions::needed_for(kind, class) != Extensions::NONE;
+        if !more && prefers_some() {
+            // Streams that are a poor fit get the item if there are no others.
+            let work = Work::for_any_fit(kind, class);
             for stream in &self.streams {
-                let is_other = !class.is_spoken_by(stream.spec.capabilities);
-                if is_other && stream.free(kind) > 0 && stream.admits(kind, class) {
+                if work.check(stream).is_ok() && !stream.can_take(kind, class) {
                     stream.wake_if_looking();
                 }
             }

@@ -1,6 +1,6 @@
 //! GetWorkItems: the limits, filters and capabilities of a worker stream.
 
-use longhaul_dispatch::{ANY_ENTITY, Capabilities, Filters, NameFilter, StreamSpec};
+use longhaul_dispatch::{ANY_ENTITY, Capabilities, Extensions, Filters, NameFilter, StreamSpec};
 use longhaul_proto::sidecar::{GetWorkItemsRequest, WorkItemFilters, WorkerCapability};
 use longhaul_types::HubId;
 
@@ -47,7 +47,7 @@ pub(crate) fn session_spec(
     let accepts_task_aliases =
         sdk.is_some_and(|sdk| user_agent::hides_task_ids(sdk) && !is_go_1(sdk, &request));
     let worker_id = worker_id.or(Some(request.worker_instance_id).filter(|it| !it.is_empty()));
-    let history_streaming = WorkerCapability::HistoryStreaming as i32;
+    let has = |capability: WorkerCapability| request.capabilities.contains(&capability.into());
     Ok(StreamSpec {
         hub,
         worker_id,
@@ -64,12 +64,16 @@ pub(crate) fn session_spec(
                 filters
             }),
         capabilities: Capabilities {
-            history_streaming: request.capabilities.contains(&history_streaming),
+            history_streaming: has(WorkerCapability::HistoryStreaming),
             computes_turns: false,
             message_bytes_max: sdk
                 .is_some_and(user_agent::refuses_long_messages)
                 .then_some(config.work_item_bytes_max),
             accepts_task_aliases,
+            extensions: Extensions {
+                schedules: has(WorkerCapability::ScheduledTasks),
+                large_payloads: has(WorkerCapability::LargePayloads),
+            },
         },
     })
 }
@@ -181,6 +185,22 @@ mod tests {
         for (limits, row) in cases {
             let refusal = limits.expect_err("negative");
             assert!(refusal.is(row, &NEGATIVE_LIMIT), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn announced_capabilities_become_extensions() {
+        for (announced, schedules, large_payloads) in [
+            (WorkerCapability::HistoryStreaming, false, false),
+            (WorkerCapability::ScheduledTasks, true, false),
+            (WorkerCapability::LargePayloads, false, true),
+        ] {
+            let request = GetWorkItemsRequest {
+                capabilities: vec![announced.into()],
+                ..Default::default()
+            };
+            let extensions = spec(request).expect("valid").capabilities.extensions;
+            assert_eq!(extensions, Extensions { schedules, large_payloads });
         }
     }
 

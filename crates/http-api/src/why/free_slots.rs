@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use longhaul_dispatch::{Blocked, Capacity};
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
 use longhaul_limiter::Hold;
 use longhaul_proto::admin::v1::{MissedWork, WaitingWork, WorkerStream};
@@ -13,7 +14,8 @@ use super::{Facts, format, reason};
 /// A wait beside a free slot is usual up to this time, because the numbers are collected one after the other.
 const BRIEF_WAIT: Duration = Duration::from_secs(5);
 
-/// Number of setbacks from which an item may be a suspect, of which a worker gets only a few.
+/// Number of setbacks from which an item may be a suspect, of which a worker gets only a few. The leader reports most such cases,
+/// but not if it runs an earlier release, or if the worker has suspects of other nodes.
 const SUSPECT_SETBACKS: u32 = 2;
 
 /// A queued work item, and the workers that accept it.
@@ -32,21 +34,23 @@ pub(super) struct Wait<'a> {
 /// The reason why a worker gets no work at present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Obstacle {
-    Unresponsive,
+    Blocked(Blocked),
+    /// It may take the work, but does not read its stream.
     Unread,
-    Stalled,
 }
 
 impl Facts<'_> {
     /// Returns the reason for a wait that no limit, pause or lack of slots explains.
     pub(super) fn beside_free_slots(&self, wait: &Wait<'_>) -> Reason {
-        let with_room = wait.takers.iter().filter(|it| room(it, wait.kind) > 0);
-        let (ready, held): (Vec<&WorkerStream>, Vec<_>) =
-            with_room.partition(|it| self.obstacle(it).is_none());
+        let (mut ready, mut held) = (Vec::new(), Vec::new());
+        for worker in wait.takers.iter().filter(|it| room(it, wait.kind) > 0) {
+            match self.obstacle(wait, worker) {
+                Some(obstacle) => held.push((obstacle, *worker)),
+                None => ready.push(*worker),
+            }
+        }
         if ready.is_empty() {
-            let held = held.into_iter();
-            let first = held.filter_map(|it| Some((self.obstacle(it)?, it)));
-            return match first.min_by_key(|(obstacle, _)| *obstacle) {
+            return match held.into_iter().min_by_key(|(obstacle, _)| *obstacle) {
                 Some((obstacle, worker)) => obstacle.reason(wait, worker),
                 None => without_threads(wait),
             };
@@ -81,15 +85,26 @@ impl Facts<'_> {
         attention(reason(kind, text).with_advice(advice))
     }
 
-    fn obstacle(&self, worker: &WorkerStream) -> Option<Obstacle> {
+    /// Combines the reports of the worker's node, of the item's leader, and of other leaders.
+    fn obstacle(&self, wait: &Wait<'_>, worker: &WorkerStream) -> Option<Obstacle> {
+        let address = (worker.node, worker.number);
         let mut stalled = self.queues.work.stalled.iter();
-        if worker.unresponsive {
-            Some(Obstacle::Unresponsive)
-        } else if worker.unread_ms.is_some() {
-            Some(Obstacle::Unread)
-        } else {
-            let is_stalled = stalled.any(|it| (it.node, it.number) == (worker.node, worker.number));
-            is_stalled.then_some(Obstacle::Stalled)
+        let capacity = Capacity {
+            is_draining: worker.draining,
+            is_expired: worker.credential_expired,
+            is_unresponsive: worker.unresponsive,
+            is_stalled: stalled.any(|it| (it.node, it.number) == address),
+            ..Capacity::default()
+        };
+        let at_leader = self.inspection.blocked.iter().find(|it| {
+            (it.stream.node.0, it.stream.stream) == address
+                && (it.kind, &*it.name, it.version.as_deref()) == (wait.kind, wait.name, wait.version)
+        });
+        let blocked = capacity.check_connection().err();
+        match blocked.or(at_leader.map(|it| it.reason)) {
+            // A worker that does not read its stream loses its turns, and so is stalled, too.
+            None | Some(Blocked::Stalled) if worker.unread_ms.is_some() => Some(Obstacle::Unread),
+            blocked => blocked.map(Obstacle::Blocked),
         }
     }
 
@@ -113,15 +128,7 @@ impl Facts<'_> {
             return Some(reason(ReasonKind::Limited, text));
         }
         if wait.setbacks >= SUSPECT_SETBACKS && ready.iter().all(|it| used(it, wait.kind) > 0) {
-            let text = phrase!(
-                "{waited}. It has come back {times} times, and a worker gets only a few items at a time that were repeatedly lost.",
-                waited,
-                times = wait.setbacks
-            );
-            return Some(
-                reason(ReasonKind::Retrying, text)
-                    .with_advice("check the worker logs; an additional worker would take it now"),
-            );
+            return Some(isolated(waited, wait.setbacks));
         }
         let is_for_them = |row: &&WaitingWork| {
             let accepts = |it: &&WorkerStream| {
@@ -159,21 +166,58 @@ impl Wait<'_> {
 impl Obstacle {
     fn reason(self, wait: &Wait<'_>, worker: &WorkerStream) -> Reason {
         let (severity, problem, advice) = match self {
-            Self::Unresponsive => (
-                Concern::Attention,
-                "is not responding to pings, and gets no work until it does",
-                "if the worker process is frozen, kill it, or start another worker",
-            ),
             Self::Unread => (
                 Concern::Attention,
                 "is not reading its stream",
                 "if the worker process is stuck, kill it, or start another worker",
             ),
-            Self::Stalled => (
+            Self::Blocked(Blocked::CredentialExpired) => (
+                Concern::Attention,
+                "its credential has expired, so it only finishes the work that it has",
+                "start a worker with a valid credential",
+            ),
+            Self::Blocked(Blocked::Unresponsive) => (
+                Concern::Attention,
+                "is not responding to pings, and gets no work until it does",
+                "if the worker process is frozen, kill it, or start another worker",
+            ),
+            Self::Blocked(Blocked::MemoryLimit) => (
+                Concern::Attention,
+                "the work that workers already hold has used up the server's memory for waiting work",
+                "raise memory.waiting or memory.limit, or lower the workers' concurrency limit",
+            ),
+            Self::Blocked(Blocked::Stalled) => (
                 Concern::Ok,
                 "was too slow with a turn, and gets no work until it responds, for at most 40 s",
                 "if this repeats, find out why the worker takes so long to process a turn",
             ),
+            Self::Blocked(Blocked::RecentlyAbandoned) => (
+                Concern::Ok,
+                "has just abandoned it",
+                "if this repeats, check the worker logs",
+            ),
+            Self::Blocked(Blocked::MissingExtension) => (
+                Concern::Ok,
+                "has not enabled the SDK feature that it needs (scheduled tasks or large payloads), so it waits for a worker that has",
+                "enable that feature on all workers, or add workers that have it",
+            ),
+            Self::Blocked(Blocked::IncompatibleHistory) => (
+                Concern::Ok,
+                "cannot replay its history, so it waits for a worker of the framework that started it",
+                "if that is too slow, add workers of that framework",
+            ),
+            Self::Blocked(Blocked::Draining) => (
+                Concern::Ok,
+                "is shutting down",
+                "start another worker",
+            ),
+            Self::Blocked(Blocked::FilterMismatch) => (
+                Concern::Attention,
+                "does not accept it",
+                "add it to the work item filters of a connected worker",
+            ),
+            Self::Blocked(Blocked::CrashIsolation) => return isolated(&wait.waited, wait.setbacks),
+            Self::Blocked(Blocked::NoFreeThread | Blocked::NoFreeSlot) => return without_threads(wait),
         };
         let text = phrase!(
             "{waited} for a worker: {worker} has a free slot for it, but {problem}.",
@@ -186,6 +230,15 @@ impl Obstacle {
             ..reason(ReasonKind::WorkersBusy, text).with_advice(advice)
         }
     }
+}
+
+fn isolated(waited: &Phrase, setbacks: u32) -> Reason {
+    let text = phrase!(
+        "{waited}. It has come back {setbacks} times, and a worker gets only a few items at a time that were repeatedly lost.",
+        waited,
+        setbacks
+    );
+    reason(ReasonKind::Retrying, text).with_advice("check the worker logs; an additional worker would take it now")
 }
 
 fn without_threads(wait: &Wait<'_>) -> Reason {

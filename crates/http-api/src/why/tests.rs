@@ -62,6 +62,7 @@ fn running() -> Inspection {
         more: 0,
         is_sealed: false,
         late_activities: Vec::new(),
+        blocked: Vec::new(),
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) const CAME_BACK_ADVICE: &str = "check the worker logs: each one aband
 /// Maximum number of the versions of workers that a reason names.
 const VERSIONS_MAX: usize = 10;
 
-/// The workers of a task hub that still accept work. Draining workers are left out.
+/// The workers of a task hub that still accept work. Draining workers are left out, unless they only need a new credential.
 pub(crate) struct WorkerPool<'a> {
     facts: &'a Facts<'a>,
     members: Vec<Member<'a>>,
@@ -39,7 +39,7 @@ type Class<'a> = (&'a str, Option<&'a str>);
 
 impl<'a> WorkerPool<'a> {
     pub(crate) fn of(facts: &'a Facts<'a>) -> Self {
-        let streams = facts.streams.iter().filter(|stream| !stream.draining);
+        let streams = facts.streams.iter().filter(|it| !it.draining || it.credential_expired);
         let members = streams.map(|stream| Member {
             stream,
             filters: streams::filters(stream),

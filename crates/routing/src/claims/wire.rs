@@ -10,7 +10,7 @@ use longhaul_dispatch::claims::{
     Ask, ByKind, Claim, Freed, Given, Gone, Notice, PollSeq, Polled, Response,
 };
 use longhaul_dispatch::{
-    Capabilities, EncodedItem, Filters, NameFilter, Profile, Suspicion, WorkKind,
+    Extensions, Capabilities, EncodedItem, Filters, NameFilter, Profile, Suspicion, WorkKind,
 };
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
@@ -276,6 +276,8 @@ fn profile_to_wire(profile: Profile) -> proto::ClaimProfile {
         computes_turns: profile.capabilities.computes_turns,
         message_bytes_max: profile.capabilities.message_bytes_max,
         accepts_task_aliases: profile.capabilities.accepts_task_aliases,
+        schedules: profile.capabilities.extensions.schedules,
+        large_payloads: profile.capabilities.extensions.large_payloads,
     }
 }
 
@@ -297,6 +299,7 @@ fn profile_from_wire(profile: proto::ClaimProfile) -> Profile {
             computes_turns: profile.computes_turns,
             message_bytes_max: profile.message_bytes_max,
             accepts_task_aliases: profile.accepts_task_aliases,
+ extensions: Extensions { schedules: profile.schedules, large_payloads: profile.large_payloads },
         },
     }
 }

@@ -1,11 +1,12 @@
 //! Encodes what a leader knows about the reason why an instance or entity is waiting.
 
-use longhaul_dispatch::{ItemLocation, ItemStatus, StreamAddress};
+use longhaul_dispatch::{Blocked, BlockedWork, ItemLocation, ItemStatus, StreamAddress, WorkKind};
 use longhaul_partition::{Awaited, Inspection, Recorded};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records::{failures_from_wire, failures_to_wire};
 use longhaul_types::NodeId;
 use wire::awaited::{self as a, What};
+use wire::blocked_work::Reason;
 use wire::standing::{self as s, Place};
 
 use super::values::{
@@ -39,6 +40,7 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
         more: inspection.more,
         sealed: inspection.is_sealed,
         late_activities: inspection.late_activities,
+        blocked: inspection.blocked.iter().map(blocked_to_wire).collect(),
         execution_id: record.execution.as_ref().map(execution_to_wire),
     }
 }
@@ -73,6 +75,53 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
         more: inspection.more,
         is_sealed: inspection.sealed,
         late_activities: inspection.late_activities,
+        blocked: inspection.blocked.iter().filter_map(blocked).collect(),
+    })
+}
+
+/// Defines both directions of the mapping between [`Blocked`] and [`Reason`], whose variants have the same names.
+macro_rules! map_reasons {
+    ($($name:ident),*) => {
+        fn reason_to_wire(reason: Blocked) -> Reason {
+            match reason {
+                $(Blocked::$name => Reason::$name,)*
+            }
+        }
+
+        fn reason(reason: Reason) -> Option<Blocked> {
+            match reason {
+                Reason::Unspecified => None,
+                $(Reason::$name => Some(Blocked::$name),)*
+            }
+        }
+    };
+}
+
+map_reasons!(
+    CredentialExpired, Unresponsive, MemoryLimit, Stalled, CrashIsolation, RecentlyAbandoned, MissingExtension,
+    IncompatibleHistory, Draining, NoFreeThread, NoFreeSlot, FilterMismatch
+);
+
+fn blocked_to_wire(work: &BlockedWork) -> wire::BlockedWork {
+    wire::BlockedWork {
+        kind: work.kind as u32,
+        name: text_to_wire(&work.name),
+        version: work.version.as_deref().map(text_to_wire),
+        node: work.stream.node.0,
+        stream: work.stream.stream,
+        reason: reason_to_wire(work.reason).into(),
+    }
+}
+
+/// Returns `None` for an entry that this release does not understand, because the rest of the inspection is still useful.
+fn blocked(work: &wire::BlockedWork) -> Option<BlockedWork> {
+    let version = work.version.as_ref().map(|it| shared(it, "version"));
+    Some(BlockedWork {
+        kind: *WorkKind::ALL.get(work.kind as usize)?,
+        name: shared(&work.name, "name").ok()?,
+        version: version.transpose().ok()?,
+        stream: StreamAddress { node: NodeId(work.node), stream: work.stream },
+        reason: reason(work.reason())?,
     })
 }
 

@@ -17,6 +17,7 @@ use super::credit::Credits;
 use super::notices::Notices;
 use crate::claims::messages::{ByKind, Notice, PollSeq};
 use crate::claims::transport::LinkId;
+use crate::eligibility::Work;
 use crate::worker_streams::WaitingWork;
 use crate::{Class, Profile, StreamState, WorkKind};
 
@@ -130,8 +131,8 @@ impl Subscription {
         admits
     }
 
-    /// Notifies the node of new work if it waits for work of this class. Returns whether it waits, and its streams can replay
-    /// the history.
+    /// Notifies the node of new work if it waits for work of this class. Returns whether it waits, and its streams
+    /// are certain to get the work.
     pub(crate) fn wake(self: &Arc<Self>, kind: WorkKind, class: &Class) -> bool {
         if !self.note_ready(kind, class) {
             return false;
@@ -144,7 +145,7 @@ impl Subscription {
             self.passes[kind as usize].fetch_or(passes, Ordering::Relaxed);
             self.notify(kind);
         }
-        has_news && class.is_spoken_by(self.profile.capabilities)
+        has_news && self.profile.may_take(Work::for_best_fit(kind, class))
     }
 
     fn priority(&self, kind: WorkKind) -> Priority {

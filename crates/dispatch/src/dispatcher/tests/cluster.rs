@@ -126,13 +126,13 @@ impl HostedPartition for Leader {
         out: &mut VecDeque<Claimed>,
     ) -> Served {
         self.with(|it| {
-            let (now, has_native) = (it.now.into(), &|_: &Class| true);
+            let (now, has_worker) = (it.now.into(), &|_: &Class, needed| needed == Extensions::NONE);
             let request = ClaimRequest {
                 stream,
                 kind,
                 share,
                 now,
-                has_native,
+                has_worker,
             };
             let served = it
                 .dispatcher

@@ -58,7 +58,7 @@ fn an_abandoned_item_goes_to_another_stream_first() {
             kind,
             share,
             now: fixture.now.into(),
-            has_native: &|_| false,
+            has_worker: &|_, _| false,
         };
         let left = fixture
             .dispatcher

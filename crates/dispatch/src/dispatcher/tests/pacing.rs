@@ -175,7 +175,7 @@ fn a_fan_out_is_shared_unless_its_activities_are_known_to_be_short() {
                 ..Share::new(200, 1)
             },
             now: fixture.now.into(),
-            has_native: &|_| true,
+            has_worker: &|_, needed| needed == Extensions::NONE,
         };
         let (tables, mut claimed) = (&mut fixture.tables, VecDeque::new());
         let served = fixture

@@ -1,5 +1,6 @@
 //! Explanations of work that waits beside a worker with a free slot.
 
+use longhaul_dispatch::{Blocked, BlockedWork, WorkKind};
 use longhaul_proto::admin::v1::{MissedWork, StreamAddress as Address, WaitingWork};
 
 use super::*;
@@ -174,4 +175,44 @@ fn a_worker_without_slots_for_a_kind_does_not_accept_it() {
     };
     let reason = explained(queued(), &[without], &Work::default());
     check(&reason, Kind::NotTaken, Attention, "none accepts it");
+}
+
+#[test]
+fn a_worker_with_an_expired_credential_is_named_but_a_draining_one_is_not() {
+    for (credential_expired, kind, says) in [
+        (true, Kind::WorkersBusy, "w-9 has a free slot for it, but its credential has expired"),
+        (false, Kind::NoWorker, "none is connected"),
+    ] {
+        let held = WorkerStream {
+            draining: true,
+            credential_expired,
+            ..worker(1, None)
+        };
+        check(&explained(queued(), &[held], &Work::default()), kind, Attention, says);
+    }
+}
+
+#[test]
+fn the_reason_of_the_leader_is_given_for_the_work_and_the_stream_that_it_names() {
+    for (name, stream, reason, kind, severity, says) in [
+        ("Charge", 9, Blocked::MemoryLimit, Kind::WorkersBusy, Attention, "memory for waiting work"),
+        ("Charge", 9, Blocked::MissingExtension, Kind::WorkersBusy, Fine, "has not enabled"),
+        ("Charge", 9, Blocked::CrashIsolation, Kind::Retrying, Fine, "repeatedly lost"),
+        ("Charge", 8, Blocked::MemoryLimit, Kind::Queued, Attention, "although"),
+        ("Refund", 9, Blocked::MemoryLimit, Kind::Queued, Attention, "although"),
+    ] {
+        let blocked = BlockedWork {
+            kind: WorkKind::Activity,
+            name: name.into(),
+            version: None,
+            stream: StreamAddress { node: NodeId(2), stream },
+            reason,
+        };
+        let inspection = Inspection {
+            blocked: vec![blocked],
+            ..waiting_for(vec![activity(1, "Charge", queued())])
+        };
+        let workers = [worker(1, None)];
+        check(&explain(&facts(&inspection, &workers)).reasons[0], kind, severity, says);
+    }
 }

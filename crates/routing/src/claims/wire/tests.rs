@@ -28,12 +28,13 @@ fn profile() -> impl Strategy<Value = Profile> {
         option::of(any::<u32>()),
         any::<bool>(),
     );
-    let parts = (any::<u32>(), option::of(filters), can);
+    let parts = (any::<u32>(), option::of(filters), can, any::<[bool; 2]>());
     parts.prop_map(
         |(
             hub,
             filters,
             (history_streaming, computes_turns, message_bytes_max, accepts_task_aliases),
+[schedules, large_payloads],
         )| Profile {
             hub: HubId(hub),
             filters,
@@ -42,6 +43,7 @@ fn profile() -> impl Strategy<Value = Profile> {
                 computes_turns,
                 message_bytes_max,
                 accepts_task_aliases,
+extensions: Extensions { schedules, large_payloads },
             },
         },
     )

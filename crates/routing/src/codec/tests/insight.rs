@@ -1,6 +1,6 @@
 //! Generates searches and inspections.
 
-use longhaul_dispatch::{ItemLocation, ItemStatus, StreamAddress};
+use longhaul_dispatch::{Blocked, BlockedWork, ItemLocation, ItemStatus, StreamAddress, WorkKind};
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::cause::{CauseId, Kept};
 use longhaul_engine::entity::{FailureCount, Failures};
@@ -147,6 +147,18 @@ fn any_name() -> impl Strategy<Value = Arc<str>> {
     any_text().prop_map(Into::into)
 }
 
+fn any_blocked() -> impl Strategy<Value = BlockedWork> {
+    let reason = prop_oneof![Just(Blocked::MemoryLimit), Just(Blocked::CrashIsolation), Just(Blocked::MissingExtension)];
+    let parts = (0..3_usize, any_name(), option::of(any_name()), any::<(u64, u64)>(), reason);
+    parts.prop_map(|(kind, name, version, (node, stream), reason)| BlockedWork {
+        kind: WorkKind::ALL[kind],
+        name,
+        version,
+        stream: StreamAddress { node: NodeId(node), stream },
+        reason,
+    })
+}
+
 fn any_awaited() -> impl Strategy<Value = Awaited> {
     let activity = (
         any::<i32>(),
@@ -223,9 +235,10 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
         vec(any_awaited(), 0..3),
         any::<(u64, bool)>(),
         vec(any::<i32>(), 0..3),
+        vec(any_blocked(), 0..3),
     );
     parts.prop_map(
-        |(at, record, work, awaited, (more, is_sealed), late_activities)| Inspection {
+        |(at, record, work, awaited, (more, is_sealed), late_activities, blocked)| Inspection {
             at,
             record,
             work,
@@ -233,6 +246,7 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
             more,
             is_sealed,
             late_activities,
+            blocked,
         },
     )
 }

@@ -66,7 +66,7 @@ impl World {
         let check = IdleCheck {
             node: LEADER,
             worker_streams: streams[0].clone(),
-            cluster: Some((claims[0].clone(), to_other.clone())),
+            cluster: Some(to_other.clone()),
         };
         let mut running = JoinSet::new();
         running.spawn(check.run());
