@@ -108,7 +108,7 @@ pub struct Dispatcher {
     late: LateAnswers,
     /// Turns whose answers without a token have to be confirmed.
     ballots: HashMap<InstanceKey, Ballot>,
-    /// Turns that were too long for the worker that claimed them, since the last [`Dispatcher::take_overlong`].
+    /// Items that were too large for the worker that claimed them, since the last [`Dispatcher::take_overlong`].
     overlong: Overlong,
     /// The latest time that was passed to [`Dispatcher::time_is`].
     pub now: Timestamp,
@@ -367,13 +367,19 @@ impl Dispatcher {
     pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
         self.offered(stream.spec.hub, kind).any(|(class, _)| {
             let checked = Work::for_any_fit(kind, class).check_claim(stream);
-            let checked = checked.and_then(|()| check_leases(stream, kind, || self.is_full_of_leases()));
+            let checked =
+                checked.and_then(|()| check_leases(stream, kind, || self.is_full_of_leases()));
             checked.is_err_and(|it| it != Blocked::FilterMismatch)
         })
     }
 
     /// Returns the class under which an instance has work with the name and version of `like` in the ordinary queue.
-    pub(crate) fn queued_class(&self, key: &InstanceKey, kind: WorkKind, like: &Class) -> Option<&Class> {
+    pub(crate) fn queued_class(
+        &self,
+        key: &InstanceKey,
+        kind: WorkKind,
+        like: &Class,
+    ) -> Option<&Class> {
         let mut classes = self.queues.get(&(key.hub, kind))?.queue.classes_of(key);
         classes.find(|it| (&it.name, &it.version) == (&like.name, &like.version))
     }
@@ -405,14 +411,16 @@ impl Dispatcher {
         self.offer(Item::Activity(key, seq), class);
     }
 
-    fn offer(&mut self, item: Item, class: Class) {
+    fn offer(&mut self, item: Item, mut class: Class) {
         match self.tracker.place(&item) {
             None => self.queue(item, class, None, End::Back),
             Some(ItemState::Leased { lease }) => self.wake_keeper(lease),
             // The new message may terminate the instance, which needs no worker. The next claim finds out: see
             // [`Dispatcher::hold`].
             Some(ItemState::Delayed { ticket, lost }) if self.tracker.overlong(&item).is_some() => {
-                self.delays.remove(&ticket);
+                if let Some(delay) = self.delays.remove(&ticket) {
+                    class.suspicion = delay.class.suspicion;
+                }
                 self.purge(item.key(), item.kind(), |it| it == ticket);
                 self.queue(item, class, lost, End::Back);
             }

@@ -138,6 +138,13 @@ impl Claimed {
         parts.into_iter().flatten()
     }
 
+    /// Returns the approximate size of its message.
+    pub(crate) fn estimated_bytes(&self) -> u64 {
+        /// Room for the ids, trace contexts and token.
+        const FRAME_BYTES: usize = 4 << 10;
+        (self.contents().map(Bytes::len).sum::<usize>() + FRAME_BYTES) as u64
+    }
+
     /// Returns whether it may refer to a payload in an external store. A history that was not read always may.
     pub(crate) fn may_have_references(&self) -> bool {
         matches!(self, Self::Turn { turn, .. } if !matches!(turn.past, Past::Inline(_)))

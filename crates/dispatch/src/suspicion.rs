@@ -2,7 +2,8 @@
 //!
 //! All items of a lost stream are lost together. The more often that happens to an item, the fewer other such items a stream
 //! gets at the same time. So the sound ones soon run without the guilty one, and only that is parked. Items that were never
-//! lost are not affected.
+//! lost are not affected. Neither are those beside which a worker has lived for a while: a rolling deployment also loses long
+//! activities several times in a row.
 //!
 //! A task queue may fail an activity before that separation is complete. So the last delivery of a lost activity runs beside no
 //! other activity that was lost.
@@ -27,6 +28,10 @@ pub struct Suspicion {
     losses: u8,
     /// Whether it is an activity that was lost, and that fails if this delivery does.
     is_last: bool,
+    /// Whether its present worker has outlived its [probation](Suspicion::probation).
+    is_cleared: bool,
+    /// How many of the last losses came soon after the delivery, up to [`Suspicion::UNRECEIVED_LOSSES`].
+    quick_losses: u8,
 }
 
 impl Suspicion {
@@ -34,6 +39,12 @@ impl Suspicion {
     const CAPACITY: u32 = 16;
     /// Weights by the number of losses: one loss is usual, then 16 items may run together, then 4, then each runs alone.
     const WEIGHTS: [u32; 5] = [0, 0, 1, 4, Self::CAPACITY];
+    /// Probations in seconds, by the number of losses. They grow, so that an item that kills its worker slowly is separated, too.
+    const PROBATIONS: [u64; 5] = [0, 0, 3, 15, 60];
+    /// A worker that rejects a message for its size closes the stream at once, but the lease may last for a grace period.
+    const QUICK_LOSS: Duration = Duration::from_secs(60);
+    /// Number of quick losses in a row from which an item may never have reached a worker.
+    const UNRECEIVED_LOSSES: u8 = 2;
 
     /// Returns as much of it as the node of a stream needs: 0 if the item was not lost, 2 for a last delivery, and otherwise 1.
     #[must_use]
@@ -47,13 +58,50 @@ impl Suspicion {
         Self {
             losses: (number > 0).into(),
             is_last: number > 1,
+            ..Self::default()
         }
     }
 
-    /// Returns the suspicion after one more loss.
-    pub(crate) fn raised(self) -> Self {
-        let losses = (self.losses + 1).min(Self::WEIGHTS.len() as u8 - 1);
-        Self { losses, ..self }
+    /// Returns the suspicion after the loss of a lease that has lasted this long.
+    pub(crate) fn raised(self, lasted: Duration) -> Self {
+        let quick_losses = if lasted < Self::QUICK_LOSS {
+            self.quick_losses + 1
+        } else {
+            0
+        };
+        Self {
+            losses: (self.losses + 1).min(Self::WEIGHTS.len() as u8 - 1),
+            is_cleared: false,
+            quick_losses: quick_losses.min(Self::UNRECEIVED_LOSSES),
+            ..self
+        }
+    }
+
+    /// Returns the suspicion without its weight, if it has one and its lease has outlasted the probation.
+    pub(crate) fn cleared_after(self, lasted: Duration) -> Option<Self> {
+        (self.weight() > 0 && lasted >= self.probation()).then_some(Self {
+            is_cleared: true,
+            ..self
+        })
+    }
+
+    /// Returns for how long a worker has to live beside the item before it gets further suspects.
+    fn probation(self) -> Duration {
+        Duration::from_secs(Self::PROBATIONS[usize::from(self.losses)])
+    }
+
+    /// Returns whether the item was lost as it would be if workers could not receive it.
+    pub(crate) fn may_be_unreceivable(self) -> bool {
+        self.quick_losses == Self::UNRECEIVED_LOSSES
+    }
+
+    /// Returns the suspicion with which such an item is delivered once more.
+    pub(crate) fn with_one_more_attempt(self) -> Self {
+        let quick_losses = self.quick_losses.min(Self::UNRECEIVED_LOSSES - 1);
+        Self {
+            quick_losses,
+            ..self
+        }
     }
 
     /// Returns the suspicion for a delivery that is the last one of an activity, or not.
@@ -67,7 +115,11 @@ impl Suspicion {
     }
 
     fn weight(self) -> u32 {
-        Self::WEIGHTS[usize::from(self.losses)]
+        if self.is_cleared {
+            0
+        } else {
+            Self::WEIGHTS[usize::from(self.losses)]
+        }
     }
 }
 
@@ -153,7 +205,7 @@ mod tests {
     const TURN: WorkKind = WorkKind::Orchestration;
 
     fn lost(times: u8) -> Suspicion {
-        (0..times).fold(Suspicion::default(), |it, _| it.raised())
+        (0..times).fold(Suspicion::default(), |it, _| it.raised(Duration::ZERO))
     }
 
     #[tokio::test(start_paused = true)]

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    Backlog, BlockedWork, Class, DispatchStats, Dispatcher, Item, ItemLocation, ItemStatus, RecentWork, WorkKind, WorkerStreams, ignored_priority,
+    Backlog, BlockedWork, Class, DispatchStats, Dispatcher, Item, ItemLocation, ItemStatus,
+    RecentWork, WorkKind, WorkerStreams, ignored_priority,
 };
 use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
@@ -258,14 +259,28 @@ impl Here<'_> {
     }
 
     /// Adds the streams that do not get the queued work of an inspection. `main` is the class of its turn or batch.
-    fn with_blocked(&self, key: &InstanceKey, main: (WorkKind, Class), mut inspection: Inspection) -> Inspection {
-        let is_queued = |it: &Option<ItemStatus>| it.as_ref().is_some_and(|it| it.place == ItemLocation::Queued);
+    fn with_blocked(
+        &self,
+        key: &InstanceKey,
+        main: (WorkKind, Class),
+        mut inspection: Inspection,
+    ) -> Inspection {
+        let is_queued = |it: &Option<ItemStatus>| {
+            it.as_ref()
+                .is_some_and(|it| it.place == ItemLocation::Queued)
+        };
         let activities = inspection.awaited.iter().filter_map(|it| match it {
-            Awaited::Activity { name, version, standing, .. } if is_queued(standing) => Some((name.clone(), version.clone())),
+            Awaited::Activity {
+                name,
+                version,
+                standing,
+                ..
+            } if is_queued(standing) => Some((name.clone(), version.clone())),
             _ => None,
         });
         let activities = BTreeSet::from_iter(activities).into_iter();
-        let activities = activities.map(|(name, version)| (WorkKind::Activity, Class::new(name, version, None)));
+        let activities =
+            activities.map(|(name, version)| (WorkKind::Activity, Class::new(name, version, None)));
         let queued = is_queued(&inspection.work).then_some(main);
         if let Some(streams) = self.worker_streams {
             for (kind, class) in queued.into_iter().chain(activities) {

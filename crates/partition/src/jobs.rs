@@ -272,6 +272,7 @@ async fn take_back_overdue(partition: Partition) {
         tokio::time::sleep(OVERDUE_INTERVAL).await;
         partition.take_back_overdue();
         partition.offer_slow_turns();
+        partition.clear_suspects();
         partition.take_back_reconnecting();
         if !partition.overdue_classes().is_empty()
             && let Some(worker_streams) = partition.shared.worker_streams.upgrade()

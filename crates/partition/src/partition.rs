@@ -513,6 +513,16 @@ impl Partition {
         });
     }
 
+    /// Lets workers take further items that were lost repeatedly, beside those that have done them no harm.
+    pub(crate) fn clear_suspects(&self) {
+        let now = self.shared.now().at;
+        self.shared.with_leader(|leader, _, _| {
+            leader.dispatcher.time_is(now);
+            leader.dispatcher.clear_suspects();
+            Ok(())
+        });
+    }
+
     /// Keeps a worker's explanation of why it gives an item back, until the item is completed.
     pub fn set_abandon_reason(&self, lease: LeaseId, reason: &str) {
         // Only a leader has leases.

@@ -97,7 +97,10 @@ fn decode_class(class: wire::WaitingClass) -> Option<WaitingClass> {
         name: class.name.into(),
         version: class.version.map(Into::into),
         computes_turns: class.computes_turns,
-        extensions: Extensions { schedules: class.needs_schedules, large_payloads: class.needs_large_payloads },
+        extensions: Extensions {
+            schedules: class.needs_schedules,
+            large_payloads: class.needs_large_payloads,
+        },
         excluded: class.excluded,
     })
 }

@@ -98,9 +98,9 @@ impl Router {
         let check = IdleCheck {
             node,
             worker_streams: partitions.worker_streams().clone(),
-            cluster: cluster.as_ref().map(|it| {
-                Arc::new(IdleRequests(it.rpc.downgrade())) as Arc<dyn IdleTransport>
-            }),
+            cluster: cluster
+                .as_ref()
+                .map(|it| Arc::new(IdleRequests(it.rpc.downgrade())) as Arc<dyn IdleTransport>),
         };
         let mut checking = JoinSet::new();
         checking.spawn(check.run());

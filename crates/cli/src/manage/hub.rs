@@ -16,6 +16,9 @@ use crate::target::{Target, WatchedTarget};
 
 const HUBS: &str = "/api/v1/hubs";
 
+/// The size of the largest message that most SDKs accept by default.
+const WORKER_MESSAGE_BYTES: u64 = 4 << 20;
+
 /// Subcommands of `longhaul hub`.
 #[derive(Debug, Subcommand)]
 pub enum HubCommand {
@@ -137,6 +140,7 @@ pub(super) async fn execute(
             target,
         } => {
             let path = format!("{HUBS}/{}/settings", encoded(&name));
+            let sets_limit = payload_limit.is_some();
             let change = HubChange {
                 payload_limit,
                 retention,
@@ -145,6 +149,16 @@ pub(super) async fn execute(
             let mut facts = vec![("hub", hub.summary.name.clone())];
             facts.extend(settings(&hub));
             session.say(target.output, shown(&hub, Document::facts(facts)))?;
+            if sets_limit
+                && hub
+                    .payload_bytes
+                    .is_some_and(|it| it >= WORKER_MESSAGE_BYTES)
+            {
+                session.tell(
+                    "note: by default, .NET, Python, Java and Go workers reject messages over 4 MiB. \
+                     To use larger payloads, raise their limit and work_items.message_max.",
+                );
+            }
         }
         HubCommand::Pause {
             name,

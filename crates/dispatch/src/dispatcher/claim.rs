@@ -9,7 +9,7 @@ use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
 use longhaul_limiter::Permitted;
 use longhaul_types::{Feature, HubId};
 
-use super::load_item::{overlong, take};
+use super::load_item::{overlong, take, unreceivable};
 use super::{Dispatcher, End, Queued, instant};
 use crate::eligibility::{Work, check_leases};
 use crate::fair_queue::Taken;
@@ -18,7 +18,9 @@ use crate::history_fetch::HistoryFetch;
 use crate::lease::{Charge, Lease};
 use crate::tiers::Tier;
 use crate::tracker::ItemState;
-use crate::{Claimed, Class, Extensions, HasWorker, Item, LeaseId, Share, StreamState, WorkKind, fingerprint};
+use crate::{
+    Claimed, Class, Extensions, HasWorker, Item, LeaseId, Share, StreamState, WorkKind, fingerprint,
+};
 
 /// A stream's request for work.
 pub struct ClaimRequest<'a> {
@@ -199,7 +201,11 @@ impl Dispatcher {
         let limit = share.of(ready);
         let capabilities = stream.spec.capabilities;
         let takes = |class: &Class| {
-            let work = Work { kind, class, has_worker };
+            let work = Work {
+                kind,
+                class,
+                has_worker,
+            };
             class.priority <= share.last_priority && work.check_claim(stream).is_ok()
         };
         let (mut left, mut served) = (limit, Served::default());
@@ -244,7 +250,7 @@ impl Dispatcher {
                 }
             }
             if let Some((bytes, context)) = overlong(tables, &item, now, capabilities)? {
-                self.hold(item, class, stream.id, bytes, &context);
+                self.hold(item, class, stream.id, bytes, Some(&context));
                 self.refund(hub, charge.as_deref());
                 continue;
             }
@@ -280,6 +286,15 @@ impl Dispatcher {
                 }
                 continue;
             };
+            if let Some(bytes) = unreceivable(&class, &claimed, capabilities) {
+                let turn = match &claimed {
+                    Claimed::Turn { turn, .. } => Some(&turn.context),
+                    _ => None,
+                };
+                self.hold(item, class, stream.id, bytes, turn);
+                self.refund(hub, charge.as_deref());
+                continue;
+            }
             if is_for_payload_store(request, &class, &claimed) {
                 self.refund(hub, charge.as_deref());
                 self.queue(item, class.with_references(), None, End::Front);

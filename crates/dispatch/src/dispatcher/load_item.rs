@@ -9,7 +9,7 @@ use longhaul_engine::lists::map;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 
 use crate::lease::{ActivityOut, Body};
-use crate::{Capabilities, Claimed, Item, LeaseId, Suspicion, fingerprint};
+use crate::{Capabilities, Claimed, Class, Item, LeaseId, Suspicion, fingerprint};
 
 /// Returns the turn of an instance in the form that this worker needs, or `None` if there is none. `early` is the
 /// message of its early turn. Clients that compute turns get no early ones.
@@ -40,6 +40,17 @@ pub(super) fn overlong(
         (Item::Turn(key), Some(max)) if needs_all => turn_longer_than(tables, key, now, max),
         _ => Ok(None),
     }
+}
+
+/// Returns the size of an item whose payloads have proved too large for workers like this one.
+///
+/// Its size alone proves nothing, because workers do not announce their limit, and may have raised it along with the task hub's
+/// payload limit.
+pub(super) fn unreceivable(class: &Class, claimed: &Claimed, worker: Capabilities) -> Option<u64> {
+    let max = worker
+        .message_bytes_max
+        .filter(|_| class.suspicion.may_be_unreceivable())?;
+    Some(claimed.estimated_bytes()).filter(|it| *it > max.into())
 }
 
 /// Returns the work of an item for a worker, or `None` if there is none any more. `token` creates the completion token

@@ -16,7 +16,7 @@ use crate::{Item, LeaseId};
 /// Setbacks in a row from which an item is reported to operators. With the delays between them, they take 15 s.
 const REPEATED_SETBACKS: u32 = 5;
 
-/// Turns that were too long for the worker that claimed them.
+/// Items that were too large for the worker that claimed them.
 #[derive(Debug, Default)]
 pub struct Overlong {
     /// Delayed until another worker claims them.
@@ -30,10 +30,14 @@ impl Dispatcher {
     pub fn offer_delayed(&mut self, offer: Offer) {
         let Offer {
             item,
-            class,
+            mut class,
             ticket,
         } = offer;
         self.delays.remove(&ticket);
+        if self.tracker.overlong(&item).is_some() {
+            // Its workers may have a higher limit by now.
+            class.suspicion = class.suspicion.with_one_more_attempt();
+        }
         if let Some(ItemState::Delayed { ticket: it, lost }) = self.tracker.place(&item)
             && it == ticket
         {
@@ -196,7 +200,7 @@ impl Dispatcher {
         Some(self.put_off(item, class, lost, delay, by))
     }
 
-    /// Parks a turn that is too long for the worker of a stream, and offers it to all other streams. If the worker
+    /// Parks an item that is too large for the worker of a stream, and offers it to all other streams. If the worker
     /// received it, it would lose its connection, and all its other items with it.
     pub(super) fn hold(
         &mut self,
@@ -204,18 +208,21 @@ impl Dispatcher {
         class: Class,
         stream: u64,
         bytes: u64,
-        context: &TurnContext,
+        turn: Option<&TurnContext>,
     ) {
-        self.overlong.ended.extend(terminate(context, self.now));
+        self.overlong
+            .ended
+            .extend(turn.and_then(|it| terminate(it, self.now)));
         if self.tracker.hold(&item, bytes) {
             tracing::warn!(
                 partition = %self.partition,
                 hub = item.key().hub.0,
                 instance = %item.key().id,
                 name = %class.name,
+                kind = item.kind().name(),
                 bytes,
-                "an orchestration's history is too long for its worker, so it waits for one that streams histories; \
-                 terminate it and let it continue as new earlier, or raise work_items.message_max and the workers' own limit"
+                "a work item is too large for its worker, so it waits for another one; raise work_items.message_max and the \
+                 workers' own limit, or terminate the instance and use smaller payloads or a shorter history"
             );
         }
         let delay = self.redelivery.park_retry;
@@ -308,6 +315,30 @@ impl Dispatcher {
         numbers.filter_map(|number| self.lose(number)).collect()
     }
 
+    /// Lets streams take further suspects beside those that they have outlived.
+    pub fn clear_suspects(&mut self) {
+        let cleared = self.leases.values().filter_map(|lease| {
+            let cleared = lease
+                .class
+                .suspicion
+                .cleared_after(self.now.since(lease.since));
+            Some((lease.id.number, cleared?))
+        });
+        let mut cleared = Vec::from_iter(cleared);
+        cleared.sort_unstable_by_key(|(number, _)| *number);
+        for (number, cleared) in cleared {
+            let lease = self.leases.get_mut(&number).expect("just seen");
+            let (kind, class) = (lease.item.kind(), lease.class.clone());
+            if let Some(stream) = &lease.stream {
+                stream.suspects.add(kind, cleared);
+                stream.suspects.remove(kind, class.suspicion);
+                lease.class.suspicion = cleared;
+                self.woken
+                    .push((stream.spec.hub, kind, class.for_all_streams()));
+            }
+        }
+    }
+
     pub(super) fn lose(&mut self, number: u64) -> Option<Delayed> {
         self.withdraw_offer(number);
         self.task_queues.end_lease(number);
@@ -331,7 +362,7 @@ impl Dispatcher {
             return None;
         }
         let (item, mut class) = (lease.item.clone(), lease.class.clone());
-        class.suspicion = class.suspicion.raised();
+        class.suspicion = class.suspicion.raised(self.now.since(lease.since));
         self.redeliver(item, class, Some(number), RedeliveryReason::Lost)
     }
 }

@@ -254,7 +254,9 @@ fn is_excluded(stream: &StreamState, overdue: &OverdueClass) -> bool {
     let OverdueClass { kind, class, .. } = overdue;
     stream.spec.hub == overdue.instance.hub
         && (stream.is_stalled()
-            || Work::for_any_fit(*kind, class).check_setbacks(stream).is_err()
+            || Work::for_any_fit(*kind, class)
+                .check_setbacks(stream)
+                .is_err()
             || (class.suspicion.is_lost() && stream.suspects.may_have_others()))
 }
 

@@ -50,8 +50,9 @@ use crate::eligibility::Work;
 use crate::fan_out::FanOutShares;
 use crate::idle_check::CheckState;
 use crate::{
-    Backlogs, Capabilities, Class, Dispatcher, Extensions, Foreign, Introduction, LeaseHolder, Profile,
-    StreamAddress, StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
+    Backlogs, Capabilities, Class, Dispatcher, Extensions, Foreign, Introduction, LeaseHolder,
+    Profile, StreamAddress, StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind,
+    WorkerName,
 };
 
 /// The worker streams of this node. Cheap to clone.
@@ -413,13 +414,20 @@ impl WorkerStreams {
     }
 
     /// Returns whether there is such a stream with certain extensions.
-    pub fn has_worker(&self, hub: HubId, kind: WorkKind, class: &Class, needed: Extensions) -> bool {
+    pub fn has_worker(
+        &self,
+        hub: HubId,
+        kind: WorkKind,
+        class: &Class,
+        needed: Extensions,
+    ) -> bool {
         if needed.large_payloads && !self.0.has_seen_payload_store.load(Ordering::Relaxed) {
             return false;
         }
         let work = Work::for_native_fit(kind, class);
         let fits = |filters: &Option<_>, worker: Capabilities| {
-            worker.extensions.include(needed) && work.check_profile(filters.as_ref(), worker).is_ok()
+            worker.extensions.include(needed)
+                && work.check_profile(filters.as_ref(), worker).is_ok()
         };
         let by_hub = self.0.by_hub.read();
         by_hub.get(&hub).is_some_and(|of_hub| {

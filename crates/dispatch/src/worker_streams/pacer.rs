@@ -137,7 +137,10 @@ impl WorkerStream {
         }
         pace.advance(now);
         state.set_windows(&pace, activities, now);
-        let is_open = state.capacity(WorkKind::Activity).check_connection().is_ok();
+        let is_open = state
+            .capacity(WorkKind::Activity)
+            .check_connection()
+            .is_ok();
         let takes_work = is_open && !self.worker_streams.is_draining();
         let leased = if takes_work { state.leased() } else { [0; 3] };
         let mut step = pace.next_step(leased, now);

@@ -70,7 +70,8 @@ impl HubStreams {
         let more = self.next_stream[kind as usize].wake(&self.streams, items, |stream| {
             stream.can_take(kind, class) && stream.wake_if_looking()
         });
-        let prefers_some = || class.dialect.is_some() || Extensions::needed_for(kind, class) != Extensions::NONE;
+        let prefers_some =
+            || class.dialect.is_some() || Extensions::needed_for(kind, class) != Extensions::NONE;
         if !more && prefers_some() {
             // Streams that are a poor fit get the item if there are no others.
             let work = Work::for_any_fit(kind, class);

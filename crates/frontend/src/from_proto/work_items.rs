@@ -200,7 +200,13 @@ mod tests {
                 ..Default::default()
             };
             let extensions = spec(request).expect("valid").capabilities.extensions;
-            assert_eq!(extensions, Extensions { schedules, large_payloads });
+            assert_eq!(
+                extensions,
+                Extensions {
+                    schedules,
+                    large_payloads
+                }
+            );
         }
     }
 

@@ -98,7 +98,8 @@ impl Facts<'_> {
         };
         let at_leader = self.inspection.blocked.iter().find(|it| {
             (it.stream.node.0, it.stream.stream) == address
-                && (it.kind, &*it.name, it.version.as_deref()) == (wait.kind, wait.name, wait.version)
+                && (it.kind, &*it.name, it.version.as_deref())
+                    == (wait.kind, wait.name, wait.version)
         });
         let blocked = capacity.check_connection().err();
         match blocked.or(at_leader.map(|it| it.reason)) {
@@ -206,18 +207,18 @@ impl Obstacle {
                 "cannot replay its history, so it waits for a worker of the framework that started it",
                 "if that is too slow, add workers of that framework",
             ),
-            Self::Blocked(Blocked::Draining) => (
-                Concern::Ok,
-                "is shutting down",
-                "start another worker",
-            ),
+            Self::Blocked(Blocked::Draining) => {
+                (Concern::Ok, "is shutting down", "start another worker")
+            }
             Self::Blocked(Blocked::FilterMismatch) => (
                 Concern::Attention,
                 "does not accept it",
                 "add it to the work item filters of a connected worker",
             ),
             Self::Blocked(Blocked::CrashIsolation) => return isolated(&wait.waited, wait.setbacks),
-            Self::Blocked(Blocked::NoFreeThread | Blocked::NoFreeSlot) => return without_threads(wait),
+            Self::Blocked(Blocked::NoFreeThread | Blocked::NoFreeSlot) => {
+                return without_threads(wait);
+            }
         };
         let text = phrase!(
             "{waited} for a worker: {worker} has a free slot for it, but {problem}.",
@@ -238,7 +239,8 @@ fn isolated(waited: &Phrase, setbacks: u32) -> Reason {
         waited,
         setbacks
     );
-    reason(ReasonKind::Retrying, text).with_advice("check the worker logs; an additional worker would take it now")
+    reason(ReasonKind::Retrying, text)
+        .with_advice("check the worker logs; an additional worker would take it now")
 }
 
 fn without_threads(wait: &Wait<'_>) -> Reason {

@@ -39,7 +39,10 @@ type Class<'a> = (&'a str, Option<&'a str>);
 
 impl<'a> WorkerPool<'a> {
     pub(crate) fn of(facts: &'a Facts<'a>) -> Self {
-        let streams = facts.streams.iter().filter(|it| !it.draining || it.credential_expired);
+        let streams = facts
+            .streams
+            .iter()
+            .filter(|it| !it.draining || it.credential_expired);
         let members = streams.map(|stream| Member {
             stream,
             filters: streams::filters(stream),
@@ -324,14 +327,28 @@ impl<'a> WorkerPool<'a> {
         let called = group.called();
         if let Some(bytes) = group.overlong_bytes {
             let size = bytes.div_ceil(1 << 20);
+            let (part, advice) = match group.kind {
+                WorkKind::Orchestration => (
+                    "history",
+                    "raise the message limit of the workers and work_items.message_max; or, if the history is long, start a \
+                     worker that streams histories, such as one in .NET; or terminate the instance, and use smaller payloads \
+                     or continue-as-new in its code",
+                ),
+                WorkKind::Activity => (
+                    "input",
+                    "raise the message limit of the workers and work_items.message_max, or terminate the instance",
+                ),
+                WorkKind::Entity => (
+                    "state",
+                    "raise the message limit of the workers and work_items.message_max",
+                ),
+            };
             let text = phrase!(
-                "{called} waits for a worker that can receive {size} MiB, its size with the history.",
+                "{called} waits for a worker that can receive {size} MiB, its size with the {part}.",
                 called,
-                size
+                size,
+                part
             );
-            let advice = "start a worker that streams histories, such as one in .NET; or raise the message limit of the \
-                          workers and work_items.message_max; or terminate the instance, and use continue-as-new earlier \
-                          in its code";
             return Reason {
                 severity: Concern::Attention,
                 ..reason(ReasonKind::Parked, text).with_advice(advice)

@@ -10,7 +10,7 @@ use longhaul_dispatch::claims::{
     Ask, ByKind, Claim, Freed, Given, Gone, Notice, PollSeq, Polled, Response,
 };
 use longhaul_dispatch::{
-    Extensions, Capabilities, EncodedItem, Filters, NameFilter, Profile, Suspicion, WorkKind,
+    Capabilities, EncodedItem, Extensions, Filters, NameFilter, Profile, Suspicion, WorkKind,
 };
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
@@ -299,7 +299,10 @@ fn profile_from_wire(profile: proto::ClaimProfile) -> Profile {
             computes_turns: profile.computes_turns,
             message_bytes_max: profile.message_bytes_max,
             accepts_task_aliases: profile.accepts_task_aliases,
- extensions: Extensions { schedules: profile.schedules, large_payloads: profile.large_payloads },
+            extensions: Extensions {
+                schedules: profile.schedules,
+                large_payloads: profile.large_payloads,
+            },
         },
     }
 }

@@ -98,8 +98,18 @@ macro_rules! map_reasons {
 }
 
 map_reasons!(
-    CredentialExpired, Unresponsive, MemoryLimit, Stalled, CrashIsolation, RecentlyAbandoned, MissingExtension,
-    IncompatibleHistory, Draining, NoFreeThread, NoFreeSlot, FilterMismatch
+    CredentialExpired,
+    Unresponsive,
+    MemoryLimit,
+    Stalled,
+    CrashIsolation,
+    RecentlyAbandoned,
+    MissingExtension,
+    IncompatibleHistory,
+    Draining,
+    NoFreeThread,
+    NoFreeSlot,
+    FilterMismatch
 );
 
 fn blocked_to_wire(work: &BlockedWork) -> wire::BlockedWork {
@@ -120,7 +130,10 @@ fn blocked(work: &wire::BlockedWork) -> Option<BlockedWork> {
         kind: *WorkKind::ALL.get(work.kind as usize)?,
         name: shared(&work.name, "name").ok()?,
         version: version.transpose().ok()?,
-        stream: StreamAddress { node: NodeId(work.node), stream: work.stream },
+        stream: StreamAddress {
+            node: NodeId(work.node),
+            stream: work.stream,
+        },
         reason: reason(work.reason())?,
     })
 }

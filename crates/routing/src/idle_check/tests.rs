@@ -93,7 +93,10 @@ fn a_class_survives_the_way_to_another_node() {
         name: "A".into(),
         version: Some("2".into()),
         computes_turns: Some(false),
-        extensions: Extensions { schedules: true, large_payloads: false },
+        extensions: Extensions {
+            schedules: true,
+            large_payloads: false,
+        },
         excluded: vec![3, 5],
     };
     assert_eq!(decode_class(encode_class(class.clone())), Some(class));

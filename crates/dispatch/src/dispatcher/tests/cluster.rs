@@ -126,7 +126,9 @@ impl HostedPartition for Leader {
         out: &mut VecDeque<Claimed>,
     ) -> Served {
         self.with(|it| {
-            let (now, has_worker) = (it.now.into(), &|_: &Class, needed| needed == Extensions::NONE);
+            let (now, has_worker) = (it.now.into(), &|_: &Class, needed| {
+                needed == Extensions::NONE
+            });
             let request = ClaimRequest {
                 stream,
                 kind,

@@ -50,7 +50,10 @@ fn a_turn_with_a_reference_is_left_to_the_worker_that_can_resolve_it() {
     fixture.assert_consistent();
 
     let (key, class) = (Fixture::key("large"), Class::new("A".into(), None, None));
-    let blocked = fixture.worker_streams.blocked(&fixture.dispatcher, &key, (kind, &class), NodeId(1));
+    let blocked =
+        fixture
+            .worker_streams
+            .blocked(&fixture.dispatcher, &key, (kind, &class), NodeId(1));
     let blocked = Vec::from_iter(blocked.iter().map(|it| (it.stream.stream, it.reason)));
     assert_eq!(blocked, [(old.state.id, Blocked::MissingExtension)]);
     assert_eq!(fixture.claim_ids(&new, kind), ["large"]);

@@ -419,3 +419,32 @@ fn the_late_answer_of_a_slow_worker_ends_its_stall() {
         assert_eq!(fixture.claim_turns(&slow).len(), 1);
     }
 }
+
+#[test]
+fn a_worker_that_outlives_its_suspects_gets_further_ones() {
+    for (losses, at_once, probation) in [(2, 16, 3), (3, 4, 15), (4, 1, 60)] {
+        let mut fixture = Fixture::new();
+        (0..40).for_each(|number| fixture.create(&number.to_string(), "A"));
+        let pass = |fixture: &mut Fixture, seconds| {
+            fixture.now = fixture.now + Duration::from_secs(seconds);
+            fixture.dispatcher.time_is(fixture.now);
+            fixture.dispatcher.clear_suspects();
+        };
+        for _ in 0..losses {
+            let stream = fixture.stream(100, None);
+            while !fixture.claim_turns(&stream).is_empty() {
+                pass(&mut fixture, 60);
+            }
+            assert_eq!(stream.state.out(), 40);
+            for (offer, _) in fixture.dispatcher.stream_lost(stream.state.id) {
+                fixture.dispatcher.offer_delayed(offer);
+            }
+        }
+        let stream = fixture.stream(100, None);
+        assert_eq!(fixture.claim_turns(&stream).len(), at_once);
+        pass(&mut fixture, probation - 1);
+        assert!(fixture.claim_turns(&stream).is_empty());
+        pass(&mut fixture, 1);
+        assert_eq!(fixture.claim_turns(&stream).len(), at_once);
+    }
+}

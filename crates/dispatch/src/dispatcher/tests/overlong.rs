@@ -1,4 +1,4 @@
-//! Tests of turns that are too long for a worker.
+//! Tests of work items that are too large for a worker.
 
 use bytes::Bytes;
 use longhaul_engine::history::event::event_raised;
@@ -36,6 +36,35 @@ impl Fixture {
         let event = event_raised(self.now, "Go", None);
         let key = Self::key(id);
         self.apply(Command::RaiseEvent { key, event });
+    }
+
+    /// Opens a stream with a limit, and loses it after this many seconds. Returns the number of items that it had.
+    fn lose_after(&mut self, seconds: u64, kind: WorkKind) -> usize {
+        let worker = self.worker(Some(RECEIVED_MAX));
+        let claimed = self.claim(&worker, kind).len();
+        self.now = self.now + Duration::from_secs(seconds);
+        self.dispatcher.time_is(self.now);
+        for (offer, _) in self.dispatcher.stream_lost(worker.state.id) {
+            self.dispatcher.offer_delayed(offer);
+        }
+        claimed
+    }
+
+    /// Creates a work item of a kind whose payload is too large, although its history is short.
+    fn with_large_payload(kind: WorkKind) -> Self {
+        let mut fixture = Self::new();
+        let worker = fixture.worker(None);
+        if kind == WorkKind::Activity {
+            fixture.outgrow(&worker, "large");
+        } else {
+            fixture.create("large", "A");
+            let (lease, _) = fixture.claim_turns(&worker).remove(0);
+            fixture.answer(lease, Vec::new());
+            let event = event_raised(fixture.now, "Go", Some(&vec![b'x'; RECEIVED_MAX as usize]));
+            let key = Self::key("large");
+            fixture.apply(Command::RaiseEvent { key, event });
+        }
+        fixture
     }
 }
 
@@ -95,4 +124,33 @@ fn workers_that_cannot_receive_a_turn_do_not_pass_it_back_and_forth() {
     }
     assert_eq!(fixture.dispatcher.take_overlong().held.len(), 2);
     assert_eq!(fixture.claim_turns(&fixture.worker(None))[0].1, "long");
+}
+
+#[test]
+fn a_large_payload_is_parked_after_it_has_broken_two_streams_and_then_tried_once_per_retry() {
+    for kind in [WorkKind::Orchestration, WorkKind::Activity] {
+        let mut fixture = Fixture::with_large_payload(kind);
+        assert_eq!([(); 3].map(|()| fixture.lose_after(0, kind)), [1, 1, 0]);
+        assert_eq!(fixture.dispatcher.parked()[kind as usize], 1);
+
+        let key = Fixture::key("large");
+        let event = event_raised(fixture.now, "Another", None);
+        fixture.apply(Command::RaiseEvent {
+            key: key.clone(),
+            event,
+        });
+        assert_eq!(fixture.lose_after(0, kind), 0, "a message is no retry");
+
+        assert_eq!(fixture.dispatcher.offer_parked(&key), 1);
+        assert_eq!([(); 2].map(|()| fixture.lose_after(0, kind)), [1, 0]);
+        assert_eq!(fixture.claim(&fixture.worker(None), kind).len(), 1);
+    }
+}
+
+#[test]
+fn a_large_payload_is_not_parked_if_its_workers_have_evidently_received_it() {
+    let mut fixture = Fixture::with_large_payload(WorkKind::Activity);
+    for seconds in [0, 60, 0, 60, 0] {
+        assert_eq!(fixture.lose_after(seconds, WorkKind::Activity), 1);
+    }
 }

@@ -180,7 +180,11 @@ fn a_worker_without_slots_for_a_kind_does_not_accept_it() {
 #[test]
 fn a_worker_with_an_expired_credential_is_named_but_a_draining_one_is_not() {
     for (credential_expired, kind, says) in [
-        (true, Kind::WorkersBusy, "w-9 has a free slot for it, but its credential has expired"),
+        (
+            true,
+            Kind::WorkersBusy,
+            "w-9 has a free slot for it, but its credential has expired",
+        ),
         (false, Kind::NoWorker, "none is connected"),
     ] {
         let held = WorkerStream {
@@ -188,24 +192,67 @@ fn a_worker_with_an_expired_credential_is_named_but_a_draining_one_is_not() {
             credential_expired,
             ..worker(1, None)
         };
-        check(&explained(queued(), &[held], &Work::default()), kind, Attention, says);
+        check(
+            &explained(queued(), &[held], &Work::default()),
+            kind,
+            Attention,
+            says,
+        );
     }
 }
 
 #[test]
 fn the_reason_of_the_leader_is_given_for_the_work_and_the_stream_that_it_names() {
     for (name, stream, reason, kind, severity, says) in [
-        ("Charge", 9, Blocked::MemoryLimit, Kind::WorkersBusy, Attention, "memory for waiting work"),
-        ("Charge", 9, Blocked::MissingExtension, Kind::WorkersBusy, Fine, "has not enabled"),
-        ("Charge", 9, Blocked::CrashIsolation, Kind::Retrying, Fine, "repeatedly lost"),
-        ("Charge", 8, Blocked::MemoryLimit, Kind::Queued, Attention, "although"),
-        ("Refund", 9, Blocked::MemoryLimit, Kind::Queued, Attention, "although"),
+        (
+            "Charge",
+            9,
+            Blocked::MemoryLimit,
+            Kind::WorkersBusy,
+            Attention,
+            "memory for waiting work",
+        ),
+        (
+            "Charge",
+            9,
+            Blocked::MissingExtension,
+            Kind::WorkersBusy,
+            Fine,
+            "has not enabled",
+        ),
+        (
+            "Charge",
+            9,
+            Blocked::CrashIsolation,
+            Kind::Retrying,
+            Fine,
+            "repeatedly lost",
+        ),
+        (
+            "Charge",
+            8,
+            Blocked::MemoryLimit,
+            Kind::Queued,
+            Attention,
+            "although",
+        ),
+        (
+            "Refund",
+            9,
+            Blocked::MemoryLimit,
+            Kind::Queued,
+            Attention,
+            "although",
+        ),
     ] {
         let blocked = BlockedWork {
             kind: WorkKind::Activity,
             name: name.into(),
             version: None,
-            stream: StreamAddress { node: NodeId(2), stream },
+            stream: StreamAddress {
+                node: NodeId(2),
+                stream,
+            },
             reason,
         };
         let inspection = Inspection {
@@ -213,6 +260,11 @@ fn the_reason_of_the_leader_is_given_for_the_work_and_the_stream_that_it_names()
             ..waiting_for(vec![activity(1, "Charge", queued())])
         };
         let workers = [worker(1, None)];
-        check(&explain(&facts(&inspection, &workers)).reasons[0], kind, severity, says);
+        check(
+            &explain(&facts(&inspection, &workers)).reasons[0],
+            kind,
+            severity,
+            says,
+        );
     }
 }

@@ -34,7 +34,7 @@ fn profile() -> impl Strategy<Value = Profile> {
             hub,
             filters,
             (history_streaming, computes_turns, message_bytes_max, accepts_task_aliases),
-[schedules, large_payloads],
+            [schedules, large_payloads],
         )| Profile {
             hub: HubId(hub),
             filters,
@@ -43,7 +43,10 @@ fn profile() -> impl Strategy<Value = Profile> {
                 computes_turns,
                 message_bytes_max,
                 accepts_task_aliases,
-extensions: Extensions { schedules, large_payloads },
+                extensions: Extensions {
+                    schedules,
+                    large_payloads,
+                },
             },
         },
     )

@@ -148,15 +148,30 @@ fn any_name() -> impl Strategy<Value = Arc<str>> {
 }
 
 fn any_blocked() -> impl Strategy<Value = BlockedWork> {
-    let reason = prop_oneof![Just(Blocked::MemoryLimit), Just(Blocked::CrashIsolation), Just(Blocked::MissingExtension)];
-    let parts = (0..3_usize, any_name(), option::of(any_name()), any::<(u64, u64)>(), reason);
-    parts.prop_map(|(kind, name, version, (node, stream), reason)| BlockedWork {
-        kind: WorkKind::ALL[kind],
-        name,
-        version,
-        stream: StreamAddress { node: NodeId(node), stream },
+    let reason = prop_oneof![
+        Just(Blocked::MemoryLimit),
+        Just(Blocked::CrashIsolation),
+        Just(Blocked::MissingExtension)
+    ];
+    let parts = (
+        0..3_usize,
+        any_name(),
+        option::of(any_name()),
+        any::<(u64, u64)>(),
         reason,
-    })
+    );
+    parts.prop_map(
+        |(kind, name, version, (node, stream), reason)| BlockedWork {
+            kind: WorkKind::ALL[kind],
+            name,
+            version,
+            stream: StreamAddress {
+                node: NodeId(node),
+                stream,
+            },
+            reason,
+        },
+    )
 }
 
 fn any_awaited() -> impl Strategy<Value = Awaited> {
