@@ -106,8 +106,8 @@ impl Tuning {
         // The creation of an instance first looks up its key, which usually does not exist.
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(self.filter_part);
-        options.set_compression_type(DBCompressionType::Lz4);
-        options.set_bottommost_compression_type(DBCompressionType::Zstd);
+        // Also for flushes, because the chunks of slow orchestrations are often too small for blob files.
+        options.set_compression_type(DBCompressionType::Zstd);
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_max_bytes_for_level_base(base_level_bytes);
         options.set_target_file_size_base(file_bytes);
@@ -136,7 +136,7 @@ fn options_without_setters(file_bytes: u64) -> Options {
         file_bytes / 4,
     );
     let text = format!(
-        "blob_compression_opts={{level={ZSTD_LEVEL}}};bottommost_compression_opts={{level={ZSTD_LEVEL};enabled=true}};\
+        "blob_compression_opts={{level={ZSTD_LEVEL}}};compression_opts={{level={ZSTD_LEVEL}}};\
          table_properties_collectors={{{{{early_compaction}}}}}"
     );
     let options = Options::default().get_options_from_string(text);
