@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use longhaul::{Client, Ctx, Result, Retry, Task, join_all};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use crate::work;
 
 const SHELVES: [(&str, u32); 2] = [("kettles", 12), ("mugs", 120)];
 const RESIZE_RETRY: Retry = Retry::times(3).backoff(Duration::from_secs(1), 2.0);
-/// The picture that cannot be read, and for how long after the import has begun. A later rewind succeeds.
+/// The picture that cannot be read, and for how long after its shelf's pictures were listed. A later rewind succeeds.
 const CORRUPT: (&str, Duration) = ("mugs-077.jpg", Duration::from_secs(20));
 
 /// The pictures that this process has failed once.
@@ -21,7 +21,6 @@ static FAILED_ONCE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 pub(crate) struct Shelf {
     name: String,
     pictures: u32,
-    listed_at: String,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,11 +57,12 @@ pub(crate) async fn import_shelf(ctx: Ctx, shelf: Shelf) -> Result<u32> {
 }
 
 pub(crate) async fn import_pictures(ctx: Ctx, shelf: Shelf) -> Result<u32> {
+    let listed_at = humantime::format_rfc3339_seconds(ctx.now()).to_string();
     let resized = (1..=shelf.pictures).map(|number| {
         let picture = Picture {
             file: format!("{}-{number:03}.jpg", shelf.name),
             width: 1_600,
-            listed_at: shelf.listed_at.clone(),
+            listed_at: listed_at.clone(),
         };
         ctx.call(resize, picture).retry(RESIZE_RETRY)
     });
@@ -72,11 +72,9 @@ pub(crate) async fn import_pictures(ctx: Ctx, shelf: Shelf) -> Result<u32> {
 
 pub(crate) async fn list_shelves(_: Task<Client>, _supplier: String) -> Result<Vec<Shelf>> {
     work(300).await;
-    let listed_at = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
     let shelf = |(name, pictures): (&str, u32)| Shelf {
         name: name.to_owned(),
         pictures,
-        listed_at: listed_at.clone(),
     };
     Ok(SHELVES.map(shelf).into())
 }
