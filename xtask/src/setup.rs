@@ -1,4 +1,4 @@
-//! Requirements of a build on this machine: a C++ compiler, libclang and RocksDB.
+//! Requirements of a build on this machine: a C++ compiler, libclang and make, and Python's venv module for the tests.
 
 use std::{
     env, fs,
@@ -19,7 +19,7 @@ struct Requirement {
     macos: &'static str,
 }
 
-const REQUIREMENTS: [Requirement; 2] = [
+const REQUIREMENTS: [Requirement; 3] = [
     Requirement {
         what: "a C++ compiler (RocksDB)",
         present: has_cxx_compiler,
@@ -34,21 +34,43 @@ const REQUIREMENTS: [Requirement; 2] = [
         fedora: "clang-devel",
         macos: "brew install llvm",
     },
+    Requirement {
+        what: "make (jemalloc)",
+        present: || has_program("make"),
+        debian: "make",
+        fedora: "make",
+        macos: "brew install make",
+    },
 ];
+
+/// Debian's Python comes without it. If there is no Python at all, the tests that need it are skipped.
+const VENV: Requirement = Requirement {
+    what: "Python's venv module (tests)",
+    present: || !is_on_path("python3") || succeeds(&["python3", "-c", "import ensurepip"]),
+    debian: "python3-venv",
+    fedora: "python3-pip",
+    macos: "brew install python",
+};
 
 /// Installs missing requirements where that is possible. Otherwise fails with instructions.
 pub(crate) fn prepare() -> Result<()> {
-    let missing = missing();
+    provide(REQUIREMENTS.iter())
+}
+
+/// Does the same for a test run, so that it does not fail after a long build.
+pub(crate) fn prepare_tests() -> Result<()> {
+    provide(REQUIREMENTS.iter().chain([&VENV]))
+}
+
+fn provide<'a>(requirements: impl Iterator<Item = &'a Requirement>) -> Result<()> {
+    let mut missing = Vec::from_iter(requirements.filter(|it| !(it.present)()));
     if !missing.is_empty() {
         if !can_apt_install() {
             bail!("{}", instructions(&missing));
         }
         progress::during("installing packages", || apt_install(&missing))?;
-        ensure!(
-            self::missing().is_empty(),
-            "{}",
-            instructions(&self::missing())
-        );
+        missing.retain(|it| !(it.present)());
+        ensure!(missing.is_empty(), "{}", instructions(&missing));
     }
     Ok(())
 }
@@ -75,13 +97,6 @@ pub(crate) fn succeeds(command: &[&str]) -> bool {
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     command.status().is_ok_and(|status| status.success())
-}
-
-fn missing() -> Vec<&'static Requirement> {
-    REQUIREMENTS
-        .iter()
-        .filter(|requirement| !(requirement.present)())
-        .collect()
 }
 
 fn has_cxx_compiler() -> bool {
@@ -207,7 +222,7 @@ mod tests {
     fn instructions_name_every_missing_package() {
         let text = instructions(&REQUIREMENTS.iter().collect::<Vec<_>>());
         for name in [
-            "g++ libclang-dev",
+            "g++ libclang-dev make",
             "gcc-c++ clang-devel",
             "xcode-select --install && brew",
         ] {

@@ -97,7 +97,7 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<ExitCode> {
     }
     let expected_skips = fs::read_to_string(root.join(EXPECTED_SKIPS)).context(EXPECTED_SKIPS)?;
     let expected_skips = ExpectedSkips::parse(&expected_skips);
-    setup::prepare()?;
+    setup::prepare_tests()?;
     prebuilt_rocksdb::provide();
     let in_ci = env::var_os("CI").is_some_and(|value| !value.is_empty());
     let (checkout, build, _shared_target) = if in_ci {
