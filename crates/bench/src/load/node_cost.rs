@@ -15,6 +15,8 @@ const OTHER: &str = "other";
 #[derive(Debug, Serialize)]
 pub(super) struct NodeCost {
     pid: u32,
+    /// Whether the process exited during the window, which leaves the other figures incomplete.
+    exited: bool,
     cpu_us_per_orchestration: Option<f64>,
     /// The sum over [`STORAGE_KINDS`].
     written_bytes_per_orchestration: Option<f64>,
@@ -70,6 +72,8 @@ impl NodeCost {
         });
         Self {
             pid: after.pid,
+            // A process that its parent has not reaped yet still has one thread.
+            exited: before.threads.len() > 1 && after.threads.len() <= 1,
             cpu_us_per_orchestration: cpu.and_then(us_each),
             written_bytes_per_orchestration: written
                 .reduce(u64::saturating_add)
@@ -81,6 +85,13 @@ impl NodeCost {
 
     /// Returns the table rows. `noun` names the unit of work, such as "orchestration".
     pub(super) fn rows(&self, noun: &str) -> Rows {
+        if self.exited {
+            let warning = format!(
+                "PID {} exited during the run, so the totals are incomplete",
+                self.pid
+            );
+            return vec![("node", warning)];
+        }
         let total = format!(
             "PID {}, per {noun}: {} CPU, {} written, {} disk I/O",
             self.pid,
@@ -198,5 +209,13 @@ mod tests {
         assert_eq!(cost.cpu_us_per_orchestration, None);
         assert_eq!(cost.written_bytes_per_orchestration, None);
         assert!(cost.threads.is_empty());
+
+        let running = reading(30, &[(1, "longhaul", 0), (2, "wal-writer", 30)]);
+        let rows =
+            NodeCost::between(&running, &reading(40, &[(1, "longhaul", 0)]), 10).rows("call");
+        assert!(
+            matches!(&rows[..], [(_, text)] if text.contains("exited")),
+            "{rows:?}"
+        );
     }
 }
