@@ -1,10 +1,10 @@
 //! Entities.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
+use crate::json_text::JsonText;
 use crate::{Failure, Payload, Time};
 
 /// Share of its limit from which the size of a state is a warning.
@@ -95,7 +95,7 @@ pub struct SignalRequest {
     pub operation: String,
     /// Input as any JSON value.
     #[schema(value_type = Option<Object>)]
-    pub input: Option<Value>,
+    pub input: Option<JsonText>,
     /// Input as text, passed through unchanged. Use instead of `input`.
     pub input_text: Option<String>,
     /// Time at which the signal is delivered; immediately if absent.

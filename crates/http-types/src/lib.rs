@@ -18,6 +18,7 @@ mod comparison;
 mod entities;
 mod history;
 mod hubs;
+mod json_text;
 mod live;
 mod non_determinism;
 mod orchestrations;
@@ -65,6 +66,7 @@ pub use history::{History, HistoryEvent, HistoryEventType};
 pub use hubs::{
     Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, Retention, RetentionAge,
 };
+pub use json_text::JsonText;
 pub use live::{InstanceChanged, ListChanged, LiveHello, LiveOverview};
 pub use non_determinism::is_non_determinism_error;
 pub use orchestrations::{

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
+use crate::json_text::JsonText;
 use crate::{ActionPermit, Failure, Payload, RowAttention, Status, Time, WorkerRef};
 
 /// One page of the instances that match a filter.
@@ -270,7 +270,7 @@ pub struct StartRequest {
     pub version: Option<String>,
     /// Input as any JSON value.
     #[schema(value_type = Option<Object>)]
-    pub input: Option<Value>,
+    pub input: Option<JsonText>,
     /// Input as text, passed through unchanged. Use instead of `input`.
     pub input_text: Option<String>,
     /// Time at which the orchestration starts; immediately if absent.
@@ -299,7 +299,7 @@ pub struct RaiseEventRequest {
     pub name: String,
     /// Payload as any JSON value.
     #[schema(value_type = Option<Object>)]
-    pub input: Option<Value>,
+    pub input: Option<JsonText>,
     /// Payload as text, passed through unchanged. Use instead of `input`.
     pub input_text: Option<String>,
 }

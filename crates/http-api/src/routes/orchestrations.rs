@@ -6,7 +6,8 @@ use axum::http::{HeaderName, StatusCode, header};
 use longhaul_auth::Right;
 use longhaul_engine::search::{Direction, Order};
 use longhaul_http_types::{
-    ErrorCode, InstanceRef, Orchestration, Orchestrations, StartRequest, StatusCounts, Zone,
+    ErrorCode, InstanceRef, JsonText, Orchestration, Orchestrations, StartRequest, StatusCounts,
+    Zone,
 };
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationIdReusePolicy};
 use longhaul_types::HubId;
@@ -250,13 +251,13 @@ pub(super) async fn start(
 /// # Errors
 /// `invalid_argument`, if the request has both.
 pub(super) fn input(
-    json: Option<serde_json::Value>,
+    json: Option<JsonText>,
     text: Option<String>,
 ) -> Result<Option<String>, Refusal> {
     match (json, text) {
         (Some(_), Some(_)) => Err(Refusal::invalid("input and inputText cannot be combined")
             .about("input")
             .hint("send either input or inputText")),
-        (json, text) => Ok(json.map(|json| json.to_string()).or(text)),
+        (json, text) => Ok(json.map(String::from).or(text)),
     }
 }

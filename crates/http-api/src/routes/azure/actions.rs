@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderName, StatusCode, header};
 use longhaul_auth::Right;
-use longhaul_http_types::{ErrorCode, Time, encoded};
+use longhaul_http_types::{ErrorCode, JsonText, Time, encoded};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, PurgeInstancesRequest,
@@ -61,15 +61,21 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, location, body))
 }
 
+/// Limits the memory that parsing an event takes. Its payloads are strings, so a valid one has far fewer values.
+const EVENT_VALUES_MAX: usize = 10_000;
+
 /// Makes the change that an event stands for.
 async fn apply(
     dashboard: &Dashboard,
     caller: &Permitted,
     hub: &Hub,
     instance_id: String,
-    event: Value,
+    event: JsonText,
 ) -> Result<(), Refusal> {
-    let event = wire::event(event);
+    let event = event.to_value(EVENT_VALUES_MAX);
+    let event = event
+        .ok_or_else(|| format!("it has more than {EVENT_VALUES_MAX} fields and elements"))
+        .and_then(wire::event);
     let event = event.map_err(|why| Refusal::invalid(format!("invalid history event: {why}")))?;
     let hub = &hub.name;
     caller.need(
@@ -110,7 +116,7 @@ pub(super) async fn add_event(
     caller: Permitted,
     Named(hub): Named,
     Path(id): Path<String>,
-    Body(event): Body<Value>,
+    Body(event): Body<JsonText>,
 ) -> Result<StatusCode, Refusal> {
     apply(&dashboard, &caller, &hub, id, event).await?;
     Ok(StatusCode::OK)
@@ -118,7 +124,7 @@ pub(super) async fn add_event(
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Events {
-    events: BTreeMap<String, Value>,
+    events: BTreeMap<String, JsonText>,
 }
 
 /// Applies an event to each instance, and returns the ids of those for which it failed.
