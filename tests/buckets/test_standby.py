@@ -137,8 +137,8 @@ def test_a_restarted_standby_adopts_the_format_of_its_upgraded_cluster(rig: Rig)
     document = json.dumps(os.urandom(5_000).hex())
     rig.hub(old).start("any", instance_id="large", input=document)
     until(lambda: any(store.glob("*.blob")), "a blob file")
-    # A standby has no job that would free the space of purged payloads, so RocksDB has to.
-    assert "enable_blob_garbage_collection=true" in max(store.glob("OPTIONS-*")).read_text()
+    # Without garbage, RocksDB's own collection would only rewrite the store again and again.
+    assert "enable_blob_garbage_collection=true" not in max(store.glob("OPTIONS-*")).read_text()
 
     old.ask("cluster", "seal")
     new.standby("promote")

@@ -203,7 +203,7 @@ pub(crate) fn storage_config(
         open_files_max: Shares::of_process().database_files,
         first_partitions,
         level: FeatureLevel::default(),
-        continuous_blob_gc: false,
+        automatic_blob_gc: false,
     }
 }
 

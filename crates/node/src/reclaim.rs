@@ -128,6 +128,7 @@ impl Reclaimer {
                 reached.push((partition, position));
             }
         }
+        let are_views_closed = self.files.store.watch_older_views();
         sleep((within / 10).min(CATCH_UP_MAX)).await;
         // The logs share one deadline, so that the wait does not grow with the number of partitions.
         let logs = reached
@@ -135,7 +136,17 @@ impl Reclaimer {
             .map(|(partition, upto)| purge_log(partition.clone(), *upto));
         let logs = timeout(within / 4, join_all(logs));
         let rows = async {
-            let mut is_complete = true;
+            let closed = timeout(within / 4, async {
+                while !are_views_closed() {
+                    sleep(POLL).await;
+                }
+            });
+            let mut is_complete = closed.await.is_ok();
+            if !is_complete {
+                tracing::warn!(
+                    "a backup or snapshot is still reading purged data; the erasure will be retried"
+                );
+            }
             for (partition, _) in reached {
                 is_complete &=
                     self.compact(&partition).await && self.erase_garbage(partition.id()).await;

@@ -256,7 +256,7 @@ pub(crate) fn open_cut(
     let storage = longhaul_storage::Config {
         level: formats.level,
         // Only a running node schedules garbage collection, but a standby replays indefinitely and flushes every few seconds.
-        continuous_blob_gc: true,
+        automatic_blob_gc: true,
         ..storage_config(config, &machine.memory, partitions.try_into()?)
     };
     let overflow =

@@ -21,9 +21,9 @@ pub struct Config {
     pub first_partitions: u16,
     /// The feature level of the data directory's format, until [`crate::Store::allow_level`] raises it. Default: the lowest.
     pub level: FeatureLevel,
-    /// Whether every compaction also rewrites the oldest blob files. This writes more, but bounds their size and number in a store
+    /// Whether compactions rewrite the oldest blob files while there are too many, or they hold too much garbage. This is for a store
     /// whose owner never calls [`crate::Store::compact`]. Default: false.
-    pub continuous_blob_gc: bool,
+    pub automatic_blob_gc: bool,
 }
 
 impl Default for Config {
@@ -36,7 +36,7 @@ impl Default for Config {
             open_files_max: 512,
             first_partitions: 0,
             level: FeatureLevel::default(),
-            continuous_blob_gc: false,
+            automatic_blob_gc: false,
         }
     }
 }

@@ -22,7 +22,7 @@ mod staging;
 mod stalls;
 mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -63,8 +63,9 @@ pub(crate) struct Database {
     db: DBWithThreadMode<MultiThreaded>,
     tuning: Tuning,
     chunking: Chunking,
-    /// Locked while blob files are rewritten, which changes the options of their column family.
-    collecting: Mutex<()>,
+    /// Locked while blob files are rewritten, which changes the options of their column family. Holds the names of the
+    /// column families in which automatic garbage collection is switched on.
+    collecting: Mutex<BTreeSet<String>>,
     /// Locked while column families are created, switched or dropped. Holds the number of each partition's last
     /// incarnation that was created since the database was opened. Numbers are not reused, so a handle to a dropped
     /// column family never finds a later one of the same name.
@@ -292,6 +293,18 @@ impl Store for RocksStore {
     fn erase_garbage(&self, partition: PartitionId) -> bool {
         self.blob_files(partition)
             .is_none_or(|it| it.erase_garbage())
+    }
+
+    fn watch_older_views(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        let latest = self.database.db.latest_sequence_number();
+        let database = Arc::downgrade(&self.database);
+        Box::new(move || {
+            let oldest = database
+                .upgrade()
+                .map(|it| it.db.property_int_value("rocksdb.oldest-snapshot-sequence"));
+            // It is 0 if there is no snapshot, or if the oldest one is of an empty database.
+            !matches!(oldest, Some(Ok(Some(oldest @ 1..))) if oldest < latest)
+        })
     }
 
     fn erase_old_keys(&self) -> Result<(), TableFault> {

@@ -226,6 +226,12 @@ pub trait Store: Send + Sync {
         true
     }
 
+    /// Returns a function that tells whether all views are closed that can see rows which were removed before this call. Until then,
+    /// [`Store::compact`] keeps those rows, in any partition.
+    fn watch_older_views(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        Box::new(|| true)
+    }
+
     /// Removes the keys of files that no longer exist from the store's own bookkeeping. Call it after [`Store::compact`] to erase
     /// removed keys, too. Blocks.
     ///

@@ -2,8 +2,8 @@
 //!
 //! A flush writes one blob file, and RocksDB deletes it once all of its values have been removed. With a uniform retention period,
 //! that is all it takes. RocksDB's own garbage collection would rewrite the oldest files in every compaction, just before they
-//! expire, so it is only switched on here: when long-lived values pin too much garbage, and for erasure. The exception is a store
-//! with [`crate::Config::continuous_blob_gc`].
+//! expire, so it is only switched on here: when long-lived values pin too much garbage, for erasure, and as needed in a store
+//! with [`crate::Config::automatic_blob_gc`].
 
 use std::sync::Arc;
 
@@ -20,6 +20,14 @@ const GARBAGE_BYTES_MIN: u64 = 16 << 20;
 /// An erasure gives up after this many rewrites that delete no file. One can fail by chance, because a manual compaction skips the
 /// output of an automatic one that was already running.
 const FRUITLESS_REWRITES_MAX: usize = 3;
+
+/// Small files are merged when there are this many more than one per [`SMALL_FILE_BYTES`]. That rewrites all files, but only after
+/// so many flushes that each accounts for about [`SMALL_FILE_BYTES`].
+const SPARE_FILES: u64 = 256;
+const SMALL_FILE_BYTES: u64 = 1 << 20;
+
+/// The option that makes compactions rewrite the oldest files.
+const GC_SWITCH: &str = "enable_blob_garbage_collection";
 
 /// The blob files of one column family.
 pub(super) struct BlobFiles<'a> {
@@ -58,6 +66,21 @@ impl<'a> BlobFiles<'a> {
             && self
                 .list()
                 .is_some_and(|it| self.affordable(&it[..worth_rewriting(&it)]) > 0)
+    }
+
+    /// Lets RocksDB's own compactions rewrite the oldest files if, and only if, that is needed now.
+    pub(super) fn adjust_automatic_gc(&self, family: &str) {
+        let files = self.property("rocksdb.num-blob-files");
+        let is_needed =
+            files > SPARE_FILES + self.bytes() / SMALL_FILE_BYTES || self.have_much_garbage();
+        let mut collected = self.database.collecting.lock();
+        let has_changed = match is_needed {
+            true => collected.insert(family.to_owned()),
+            false => collected.remove(family),
+        };
+        if has_changed {
+            self.set_options(&[(GC_SWITCH, &is_needed.to_string())]);
+        }
     }
 
     /// Rewrites the oldest files, as far as that frees enough space. A removed value only counts as garbage after a compaction has
@@ -105,7 +128,6 @@ impl<'a> BlobFiles<'a> {
 
     /// Moves the live values of up to `count` files into new ones. RocksDB can only select files by age.
     fn rewrite_oldest(&self, files: &[BlobFile], count: usize) {
-        const SWITCH: &str = "enable_blob_garbage_collection";
         let count = self.affordable(&files[..count]);
         if count == 0 {
             return;
@@ -115,13 +137,13 @@ impl<'a> BlobFiles<'a> {
             .min(1.0)
             .to_string();
         if self.set_options(&[
-            (SWITCH, "true"),
+            (GC_SWITCH, "true"),
             ("blob_garbage_collection_age_cutoff", &cutoff),
         ]) {
             self.database.compact(&self.family);
         }
         // This takes effect even if RocksDB fails to record it.
-        self.set_options(&[(SWITCH, "false")]);
+        self.set_options(&[(GC_SWITCH, "false")]);
     }
 
     /// Returns the files, oldest first. The C API only describes them as text, so this returns `None` if that is not understood.
@@ -192,6 +214,7 @@ fn fitting(files: &[BlobFile], room: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
+    use std::path::Path;
 
     use longhaul_types::{FeatureLevel, PartitionId};
     use xxhash_rust::xxh3::xxh3_64;
@@ -263,6 +286,21 @@ mod tests {
     }
 
     #[test]
+    fn only_a_view_from_before_a_write_counts_as_older() {
+        let disk = OnDisk::new();
+        let store = disk.rocks();
+        flush(store, 0..1, 0..0);
+        let rows = store.partition(PARTITION).unwrap();
+        let older = rows.view().unwrap();
+        flush(store, 0..0, 0..1);
+        let are_closed = store.watch_older_views();
+        let _newer = rows.view().unwrap();
+        assert!(!are_closed());
+        drop(older);
+        assert!(are_closed());
+    }
+
+    #[test]
     fn a_long_lived_value_does_not_pin_much_garbage() {
         let disk = OnDisk::new();
         let store = disk.rocks();
@@ -279,31 +317,53 @@ mod tests {
         assert!(is_intact(store, 0));
     }
 
-    #[test]
-    fn continuous_collection_bounds_the_files_without_manual_compactions() {
-        const ROUNDS: u8 = 48;
-        let dir = tempfile::tempdir().unwrap();
+    /// Returns a store with automatic garbage collection after rounds of flushes. Each writes a small value that stays, and replaces
+    /// `large` values.
+    fn after_flushes(dir: &Path, rounds: u16, large: u8) -> RocksStore {
         let config = Config {
             level: FeatureLevel::V0_5,
-            continuous_blob_gc: true,
+            automatic_blob_gc: true,
             ..Config::default()
         };
-        let store = RocksStore::open(dir.path(), &config).unwrap();
-        for round in 0..ROUNDS {
-            // A small value stays in each file, and the large one is replaced in the next round.
-            let mut batch = RowBatch::default();
-            batch.put(&[b'h', 1, round], &value(round)[..4 << 10]);
-            let rows = store.partition(PARTITION).unwrap();
+        let store = RocksStore::open(dir, &config).unwrap();
+        let rows = store.partition(PARTITION).unwrap();
+        let (small, values) = (value(0), Vec::from_iter((0..large).map(value)));
+        for round in 0..rounds {
+            let (mut batch, [high, low]) = (RowBatch::default(), round.to_le_bytes());
+            batch.put(&[b'h', 1, high, low], &small[..4 << 10]);
+            // All files overlap, so that compactions cannot just move them.
+            batch.put(b"h", b"first");
+            batch.put(b"i", b"last");
+            (0..)
+                .zip(&values)
+                .for_each(|(key, value)| batch.put(&[b'h', 0, key], value));
             rows.write(batch).unwrap();
-            flush(&store, 0..1, 0..0);
+            rows.flush().unwrap();
             let options = rocksdb::WaitForCompactOptions::default();
             store.database.db.wait_for_compact(&options).unwrap();
         }
-        let written = u64::from(ROUNDS) * value(0).len() as u64;
+        assert_eq!(
+            rows.get(&[b'h', 1, 0, 0]).unwrap().unwrap(),
+            small[..4 << 10]
+        );
+        store
+    }
+
+    #[test]
+    fn automatic_collection_bounds_the_garbage_without_manual_compactions() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = after_flushes(dir.path(), 96, 4);
+        let written = 96 * 4 * value(0).len() as u64;
         assert!(store.file_bytes(PARTITION) < written / 2);
-        assert!(numbers(&store).len() < usize::from(ROUNDS) / 2);
-        let first = store.partition(PARTITION).unwrap().get(&[b'h', 1, 0]);
-        assert_eq!(first.unwrap().unwrap(), value(0)[..4 << 10]);
+    }
+
+    #[test]
+    fn automatic_collection_rewrites_clean_files_only_if_there_are_too_many() {
+        for (rounds, files) in [(48, 48..=48), (320, 1..=SPARE_FILES as usize + 16)] {
+            let dir = tempfile::tempdir().unwrap();
+            let found = numbers(&after_flushes(dir.path(), rounds, 0)).len();
+            assert!(files.contains(&found), "{found} after {rounds} flushes");
+        }
     }
 
     #[test]

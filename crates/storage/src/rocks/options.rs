@@ -60,6 +60,10 @@ impl Tuning {
         self.config.level.has(Feature::SeparatePayloads)
     }
 
+    pub(super) fn has_automatic_blob_gc(&self) -> bool {
+        self.config.automatic_blob_gc
+    }
+
     pub(super) fn database(&self) -> Options {
         let mut options = Options::default();
         options.create_if_missing(true);
@@ -115,7 +119,6 @@ impl Tuning {
         options.set_min_blob_size(BLOB_BYTES_MIN as u64);
         options.set_blob_compression_type(DBCompressionType::Zstd);
         options.set_blob_cache(&self.blocks);
-        options.set_enable_blob_gc(self.config.continuous_blob_gc);
         options
     }
 

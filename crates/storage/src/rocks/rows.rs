@@ -140,6 +140,9 @@ impl Rows for RocksRows {
             self.database.db.write_opt(writes, &unlogged)
         };
         self.database.observe_stall();
+        if self.database.tuning.has_automatic_blob_gc() {
+            BlobFiles::of(&self.database, family.clone()).adjust_automatic_gc(&self.family);
+        }
         let written = self.database.room.wait(write);
         written.map_err(|error| self.broken(error))
     }
