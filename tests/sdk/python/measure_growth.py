@@ -11,7 +11,6 @@ import base64
 import json
 import logging
 import os
-import re
 import shutil
 import sys
 import tempfile
@@ -23,7 +22,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
-from urllib.request import urlopen
 
 from support import orders
 from support.hub import Hub
@@ -50,12 +48,6 @@ def cluster(running: int, spare: int = 0, **settings: object) -> Iterator[list[N
         for node in nodes[:running]:
             node.wait_ready()
         yield nodes
-
-
-def metric(node: Node, name: str) -> float:
-    """Returns the sum of a metric over its labels."""
-    with urlopen(f"http://127.0.0.1:{node.dashboard_port}/metrics") as response:
-        return sum(map(float, re.findall(rf"^longhaul_{name}(?:{{.*}})? (\S+)$", response.read().decode(), re.MULTILINE)))
 
 
 def seconds_until(condition: Callable[[], object], began: float) -> float:
@@ -141,7 +133,7 @@ def split() -> None:
                 node.cli("longhaul partition split 0").check_returncode()
                 took = time.monotonic() - began
                 seconds_until(partial(has_read_all, node), began)
-            pause = metric(node, "partition_split_pause_seconds_sum")
+            pause = node.metric("partition_split_pause_seconds_sum")
             print(f"a split of {size >> 30} GiB took {took:.1f} s, and its pause {pause * 1000:.0f} ms")
             node.stop()
             began = time.monotonic()
@@ -155,14 +147,14 @@ def split() -> None:
 def catch_up() -> None:
     """With 10 GB in four partitions, and 4 MB more each second, a node is away, then emptied, and then a fourth one joins."""
     def has_caught_up(node: Node) -> bool:
-        has_replicas = metric(node, "partition_applied_index") > 0 and nodes[0].has_placed(4)
+        has_replicas = node.metric("partition_applied_index") > 0 and nodes[0].has_placed(4)
         return has_replicas and not any(it["behind"] or it["move"] for it in nodes[0].partitions())
 
     def report(what: str, node: Node) -> None:
         began = time.monotonic()
         node.start()
         took = seconds_until(lambda: has_caught_up(node), began)
-        snapshots = metric(node, "partition_snapshots_installed_total")
+        snapshots = node.metric("partition_snapshots_installed_total")
         print(f"{what} has caught up after {took:.0f} s, with {snapshots:.0f} snapshots")
 
     with cluster(3, spare=1, partitions=4, auto_split="false") as nodes:

@@ -2,11 +2,9 @@
 
 import json
 import os
-import re
 import shutil
 from contextlib import closing
 from pathlib import Path
-from urllib.request import urlopen
 
 import pytest
 from support.hub import Hub
@@ -19,18 +17,12 @@ pytestmark = [pytest.mark.own_server, pytest.mark.timeout(300)]
 SETTINGS = {"LONGHAUL_CLUSTER__PARTITIONS": "1", "LONGHAUL_STORAGE__PARTITION_WRITE_BUFFER": "16MiB"}
 
 
-def metric(node: Node, name: str) -> float:
-    with urlopen(f"http://127.0.0.1:{node.dashboard_port}/metrics", timeout=30) as page:
-        values = re.findall(rf"^longhaul_{name}(?:{{.*}})? (\S+)$", page.read().decode(), re.MULTILINE)
-    return sum(map(float, values))
-
-
 def write_until_flushed(hub: Hub, nodes: list[Node]) -> dict[str, str]:
     """Starts instances with 10 MB of input, half of it highly compressible. Returns their inputs once all nodes have flushed."""
-    before = {node: metric(node, "partition_file_bytes") for node in nodes}
+    before = {node: node.metric("partition_file_bytes") for node in nodes}
     documents = [json.dumps(os.urandom(250_000 // repeats).hex() * repeats) for repeats in [1, 1_000] * 10]
     inputs = {hub.start("any", input=document): document for document in documents}
-    eventually(lambda: all(metric(node, "partition_file_bytes") > size for node, size in before.items()),
+    eventually(lambda: all(node.metric("partition_file_bytes") > size for node, size in before.items()),
                within=60, every=0.2, what="a flush on all nodes")
     return inputs
 
@@ -48,12 +40,12 @@ def test_an_emptied_node_gets_large_payloads_from_a_snapshot(tmp_path: Path):
         emptied.kill()
         shutil.rmtree(emptied.data)
         emptied.start()
-        eventually(lambda: metric(emptied, "partition_snapshots_installed_total") > 0, within=60, every=0.2, what="a snapshot")
+        eventually(lambda: emptied.metric("partition_snapshots_installed_total") > 0, within=60, every=0.2, what="a snapshot")
 
         def has_served_all() -> bool:
             # Reads go to the leader, and the cluster may move the leadership back at any time.
             if emptied.cli(f"longhaul partition transfer-leader 0 --to {emptied.name}").returncode != 0:
                 return False
             assert [it for it, document in inputs.items() if hub.state(it).input.value != document] == []
-            return metric(emptied, "partition_leader") == 1
+            return emptied.metric("partition_leader") == 1
         eventually(has_served_all, within=120, every=0.5, what="reads from the restored replica")

@@ -6,7 +6,6 @@ import threading
 import time
 from datetime import timedelta
 from pathlib import Path
-from urllib.request import urlopen
 
 import pytest
 from durabletask import task
@@ -120,12 +119,7 @@ def test_instances_stay_pending_and_a_new_tenant_does_not_wait_for_an_import(own
 
 
 def test_autoscalers_see_only_the_work_that_the_limits_let_through(own_server: Server, shop: Hub):
-    def read(path: str) -> str:
-        return urlopen(f"http://127.0.0.1:{own_server.dashboard_port}{path}").read().decode()
-
-    def gauge(name: str) -> float:
-        return sum(float(line.split()[-1]) for line in read("/metrics").splitlines() if line.startswith(f"longhaul_{name}{{"))
-
+    gauge = own_server.metric
     run(own_server, "queue set payments --activities charge --concurrency 5")
     shop.worker(orchestrators=[order], filters="auto")
     instance_id = shop.start("order", input="50")

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
+from urllib.request import urlopen
 
 import grpc
 from durabletask.internal import orchestrator_service_pb2_grpc as stubs
@@ -195,6 +196,12 @@ class Server:
         fields = [re.compile(rf'\b{name}"?[=:]"?{re.escape(value)}[" ]') for name, value in (("action", action), ("instance", instance))]
         eventually(lambda: any(all(it.search(line) for it in fields) for line in self.log.read_text().splitlines()),
                    what=lambda: f"the audit line of {action} {instance}:\n{self.log_tail()}")
+
+    def metric(self, name: str) -> float:
+        """Returns the sum of a metric over its labels. `name` omits the prefix `longhaul_`."""
+        with urlopen(f"http://127.0.0.1:{self.dashboard_port}/metrics", timeout=30) as page:
+            values = re.findall(rf"^longhaul_{name}(?:{{.*}})? (\S+)$", page.read().decode(), re.MULTILINE)
+        return sum(map(float, values))
 
     def partitions(self) -> list[dict]:
         return json.loads(self.cli("longhaul partition list --output json").stdout)
