@@ -219,6 +219,8 @@ mod tests {
     use super::*;
     use crate::NameFilter;
 
+    type Change = fn(&mut Capacity);
+
     fn class(name: &str, dialect: Option<Dialect>) -> Class {
         Class::new(name.into(), None, dialect)
     }
@@ -280,7 +282,7 @@ mod tests {
             ..Capacity::default()
         };
         assert_eq!(open.free_slots(), Ok(3));
-        let changes: [(fn(&mut Capacity), Blocked); 6] = [
+        let changes: [(Change, Blocked); 6] = [
             (|it| it.used = 4, Blocked::NoFreeThread),
             (|it| it.used = 10, Blocked::NoFreeSlot),
             (|it| it.is_draining = true, Blocked::Draining),
