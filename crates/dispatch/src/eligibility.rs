@@ -82,7 +82,7 @@ impl<'a> Work<'a> {
         }
     }
 
-    /// Returns the work for a check that the workers pass that can replay its histories, whatever their extensions.
+    /// Returns the work for a check that ignores extensions, and that workers pass only if they can replay its histories.
     pub(crate) fn for_native_fit(kind: WorkKind, class: &'a Class) -> Self {
         Self {
             kind,

@@ -417,7 +417,7 @@ impl StreamState {
         !self.late.load(Ordering::Relaxed) && self.can_take(kind, class)
     }
 
-    /// Returns whether the stream gets an item of this class if it claims one, whichever other streams there are.
+    /// Returns whether the stream gets an item of this class if it claims one, regardless of the other streams.
     pub(crate) fn can_take(&self, kind: WorkKind, class: &Class) -> bool {
         Work::for_best_fit(kind, class).check(self).is_ok()
     }
