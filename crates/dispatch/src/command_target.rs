@@ -3,8 +3,6 @@
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::{Command, InstanceKey, TableFault, Tables};
 
-use super::{Delayed, Dispatcher};
-
 /// The work item that a command completes, determined before the command is applied.
 #[derive(Debug)]
 pub enum CommandTarget {
@@ -42,18 +40,6 @@ impl CommandTarget {
             }
             other => other,
         })
-    }
-
-    /// Follows the commit of the command: removes the item and ends its lease, or returns the item if it has to be
-    /// delayed.
-    pub fn end(&self, dispatcher: &mut Dispatcher) -> Option<Delayed> {
-        match self {
-            Self::Turn(key) | Self::Batch(key) => dispatcher.commit(key),
-            Self::IdleTurn(key) => return dispatcher.end_idle_turn(key),
-            Self::Activity(key, seq) => dispatcher.end_activity(key, *seq),
-            Self::Other => {}
-        }
-        None
     }
 }
 

@@ -13,8 +13,10 @@
 
 use std::sync::Arc;
 
-use crate::dispatcher::STREAM_LEASES_MIN;
 use crate::{Capabilities, Class, Extensions, Filters, StreamAddress, StreamState, WorkKind};
+
+/// Number of leases that a stream gets for each kind of work even if memory is full, so that the node can drain.
+const STREAM_LEASES_MIN: u32 = 16;
 
 /// The reason why a worker may not take a work item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,6 +112,17 @@ impl<'a> Work<'a> {
     pub(crate) fn check_claim(self, stream: &StreamState) -> Result<(), Blocked> {
         self.check_profile(stream.spec.filters.as_ref(), stream.spec.capabilities)?;
         self.check_setbacks(stream)
+    }
+
+    /// Returns why a leader does not give the work to a stream whose filters accept it.
+    pub(crate) fn refusal(
+        self,
+        stream: &StreamState,
+        is_full_of_leases: impl FnOnce() -> bool,
+    ) -> Option<Blocked> {
+        let checked = self.check_claim(stream);
+        let checked = checked.and_then(|()| check_leases(stream, self.kind, is_full_of_leases));
+        checked.err().filter(|it| *it != Blocked::FilterMismatch)
     }
 
     /// Checks the properties with which a worker has opened its stream.

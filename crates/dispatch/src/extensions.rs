@@ -3,7 +3,7 @@
 use crate::{Class, WorkKind};
 
 /// The name of the entity in which the SDKs keep a schedule.
-const SCHEDULE_ENTITY: &str = "schedule";
+pub const SCHEDULE_ENTITY: &str = "schedule";
 
 /// The orchestrations that the SDKs register along with that entity.
 const SCHEDULE_ORCHESTRATIONS: [&str; 3] = [

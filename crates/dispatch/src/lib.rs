@@ -9,85 +9,96 @@
 //!   Claims          the streams that take work of other nodes, and theirs that take work from here
 //! ```
 //!
+//! A dispatcher coordinates components that each own their state:
+//!
+//! | component | owns |
+//! |---|---|
+//! | [`ItemTracker`] | whether each item is queued, delayed or leased, and its failures |
+//! | `ReadyQueue` | the order of the items that need no permit |
+//! | [`Paging`] | which waiting items are in memory |
+//! | [`LeaseTable`] | leases, and the slots of their streams |
+//! | [`FlowControl`] | the gates of task queues, and what counts against their limits |
+//! | [`Tokenless`] | the answers of workers that echo no completion tokens |
+//! | [`Recorder`] | statistics |
+//! | [`Effects`] | the things that the partition has to do next |
+//!
 //! This crate contains no code for consensus, storage or gRPC. `longhaul-partition` tells a dispatcher which work is ready.
 
-mod backlogs;
-mod batch_limits;
+mod claimable;
+mod claimed;
 pub mod claims;
 mod command_target;
-pub mod deadlocks;
 mod dispatcher;
+mod early;
+mod effects;
 mod eligibility;
 mod extensions;
-mod fair_queue;
 mod fan_out;
 mod filters;
-mod fingerprint;
-mod history_fetch;
+mod flow_control;
 mod idle_check;
-mod late_answers;
 mod lease;
-mod load;
-mod name_stats;
+mod load_item;
 mod pacing;
-mod patience;
+mod paging;
 mod profile;
-mod queue_age;
-mod ready_counts;
-mod recent_work;
-mod redelivery_policy;
-mod stats;
+mod queue;
+pub mod report;
 mod stream_leases;
 mod stream_state;
-mod suspicion;
-mod tiers;
-mod token;
-mod token_mac;
-mod tracker;
+mod tokenless;
 mod waits;
 mod worker_streams;
 
-pub use backlogs::{Backlogs, LedPartition};
+pub use claimable::Claimable;
+pub use claimed::{ActivityOut, Claimed};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
-    Activities, Asked, BegunTurn, ClaimRequest, ClassCounts, Continued, Delayed, Dispatcher,
-    Failure, HubGate, Offer, OverdueClass, Overlong, Served, Settled, Source, StuckWork, Takeover,
-    UnreadSource, UnreadTenants, ignored_priority, instant,
+    Activities, ClaimRequest, Continued, Dispatcher, RECONNECT_MAX, Served, Settled, Takeover,
+    Tenure,
 };
-pub use dispatcher::{
-    Attribution, Backlog, FailureCause, HeldWork, Holders, ItemLocation, ItemStatus, Orphans,
-    QueueFigures, RECONNECT_MAX, RunningItem, StreamAddress, TenantFigures, TokenlessAnswer,
-};
+pub use early::EarlyTurns;
+pub use effects::{Delayed, Effects, Offer};
 pub use eligibility::{Blocked, BlockedWork, Capacity, HasWorker};
-pub use extensions::Extensions;
-pub use fair_queue::Class;
+pub use extensions::{Extensions, SCHEDULE_ENTITY};
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
-pub use history_fetch::HistoryFetch;
+pub use flow_control::{Failure, FailureCause, FlowControl, HubGate, deadlocks, instant};
 pub use idle_check::{IdleCheck, IdleStream, IdleTransport, MissedWork, WaitingClass};
-pub use lease::ActivityOut;
-pub use lease::Parts;
-pub use lease::{AbandonDelay, Claimed, LeaseId, PartialTooLarge};
-pub use load::Load;
+pub use lease::batch_limits::BatchLimits;
+pub use lease::history_fetch::HistoryFetch;
+pub use lease::redelivery_policy::RedeliveryPolicy;
+pub use lease::suspicion::Suspicion;
+pub use lease::token::Tokens;
+pub use lease::token_mac::{TAG_BYTES, TokenMac};
+pub use lease::{AbandonDelay, Asked, BegunTurn, LeaseId, LeaseTable, PartialTooLarge, Parts};
 use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;
 use longhaul_waiting::ItemId;
-pub use name_stats::{DurationHistogram, NameStats};
 pub use pacing::ThreadPool;
-pub use patience::Patience;
+pub use paging::{Pager, Paging};
 pub use profile::Profile;
-pub use ready_counts::ReadyCounts;
-pub use recent_work::{RecentWork, whole_items};
-pub use redelivery_policy::RedeliveryPolicy;
-pub use stats::{
+pub use queue::backlogs::{Backlogs, LedPartition};
+pub use queue::fair_queue::Class;
+pub use queue::ready_counts::ReadyCounts;
+pub use queue::tracker::ItemTracker;
+pub use report::load::Load;
+pub use report::name_stats::{DurationHistogram, NameStats};
+pub use report::patience::Patience;
+pub use report::recent_work::{RecentWork, whole_items};
+pub use report::stats::{
     DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,
+};
+pub use report::{
+    Backlog, HeldWork, Holders, ItemLocation, ItemStatus, Orphans, OverdueClass, QueueFigures,
+    Recorder, RunningItem, Source, StuckWork, TenantFigures, UnreadSource, UnreadTenants,
 };
 pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
 use stream_state::Foreign;
-pub use stream_state::{Capabilities, EncodedItem, Introduction, StreamSpec, WorkerName};
-pub use stream_state::{Share, StreamState};
-pub use suspicion::Suspicion;
-pub use token::Tokens;
-pub use token_mac::{TAG_BYTES, TokenMac};
+pub use stream_state::{
+    Capabilities, EncodedItem, Introduction, Share, StreamAddress, StreamSpec, StreamState,
+    WorkerName,
+};
+pub use tokenless::{Attribution, Tokenless, TokenlessAnswer};
 use waits::{Urgency, Wait};
 pub use worker_streams::{
     HostedPartition, Probe, Reminder, StreamView, WeakWorkerStreams, WorkerStream, WorkerStreams,

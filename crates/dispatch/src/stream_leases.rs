@@ -10,8 +10,9 @@ use longhaul_types::HashRange;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::token::Tokens;
-use super::{EncodedItem, LeaseId, RECONNECT_MAX, WorkKind, fingerprint};
+use super::lease::fingerprint;
+use super::{EncodedItem, LeaseId, RECONNECT_MAX, WorkKind};
+use crate::lease::token::Tokens;
 
 /// Maximum number of leases that are remembered because they ended before they were added. If there are more, all of
 /// them are forgotten.

@@ -14,15 +14,24 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::eligibility::{Capacity, Work};
-use super::fair_queue::Class;
 use super::fan_out::{FanOutShare, ShortActivities};
 use super::filters::worker_pool;
 use super::idle_check::Idleness;
 use super::pacing::{Ends, Pace};
-use super::suspicion::{Suspects, Suspicion};
-use super::tiers::Tier;
 use super::waits::Waits;
-use super::{Extensions, Filters, StreamAddress, WorkKind};
+use super::{Extensions, Filters, WorkKind};
+use crate::lease::suspicion::{Suspects, Suspicion};
+use crate::queue::fair_queue::Class;
+use crate::queue::tiers::Tier;
+
+/// Identifies the worker stream that holds a lease.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamAddress {
+    /// The node to which the worker is connected.
+    pub node: NodeId,
+    /// Number of the stream on that node.
+    pub stream: u64,
+}
 
 /// The settings with which a worker opens a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use longhaul_types::PartitionId;
 use tokio::time::Instant;
 
 use super::WorkKind;
-use super::tiers::Quota;
+use crate::queue::tiers::Quota;
 
 /// Orders the work of nodes: by its first priority, then by its wait. The greatest goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

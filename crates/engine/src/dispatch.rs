@@ -149,7 +149,7 @@ pub struct Termination {
 /// Maximum number of bytes that a message needs for an event besides the event's own.
 const EVENT_FRAME_BYTES: u64 = 4;
 /// Bytes of a work item besides its events: ids, trace contexts, a token.
-const TURN_FRAME_BYTES: u64 = 4 << 10;
+pub const ITEM_FRAME_BYTES: u64 = 4 << 10;
 
 /// Reads the next turn of an instance for a worker that decides it. Returns `None` if no turn can be offered at `now`.
 ///
@@ -218,7 +218,7 @@ pub fn turn_longer_than(
     };
     let new: usize = turn.new.iter().map(Bytes::len).sum();
     let events = turn.context.history_events + turn.new.len() as u64;
-    let bytes = history_bytes + new as u64 + events * EVENT_FRAME_BYTES + TURN_FRAME_BYTES;
+    let bytes = history_bytes + new as u64 + events * EVENT_FRAME_BYTES + ITEM_FRAME_BYTES;
     Ok((bytes > bytes_max.into()).then_some((bytes, turn.context)))
 }
 

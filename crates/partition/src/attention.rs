@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_dispatch::{Class, Patience, WorkKind};
+use longhaul_dispatch::{Class, Patience, StuckWork, WorkKind};
 use longhaul_engine::attention::{Flag, Selector, Summary};
 use longhaul_engine::{InstanceKey, TableFault, Tables};
 use longhaul_limiter::HubQueues;
@@ -146,7 +146,7 @@ impl Leader {
     /// Returns the term and the number of resortings, each of which makes the positions of a survey invalid. Returns `None` while
     /// instances of one hub, or of any, may lack their flags: after the election, and after a change of the task queues.
     fn generation_of_flags(&self, hub: Option<HubId>) -> Option<(u64, u64)> {
-        let resortings = self.dispatcher.resortings(hub)?;
+        let resortings = self.dispatcher.flow_control.resortings(hub)?;
         (self.surveys.has_examined && self.surveys.knows_workers && !self.is_withholding())
             .then_some((self.term, resortings))
     }
@@ -188,7 +188,8 @@ impl Shared {
                     let class = Class::new(name.clone(), None, None);
                     lacks_workers_for(*hub, WorkKind::Entity, &class).filter(|_| !is_paused)
                 });
-        let stuck = leader.dispatcher.stuck_work(
+        let stuck = StuckWork::find(
+            &leader.dispatcher,
             now,
             Patience {
                 waiting,

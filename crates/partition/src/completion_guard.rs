@@ -62,12 +62,7 @@ impl Drop for CompletionGuard {
             Outcome::Stale => Settled::Over,
             Outcome::Unknown => Settled::Unknown,
         };
-        let now = self.shared.now();
-        self.shared.with_leader(|leader, tables, notifications| {
-            let again = leader.dispatcher.settle(self.lease, settled);
-            again.map_or(Ok(()), |key| {
-                leader.reconsider(tables, &key, now, notifications)
-            })
-        });
+        self.shared
+            .with_dispatcher(|it| it.settle(self.lease, settled));
     }
 }

@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    AbandonDelay, Asked, BegunTurn, Continued, Dispatcher, LeaseId, Load, PartialTooLarge, WorkKind,
+    AbandonDelay, Asked, BegunTurn, Continued, Dispatcher, LeaseId, Load, PartialTooLarge,
+    WorkKind, report,
 };
 use longhaul_engine::batch::{self, Batch, ComputedBatch};
 use longhaul_engine::command::{CompleteBatch, CompleteTurn};
 use longhaul_engine::dispatch::{Turn, TurnContext};
 use longhaul_engine::turn::{ComputedTurn, NoBeginning, fail, from_computed};
-use longhaul_engine::{Command, InstanceKey, Now, Reply, TableFault, Tables};
-use longhaul_storage::PartitionTables;
+use longhaul_engine::{Command, InstanceKey, Now, Reply, Tables};
 use longhaul_types::{HubId, Timestamp};
 
 use crate::clock::fresh_execution;
@@ -135,7 +135,9 @@ impl Partition {
         answering: &Answering,
         compute: impl FnOnce(&TurnContext, Now) -> Result<CompleteTurn, NoBeginning>,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let begun = self.begin(answering, Dispatcher::begin_turn).await?;
+        let begun = self
+            .begin(answering, |it, id| it.leases.begin_turn(id))
+            .await?;
         let (call, BegunTurn { context, .. }, guard) = match begun {
             Begun::Leased(call, begun, guard) => (call, begun, guard),
             Begun::Over(outcome) => return Ok(outcome),
@@ -254,8 +256,12 @@ impl Partition {
     /// been given one (`told`), waits until the lease ends or another call takes over.
     pub async fn next_batch(&self, lease: LeaseId, call: u64, told: bool) -> Next {
         loop {
-            let next = self.with_deliveries(|dispatcher, tables, now| {
-                dispatcher.next_batch(tables, (lease, call), told, now)
+            let now = self.shared.now();
+            let next = self.shared.with_leader(|leader, tables, _| {
+                leader.dispatcher.time_is(now.at);
+                leader
+                    .dispatcher
+                    .next_batch(tables, (lease, call), told, now)
             });
             match next {
                 Some(Continued::Turn(turn)) => return Next::Turn(turn),
@@ -272,10 +278,7 @@ impl Partition {
 
     /// Releases a lease that a client has kept. Does nothing if the lease has ended.
     pub fn release(&self, lease: LeaseId) {
-        self.with_deliveries(|dispatcher, _, _| {
-            dispatcher.release(lease);
-            Ok(())
-        });
+        self.shared.with_dispatcher(|it| it.release(lease));
     }
 
     /// Buffers an encoded part of a completion until the completion is committed or the lease ends.
@@ -288,37 +291,28 @@ impl Partition {
         index: i32,
         part: Bytes,
     ) -> Result<(), PartialTooLarge> {
-        let kept = self.with_deliveries(|dispatcher, _, _| {
-            let (lease, bytes) = (dispatcher.lease_mut(lease), part.len());
-            Ok(lease.map_or(Ok(()), |lease| lease.encoded_parts.put(index, part, bytes)))
-        });
+        let kept = self
+            .shared
+            .with_dispatcher(|it| it.leases.buffer_encoded(lease, index, part));
         kept.unwrap_or(Ok(()))
     }
 
     /// Returns the buffered parts in order.
     #[must_use]
     pub fn encoded_parts(&self, lease: LeaseId) -> Vec<Bytes> {
-        let parts = self.with_deliveries(|dispatcher, _, _| {
-            let lease = dispatcher.lease_mut(lease);
-            Ok(lease.map(|lease| lease.encoded_parts.all().cloned().collect::<Vec<Bytes>>()))
-        });
-        parts.flatten().unwrap_or_default()
+        let parts = self
+            .shared
+            .with_dispatcher(|it| it.leases.encoded_parts(lease));
+        parts.unwrap_or_default()
     }
 
     /// Returns the load of a task hub in this partition. It is zero if this replica does not lead.
     #[must_use]
     pub fn load(&self, hub: HubId) -> Load {
-        let load = self.with_deliveries(|dispatcher, _, now| Ok(dispatcher.load(hub, now.at)));
+        let load = self
+            .shared
+            .with_dispatcher(|it| report::load(it, hub, it.now));
         load.unwrap_or_default()
-    }
-
-    /// Releases idle extended sessions, and removes task queue lanes that have stayed empty.
-    pub(crate) fn release_idle(&self) {
-        self.with_deliveries(|dispatcher, _, now| {
-            dispatcher.release_idle(now.at);
-            dispatcher.sweep_gates();
-            Ok(())
-        });
     }
 
     /// Commits the command of a completion. `call` is the number of the call that sent the completion.
@@ -353,15 +347,15 @@ impl Partition {
         answering: &Answering,
         begin: impl FnOnce(&mut Dispatcher, LeaseId) -> Option<C>,
     ) -> Result<Begun<C>, ProposeError> {
-        let asked = self.with_deliveries(|dispatcher, _, _| {
-            Ok(match answering.begin(dispatcher) {
+        let asked = self
+            .shared
+            .with_dispatcher(|dispatcher| match answering.begin(dispatcher) {
                 Asked::Now { call } => {
                     begin(dispatcher, answering.lease).map(|it| (call, Some(it)))
                 }
                 Asked::Before { call } => Some((call, None)),
                 Asked::Nothing => None,
-            })
-        });
+            });
         Ok(match asked.flatten() {
             Some((call, Some(context))) => {
                 let guard = CompletionGuard::new(self.shared.clone(), answering.lease);
@@ -377,7 +371,7 @@ impl Partition {
     async fn find_committed(&self, answering: &Answering) -> Result<ComputedOutcome, ProposeError> {
         self.confirm().await?;
         let number = answering.number();
-        let answered = self.with_deliveries(|_, tables, _| {
+        let answered = self.shared.with_leader(|_, tables, _| {
             let key = &answering.key;
             Ok(if key.id.is_entity() {
                 tables.entity(key)?.map(|entity| entity.answered)
@@ -388,8 +382,7 @@ impl Partition {
         Ok(match answered.flatten() {
             Some(last) if last == number => {
                 // If the call that committed it has not returned yet, the lease may still be kept.
-                let asked =
-                    self.with_deliveries(|dispatcher, _, _| Ok(answering.begin(dispatcher)));
+                let asked = self.shared.with_dispatcher(|it| answering.begin(it));
                 let call = match asked {
                     Some(Asked::Now { call } | Asked::Before { call }) => call,
                     Some(Asked::Nothing) | None => 0,
@@ -405,20 +398,6 @@ impl Partition {
                 self.count_stale(key.hub, kind);
                 ComputedOutcome::Unknown
             }
-        })
-    }
-
-    /// Runs `act` on the dispatcher, and then offers the work of the instances that it has released.
-    pub(crate) fn with_deliveries<R>(
-        &self,
-        act: impl FnOnce(&mut Dispatcher, &mut PartitionTables, Now) -> Result<R, TableFault>,
-    ) -> Option<R> {
-        let now = self.shared.now();
-        self.shared.with_leader(|leader, tables, notifications| {
-            leader.dispatcher.time_is(now.at);
-            let done = act(&mut leader.dispatcher, tables, now)?;
-            leader.reconsider_released(tables, now, notifications)?;
-            Ok(done)
         })
     }
 }

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use longhaul_dispatch::{Dispatcher, ReadyCounts, Reminder, Tokens, WeakWorkerStreams};
-use longhaul_engine::{FeatureLevel, Now, Reply, TableFault, Tables};
+use longhaul_dispatch::{
+    Claimable, Dispatcher, ReadyCounts, Reminder, Tenure, Tokens, WeakWorkerStreams,
+};
+use longhaul_engine::{Command, FeatureLevel, Now, Reply, TableFault, Tables};
 use longhaul_replication::Leadership;
 use longhaul_storage::{PartitionTables, Rows, Store};
 use longhaul_types::{Feature, HashRange, NodeId, PartitionId};
@@ -141,30 +143,29 @@ impl Shared {
         earlier: EarlierLeases,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        let (policy, seed) = (self.config.redelivery(), fresh_number(&*self.randomness));
         let state = core.tables.partition();
-        let first = state.map.with_only(0).at(state.range());
         let worker_streams = self.worker_streams.upgrade();
         let backlogs = worker_streams
             .map(|it| it.backlogs().clone())
             .unwrap_or_default();
-        let dispatcher = Dispatcher::new(
-            self.id,
-            self.ready.clone(),
-            self.tokens.clone(),
-            policy,
-            seed,
-        )
-        .descending_from(first)
-        .among(backlogs.lead(state.range()))
-        .succeeding(state.clock);
+        let now = self.now();
+        let tenure = Tenure {
+            number: fresh_number(&*self.randomness),
+            began_at: now.at,
+            inherited_clock: state.clock,
+            partition: self.id,
+            first_partition: state.map.with_only(0).at(state.range()),
+            led: backlogs.lead(state.range()),
+            ready: self.ready.clone(),
+        };
+        let dispatcher = Dispatcher::new(tenure, self.tokens.clone(), self.config.redelivery());
         let leader = Leader::new(
             term,
             dispatcher,
             &self.waiting_memory,
             &mut core.tables,
             earlier,
-            self.now(),
+            now,
             notifications,
         )?;
         let leader = core.leader.insert(leader);
@@ -178,7 +179,7 @@ impl Shared {
         let page = self.config.rebuild_page;
         leader.read_next_page(&mut core.tables, page, self.now(), notifications)?;
         notifications.reading = true;
-        leader.end_access(&mut core.tables, notifications)
+        leader.end_access(&mut core.tables, || self.now(), notifications)
     }
 
     pub(crate) fn waiting_limits(&self) -> WaitingLimits {
@@ -204,7 +205,7 @@ impl Shared {
     /// Drops the state of a leader. The leases of its workers are kept for the next leader.
     pub(crate) fn end_leadership(&self, mut leader: Leader) {
         let leases = leader.dispatcher.release_all();
-        let stats = std::mem::take(&mut leader.dispatcher.stats);
+        let stats = std::mem::take(&mut leader.dispatcher.recorder.stats);
         self.uncollected.lock().get_or_insert_default().merge(stats);
         if let Some(worker_streams) = self.worker_streams.upgrade() {
             worker_streams.leases().add(leases);
@@ -248,6 +249,10 @@ impl Shared {
                 }
             }
         }
+        for turn in notifications.turns {
+            // The queue refuses this command only if the partition is stopping. Then the next leader ends the turn.
+            let _ = self.queue.push(Command::CompleteTurn(Box::new(turn)), None);
+        }
         if notifications.timers {
             self.timers_changed.notify_one();
         }
@@ -264,7 +269,8 @@ impl Shared {
 
     /// Wakes `factor` streams for each queued item. Returns whether more may be waiting.
     pub(crate) fn wake_more(&self, factor: usize) -> bool {
-        let claimable = self.with_leader(|leader, _, _| Ok(leader.dispatcher.claimable()));
+        let claimable =
+            self.with_leader(|leader, _, _| Ok(Claimable(&leader.dispatcher).classes()));
         let (Some(claimable), Some(worker_streams)) = (claimable, self.worker_streams.upgrade())
         else {
             return false;
@@ -274,6 +280,15 @@ impl Shared {
             more |= worker_streams.wake_for(hub, kind, &class, items.saturating_mul(factor));
         }
         more
+    }
+
+    /// Runs `act` on the dispatcher, after setting its time. Returns `None` if this replica does not lead.
+    pub(crate) fn with_dispatcher<R>(&self, act: impl FnOnce(&mut Dispatcher) -> R) -> Option<R> {
+        let now = self.now();
+        self.with_leader(|leader, _, _| {
+            leader.dispatcher.time_is(now.at);
+            Ok(act(&mut leader.dispatcher))
+        })
     }
 
     /// Runs `act` on the leader's state and the tables. Returns `None` if this replica does not lead.
@@ -291,7 +306,7 @@ impl Shared {
             let result = act(leader, tables, &mut notifications);
             result.and_then(|value| {
                 leader
-                    .end_access(tables, &mut notifications)
+                    .end_access(tables, || self.now(), &mut notifications)
                     .map(|()| value)
             })
         };

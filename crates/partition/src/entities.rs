@@ -117,7 +117,7 @@ impl Partition {
     fn is_hopeless(&self, key: &InstanceKey) -> bool {
         let failures = self
             .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.count_failure(key)));
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.tracker.count_failure(key)));
         failures.is_some_and(|failures| failures >= self.shared.config.batch_failures_max)
     }
 }

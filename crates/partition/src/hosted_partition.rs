@@ -8,10 +8,10 @@ use futures::future::BoxFuture;
 use longhaul_dispatch::claims::LeasesRequest;
 use longhaul_dispatch::{
     AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, HostedPartition, LeaseId, OverdueClass,
-    Overlong, ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind,
+    ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind, report,
 };
+use longhaul_engine::Tables;
 use longhaul_engine::seal::Seal;
-use longhaul_engine::{Command, Tables};
 use longhaul_types::{HashRange, NodeId, PartitionId};
 
 use crate::clock::fresh_number;
@@ -41,7 +41,7 @@ impl HostedPartition for Partition {
         let now = self.shared.now().at;
         let overdue = self.shared.with_leader(|leader, tables, _| {
             let is_held = tables.partition().seal != Seal::Open || leader.is_superseded();
-            Ok((!is_held).then(|| leader.dispatcher.overdue_classes(now)))
+            Ok((!is_held).then(|| report::overdue_classes(&leader.dispatcher, now)))
         });
         overdue.flatten().unwrap_or_default()
     }
@@ -66,32 +66,21 @@ impl HostedPartition for Partition {
             has_worker: &has_worker,
         };
         let mut nonce = || fresh_number(&*self.shared.randomness);
-        let claimed = self.shared.with_leader(|leader, tables, notifications| {
+        let claimed = self.shared.with_leader(|leader, tables, _| {
             if tables.partition().seal != Seal::Open || leader.is_superseded() {
-                return Ok(Default::default());
+                return Ok(Served::default());
             }
             leader.count_memory();
-            let served = leader.dispatcher.claim(tables, &request, &mut nonce, out)?;
-            leader.reconsider_released(tables, request.now, notifications)?;
-            let Overlong { held, ended } = leader.dispatcher.take_overlong();
-            leader.delay(held, notifications);
-            Ok((served, ended))
+            leader.dispatcher.claim(tables, &request, &mut nonce, out)
         });
-        let (served, ended) = claimed.unwrap_or_default();
-        for turn in ended {
-            let command = Command::CompleteTurn(Box::new(turn));
-            // The queue refuses this command only if the partition is stopping. Then the next leader ends the turn.
-            let _ = self.shared.queue.push(command, None);
-        }
-        served
+        claimed.unwrap_or_default()
     }
 
     fn take_back_undelivered(&self, lease: LeaseId, delay: AbandonDelay) {
-        self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.note_undelivered(lease);
-            Ok(())
+        self.shared.with_dispatcher(|dispatcher| {
+            dispatcher.note_undelivered(lease);
+            dispatcher.abandon(lease, delay == AbandonDelay::Backoff)
         });
-        self.abandon(lease, delay);
     }
 
     fn take_over(&self, lease: &StreamLease, stream: Option<&Arc<StreamState>>) -> Takeover {
@@ -102,30 +91,17 @@ impl HostedPartition for Partition {
     }
 
     fn stream_lost(&self, stream: u64) {
-        let now = self.shared.now();
-        self.shared.with_leader(|leader, tables, notifications| {
-            leader.dispatcher.time_is(now.at);
-            let delayed = leader.dispatcher.stream_lost(stream);
-            leader.delay(delayed, notifications);
-            leader.reconsider_released(tables, now, notifications)
-        });
+        self.shared.with_dispatcher(|it| it.stream_lost(stream));
     }
 
     fn stream_reconnects(&self, stream: u64) {
-        let now = self.shared.now();
-        self.shared.with_leader(|leader, tables, notifications| {
-            leader.dispatcher.time_is(now.at);
-            let delayed = leader.dispatcher.stream_reconnects(stream);
-            leader.delay(delayed, notifications);
-            leader.reconsider_released(tables, now, notifications)
-        });
+        self.shared
+            .with_dispatcher(|it| it.stream_reconnects(stream));
     }
 
     fn drain_foreign(&self, streams: &BTreeSet<(NodeId, u64)>) {
-        self.with_deliveries(|dispatcher, _, _| {
-            dispatcher.drain_foreign(streams);
-            Ok(())
-        });
+        self.shared
+            .with_dispatcher(|it| it.leases.drain_foreign(streams));
     }
 
     fn yield_to(&self, request: &LeasesRequest) {

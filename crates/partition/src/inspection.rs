@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    Backlog, BlockedWork, Class, DispatchStats, Dispatcher, Item, ItemLocation, ItemStatus,
-    RecentWork, WorkKind, WorkerStreams, ignored_priority,
+    Backlog, BlockedWork, Class, DispatchStats, Dispatcher, ItemLocation, ItemStatus, RecentWork,
+    WorkKind, WorkerStreams, report,
 };
 use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
@@ -151,7 +151,7 @@ impl Partition {
         let ahead = self.shared.now().ahead;
         let mut backlog = self
             .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.backlog(hub)))?;
+            .with_leader(|leader, _, _| Ok(report::backlog(&leader.dispatcher, hub)))?;
         for (since, _) in backlog.iter_mut().filter_map(|row| row.oldest.as_mut()) {
             *since = *since - ahead;
         }
@@ -163,7 +163,7 @@ impl Partition {
     pub fn recent_work(&self, hub: Option<HubId>) -> Vec<RecentWork> {
         let now = self.shared.now().at;
         self.shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.recent_work(hub, now)))
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder.recent_work(hub, now)))
             .unwrap_or_default()
     }
 
@@ -172,7 +172,7 @@ impl Partition {
     #[must_use]
     pub fn changes(&self, hub: Option<HubId>) -> Option<u64> {
         self.shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.changes(hub)))
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder.changes(hub)))
     }
 
     /// Returns the statistics since the last call; `None` if this replica has not led since then.
@@ -181,7 +181,7 @@ impl Partition {
         let mut stats = self.shared.uncollected.lock().take();
         let current = self
             .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.take_stats()));
+            .with_leader(|leader, _, _| Ok(report::take_stats(&mut leader.dispatcher)));
         if let Some(current) = current {
             stats.get_or_insert_default().merge(current);
         }
@@ -253,11 +253,6 @@ struct Here<'a> {
 }
 
 impl Here<'_> {
-    /// Converts the times of an item to the real time. The dispatcher uses the partition's time.
-    fn in_real_time(&self, standing: Option<ItemStatus>) -> Option<ItemStatus> {
-        standing.map(|it| it.in_real_time(self.now.ahead))
-    }
-
     /// Adds the streams that do not get the queued work of an inspection. `main` is the class of its turn or batch.
     fn with_blocked(
         &self,
@@ -321,26 +316,12 @@ impl Here<'_> {
                 name: activity.name.clone(),
                 version: activity.version.clone(),
                 scheduled_at: activity.scheduled_at,
-                standing: self
-                    .in_real_time(
-                        self.dispatcher
-                            .activity_standing(key, *seq, self.node)
-                            .or_else(|| {
-                                self.dispatcher.unread_activity(
-                                    (key, *seq),
-                                    (instance, activity),
-                                    self.now,
-                                )
-                            }),
-                    )
-                    .map(|it| ItemStatus {
-                        ignored_priority: ignored_priority(
-                            &Item::Activity(key.clone(), *seq),
-                            instance,
-                            Some(activity),
-                        ),
-                        ..it
-                    }),
+                standing: report::activity_status(
+                    self.dispatcher,
+                    (key, instance),
+                    (*seq, activity),
+                    (self.node, self.now),
+                ),
             });
         let time = self.now.of_instance(instance.turn_started_at);
         let ahead = time.since(self.now.real());
@@ -372,16 +353,7 @@ impl Here<'_> {
         let inspection = Inspection {
             at: self.now.real(),
             record,
-            work: self
-                .in_real_time(
-                    self.dispatcher
-                        .turn_standing(key, self.node)
-                        .or_else(|| self.dispatcher.unread_turn(key, instance, self.now)),
-                )
-                .map(|it| ItemStatus {
-                    ignored_priority: ignored_priority(&Item::Turn(key.clone()), instance, None),
-                    ..it
-                }),
+            work: report::turn_status(self.dispatcher, (key, instance), (self.node, self.now)),
             awaited,
             more,
             is_sealed: self.is_sealed,
@@ -418,11 +390,7 @@ impl Here<'_> {
         let inspection = Inspection {
             at: self.now.real(),
             record,
-            work: self.in_real_time(
-                self.dispatcher
-                    .turn_standing(key, self.node)
-                    .or_else(|| self.dispatcher.unread_batch(key, entity, self.now)),
-            ),
+            work: report::batch_status(self.dispatcher, (key, entity), (self.node, self.now)),
             awaited: Vec::new(),
             more: 0,
             is_sealed: self.is_sealed,

@@ -67,7 +67,7 @@ impl Jobs {
             tokio::spawn(follow_leadership(partition.clone(), leadership)),
             tokio::spawn(read_waiting_work(partition.clone())),
             tokio::spawn(run_timers(partition.clone())),
-            tokio::spawn(take_back_overdue(partition.clone())),
+            tokio::spawn(check_leases(partition.clone())),
             tokio::spawn(remind_streams(partition.clone())),
             tokio::spawn(attention::run(shared.clone())),
             tokio::spawn(outbox::run(shared.clone())),
@@ -267,13 +267,10 @@ async fn run_timers(partition: Partition) {
     }
 }
 
-async fn take_back_overdue(partition: Partition) {
+async fn check_leases(partition: Partition) {
     loop {
         tokio::time::sleep(OVERDUE_INTERVAL).await;
-        partition.take_back_overdue();
-        partition.offer_slow_turns();
-        partition.clear_suspects();
-        partition.take_back_reconnecting();
+        partition.check_leases();
         if !partition.overdue_classes().is_empty()
             && let Some(worker_streams) = partition.shared.worker_streams.upgrade()
         {

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use longhaul_dispatch::{Class, CommandTarget, Delayed, Dispatcher, Offer, WorkKind};
-use longhaul_engine::command::{DueOperation, DueTimer};
+use longhaul_dispatch::{Class, CommandTarget, Dispatcher, Item, Offer, WorkKind};
+use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
 use longhaul_engine::read_budget::load_record;
 use longhaul_engine::{
     Command, Effect, Entity, FeatureLevel, InstanceKey, InstanceView, Now, ReadBudget, Reply,
@@ -89,6 +89,8 @@ pub(crate) enum EarlierLeases {
 #[derive(Debug, Default)]
 pub(crate) struct Notifications {
     pub(crate) work: Vec<(HubId, WorkKind, Class)>,
+    /// Turns that need no worker, and have to be proposed.
+    pub(crate) turns: Vec<CompleteTurn>,
     pub(crate) timers: bool,
     pub(crate) outbox: bool,
     pub(crate) task_queues: bool,
@@ -154,8 +156,7 @@ impl Leader {
     ) -> Result<(), TableFault> {
         self.dispatcher.time_is(now.at);
         if matches!(reply, Reply::Done | Reply::Replaced) {
-            let delayed = target.end(&mut self.dispatcher);
-            self.delay(delayed, notifications);
+            self.dispatcher.commit(target);
             if let CommandTarget::Batch(key) = target {
                 match tables.entity(key)?.is_some_and(Entity::batch_ready) {
                     true => self.dispatcher.batch_limits.grow(key),
@@ -185,7 +186,7 @@ impl Leader {
     ) -> Result<(), TableFault> {
         let instance = tables.instance(key)?;
         if instance.is_some_and(|it| it.status.is_terminal() && it.is_active()) {
-            self.dispatcher.note_ended(key);
+            self.dispatcher.tracker.set_ended(key, true);
         }
         self.signs.follow(key, instance);
         Ok(())
@@ -204,10 +205,9 @@ impl Leader {
                 version,
                 dialect,
             } => {
-                let class =
-                    self.dispatcher
-                        .class_of_turn(tables, &key, (name, version), dialect)?;
-                self.dispatcher.offer_turn(key, class);
+                let item = Item::Turn(key);
+                self.dispatcher
+                    .offer_ready(tables, item, (name, version), dialect)?;
             }
             Effect::ActivityReady {
                 key,
@@ -215,10 +215,9 @@ impl Leader {
                 name,
                 version,
             } => {
-                let class =
-                    self.dispatcher
-                        .class_of_activity(tables, (&key, seq), (name, version))?;
-                self.dispatcher.offer_activity(key, seq, class);
+                let item = Item::Activity(key, seq);
+                self.dispatcher
+                    .offer_ready(tables, item, (name, version), None)?;
             }
             // A checkpoint reports the expiry once the entity is empty, and it need not be punctual.
             Effect::ExpiryArmed { .. } if self.indexed.is_some() => {}
@@ -238,9 +237,12 @@ impl Leader {
                 self.drop_stale_alarms(tables, &key)?;
             }
             Effect::OperationsFailed { key, failures } => {
-                self.dispatcher.operations_failed(&key, &failures);
+                self.dispatcher.recorder.operations_failed(&key, &failures);
             }
-            Effect::BatchReady { key } => self.dispatcher.offer_batch(key),
+            Effect::BatchReady { key } => {
+                let class = Class::of_entity(&key);
+                self.dispatcher.offer(Item::Batch(key), class);
+            }
             Effect::ActivitiesVoided { key } => self.dispatcher.void_activities(&key),
             Effect::StatusChanged { key } => {
                 self.drop_stale_alarms(tables, &key)?;
@@ -364,7 +366,7 @@ impl Leader {
 
     /// Offers the instance's turn or the entity's batch if there is one. If the turn is not due yet, arms an alarm for
     /// it.
-    pub(crate) fn reconsider(
+    fn reconsider(
         &mut self,
         tables: &mut dyn Tables,
         key: &InstanceKey,
@@ -388,16 +390,38 @@ impl Leader {
         Ok(())
     }
 
-    /// Does the same for all instances and entities from [`Dispatcher::take_released`].
-    pub(crate) fn reconsider_released(
+    /// Does the same for the instances and entities that the dispatcher has released.
+    fn reconsider_released(
         &mut self,
         tables: &mut dyn Tables,
-        now: Now,
+        now: impl FnOnce() -> Now,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        for key in self.dispatcher.take_released() {
-            self.reconsider(tables, &key, now, notifications)?;
+        if !self.dispatcher.effects.released.is_empty() {
+            let now = now();
+            for key in std::mem::take(&mut self.dispatcher.effects.released) {
+                self.reconsider(tables, &key, now, notifications)?;
+            }
         }
+        Ok(())
+    }
+
+    /// Sorts the work that has become ready, and drains the dispatcher's effects. Must be called before the partition's lock is
+    /// released. `now` is only called if it is needed.
+    pub(crate) fn end_access(
+        &mut self,
+        tables: &mut dyn Tables,
+        now: impl FnOnce() -> Now,
+        notifications: &mut Notifications,
+    ) -> Result<(), TableFault> {
+        self.reconsider_released(tables, now, notifications)?;
+        self.sort(tables, notifications)?;
+        let effects = &mut self.dispatcher.effects;
+        for (offer, delay) in effects.delayed.drain(..) {
+            notifications.timers |= self.timers.delay(delay, offer);
+        }
+        notifications.turns.append(&mut effects.ended);
+        notifications.work.append(&mut effects.woken);
         Ok(())
     }
 
@@ -450,19 +474,9 @@ impl Leader {
     pub(crate) fn fired(&mut self, alarms: &[Alarm], now: Timestamp) {
         for alarm in alarms {
             if let Alarm::Fire(timer, due) = alarm {
-                let hub = self.dispatcher.stats.hubs.entry(timer.key.hub);
+                let hub = self.dispatcher.recorder.stats.hubs.entry(timer.key.hub);
                 hub.or_default().timers.record(now.since(*due));
             }
-        }
-    }
-
-    pub(crate) fn delay(
-        &mut self,
-        delayed: impl IntoIterator<Item = Delayed>,
-        notifications: &mut Notifications,
-    ) {
-        for (offer, delay) in delayed {
-            notifications.timers |= self.timers.delay(delay, offer);
         }
     }
 }

@@ -195,11 +195,11 @@ impl Machine for PartitionMachine {
                 }
             }
             if let Some(leader) = leader.as_mut().filter(|_| mine) {
-                leader.dispatcher.end_early(batch.number);
+                leader.dispatcher.early.end_entry(batch.number);
             }
             if let Some(leader) = leader {
                 leader
-                    .end_access(tables, &mut notifications)
+                    .end_access(tables, || batch.now, &mut notifications)
                     .map_err(MachineFault::new)?;
                 leader.count_memory();
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, LeaseId, PartialTooLarge, WorkKind,
+    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, LeaseId, PartialTooLarge, WorkKind, report,
 };
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
@@ -133,7 +133,7 @@ impl Partition {
     pub fn knows(&self, lease: LeaseId) -> bool {
         let known = self
             .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.lease_mut(lease).is_some()));
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.leases.contains(lease)));
         known.unwrap_or(false)
     }
 
@@ -150,7 +150,7 @@ impl Partition {
 
     pub(crate) fn count_stale(&self, hub: HubId, kind: WorkKind) {
         self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.stats.work(hub, kind).stale += 1;
+            leader.dispatcher.recorder.stats.work(hub, kind).stale += 1;
             Ok(())
         });
     }
@@ -297,7 +297,7 @@ impl Partition {
     pub fn turn_lease(&self, id: LeaseId) -> Option<TurnLease> {
         let begun = self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.note_token(id);
-            Ok(leader.dispatcher.begin_turn(id))
+            Ok(leader.dispatcher.leases.begin_turn(id))
         })??;
         Some(self.guard_turn(begun))
     }
@@ -355,8 +355,7 @@ impl Partition {
         bytes: usize,
     ) -> Result<(), PartialTooLarge> {
         let buffered = self.shared.with_leader(|leader, _, _| {
-            let lease = leader.dispatcher.lease_mut(id);
-            Ok(lease.map_or(Ok(()), |lease| lease.parts.put(index, part, bytes)))
+            Ok(leader.dispatcher.leases.buffer_part(id, index, part, bytes))
         });
         buffered.unwrap_or(Ok(()))
     }
@@ -485,7 +484,7 @@ impl Partition {
             .await?;
         if let Some((key, failure)) = failure {
             self.shared.with_leader(|leader, _, _| {
-                let stats = &mut leader.dispatcher.stats;
+                let stats = &mut leader.dispatcher.recorder.stats;
                 stats.activity_failed(name, lease.worker, at, &key, &failure);
                 Ok(())
             });
@@ -496,29 +495,10 @@ impl Partition {
     /// Records that the whole history of an instance was sent to the worker that has its turn.
     pub fn note_history_sent(&self, key: &InstanceKey) {
         self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.note_history_sent(key);
-            Ok(())
-        });
-    }
-
-    /// Offers turns that their workers have had for long to other streams, too.
-    pub(crate) fn offer_slow_turns(&self) {
-        let now = self.shared.now().at;
-        self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.time_is(now);
-            leader
-                .dispatcher
-                .offer_slow_turns(self.shared.config.turn_patience);
-            Ok(())
-        });
-    }
-
-    /// Lets workers take further items that were lost repeatedly, beside those that have done them no harm.
-    pub(crate) fn clear_suspects(&self) {
-        let now = self.shared.now().at;
-        self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.time_is(now);
-            leader.dispatcher.clear_suspects();
+            let Dispatcher {
+                leases, tracker, ..
+            } = &mut leader.dispatcher;
+            leases.note_history_sent(tracker, key);
             Ok(())
         });
     }
@@ -537,47 +517,31 @@ impl Partition {
     /// # Errors
     /// [`ReadError`] if this replica does not lead.
     pub fn offer_parked(&self, key: &InstanceKey) -> Result<u32, ReadError> {
-        let now = self.shared.now();
-        let offered = self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.time_is(now.at);
-            Ok(leader.dispatcher.offer_parked(key))
-        });
+        let offered = self.shared.with_dispatcher(|it| it.offer_parked(key));
         offered.ok_or_else(|| self.not_leading())
     }
 
     /// Takes a work item back from its worker. Returns false if no item is leased under this id.
     pub fn abandon(&self, lease: LeaseId, delay: AbandonDelay) -> bool {
-        let now = self.shared.now();
-        let abandoned = self.shared.with_leader(|leader, tables, notifications| {
-            if leader.dispatcher.lease_mut(lease).is_none() {
-                leader.dispatcher.note_late_answer(lease);
-                return Ok(false);
-            }
-            leader.dispatcher.time_is(now.at);
-            let delayed = leader
-                .dispatcher
-                .abandon(lease, delay == AbandonDelay::Backoff);
-            leader.delay(delayed, notifications);
-            leader.reconsider_released(tables, now, notifications)?;
-            Ok(true)
-        });
+        let backoff = delay == AbandonDelay::Backoff;
+        let abandoned = self.shared.with_dispatcher(|it| it.abandon(lease, backoff));
         abandoned.unwrap_or(false)
     }
 
-    /// Takes back items that have been leased for too long, because their workers may have lost them without a notice.
-    pub(crate) fn take_back_overdue(&self) {
-        self.release_idle();
-        let now = self.shared.now().at;
-        let max = |kind| self.shared.config.lease_max(kind);
-        let overdue = self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.expire_late_answers();
-            let overdue = leader.dispatcher.overdue(now, max);
-            for (lease, _) in &overdue {
-                leader.dispatcher.note_overdue(*lease);
-            }
-            Ok(overdue)
+    /// Ends the leases that have lasted too long, because their workers may have lost the items without a notice, and offers slow
+    /// turns to other streams. Must be called every [`OVERDUE_INTERVAL`].
+    pub(crate) fn check_leases(&self) {
+        let config = &self.shared.config;
+        let overdue = self.shared.with_dispatcher(|dispatcher| {
+            dispatcher.release_idle();
+            dispatcher.flow_control.sweep_gates();
+            dispatcher.tokenless.expire(&dispatcher.tracker);
+            let overdue = dispatcher.take_back_overdue(|kind| config.lease_max(kind));
+            dispatcher.check_leases(config.turn_patience);
+            dispatcher.take_back_reconnecting();
+            overdue
         });
-        for (lease, item) in overdue.unwrap_or_default() {
+        for item in overdue.unwrap_or_default() {
             tracing::warn!(
                 partition = %self.id(),
                 hub = item.key().hub.0,
@@ -585,7 +549,6 @@ impl Partition {
                 kind = item.kind().name(),
                 "a work item was leased for too long and is offered again"
             );
-            self.abandon(lease, AbandonDelay::Backoff);
         }
     }
 
@@ -635,8 +598,8 @@ impl Partition {
             leads: leader.is_some(),
             resident_instances: stats.resident_instances as u64,
             resident_bytes: stats.resident_bytes as u64,
-            queued: leader.map_or(0, |it| it.dispatcher.queued() as u64),
-            parked: leader.map_or([0; 3], |it| it.dispatcher.parked()),
+            queued: leader.map_or(0, |it| report::queued(&it.dispatcher) as u64),
+            parked: leader.map_or([0; 3], |it| it.dispatcher.tracker.parked()),
             timers: leader.map_or(0, Leader::timer_count),
             waiters: leader.map_or(0, |it| it.waiters.len() as u64),
             outboxes: leader.map_or(0, |it| {

@@ -143,7 +143,7 @@ impl Proposer {
             leader: Some(leader),
             ..
         } = &mut *core
-            && let Err(fault) = leader.end_access(tables, &mut notifications)
+            && let Err(fault) = leader.end_access(tables, || shared.now(), &mut notifications)
         {
             (shared.on_fault)(shared.id, fault);
         }
@@ -305,7 +305,7 @@ impl Proposer {
         let callers = {
             let mut core = self.shared.core.lock();
             if let Some(leader) = &mut core.leader {
-                leader.dispatcher.end_early(number);
+                leader.dispatcher.early.end_entry(number);
             }
             core.calls.remove(&number)
         };

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use longhaul_dispatch::report;
 use longhaul_engine::history::Frames;
 use longhaul_engine::history::read::{Stored, read};
 use longhaul_engine::query::{EndedFilter, EntityQuery, EntityView, InstanceFilter, TimePosition};
@@ -151,7 +152,7 @@ impl Partition {
         let key = InstanceKey::new(hub, view.id.clone());
         let out = self
             .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.operations_out(&key)));
+            .with_leader(|leader, _, _| Ok(report::operations_out(&leader.dispatcher, &key)));
         let out = u32::try_from(out.unwrap_or(0)).unwrap_or(u32::MAX);
         view.backlog = view.backlog.saturating_sub(out);
     }

@@ -51,17 +51,6 @@ impl Partition {
         }
     }
 
-    /// Takes back the items of workers that have not reconnected in time, and offers them again.
-    pub(crate) fn take_back_reconnecting(&self) {
-        let now = self.shared.now();
-        self.shared.with_leader(|leader, _, notifications| {
-            leader.dispatcher.time_is(now.at);
-            let delayed = leader.dispatcher.take_back_reconnecting();
-            leader.delay(delayed, notifications);
-            Ok(())
-        });
-    }
-
     /// Waits until this leader knows which items are leased. Before that, it may not know an item that a worker
     /// abandons.
     pub async fn leases_known(&self) {

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
-use longhaul_dispatch::{Orphans, QueueFigures, TenantFigures};
+use longhaul_dispatch::{Orphans, QueueFigures, TenantFigures, UnreadTenants, report};
 use longhaul_limiter::{Account, Answer, HubQueues, QueueName, Report, SessionId, Tenant};
 use longhaul_types::{HashRange, HubId, InstanceId};
 pub use longhaul_waiting::Definitions;
@@ -134,13 +134,13 @@ impl Partition {
         let (hanging_after, here) = (self.shared.config.patience.hanging, self.group.node());
         let mut figures = self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.time_is(now.at);
-            let unknown = leader.dispatcher.unknown_queues();
+            let unknown = report::unknown_queues(&leader.dispatcher);
             Ok(TaskQueueFigures {
                 unknown: unknown
                     .filter(|(of, _)| hub.is_none_or(|it| it == *of))
                     .collect(),
-                queues: leader.dispatcher.queue_figures(hub),
-                orphans: leader.dispatcher.orphans(hub, hanging_after, here),
+                queues: report::queue_figures(&leader.dispatcher, hub),
+                orphans: report::orphans(&leader.dispatcher, hub, hanging_after, here),
                 limiters: leader.limiters.figures(hub),
             })
         })?;
@@ -170,8 +170,8 @@ impl Partition {
         let figures = self.shared.with_leader(|leader, _, _| {
             let dispatcher = &leader.dispatcher;
             Ok((
-                dispatcher.tenant_figures(hub, queue, only),
-                dispatcher.unread_tenants(hub, queue),
+                report::tenant_figures(dispatcher, hub, queue, only),
+                UnreadTenants::find(dispatcher, hub, queue),
             ))
         });
         let (mut figures, unread) = figures.ok_or_else(|| self.not_leading())?;

@@ -111,7 +111,7 @@ pub fn items_outside_windows(partition: &Partition) -> Result<Vec<Item>, TableFa
         return Ok(Vec::new());
     };
     let (unwritten, mut found) = (tables.unwritten_keys(), Vec::new());
-    for item in leader.dispatcher.outside_windows() {
+    for item in longhaul_dispatch::report::outside_windows(&leader.dispatcher) {
         if !unwritten.contains(item.key()) && has_row(tables, &item)? {
             found.push(item);
         }

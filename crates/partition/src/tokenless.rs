@@ -1,4 +1,4 @@
-//! Completions of workers that echo no completion tokens: see `dispatcher/tokenless.rs` in [`longhaul_dispatch`].
+//! Completions of workers that echo no completion tokens: see [`longhaul_dispatch::Tokenless`].
 
 use longhaul_dispatch::{Attribution, Dispatcher, TokenlessAnswer};
 use longhaul_engine::{InstanceKey, Tables};
@@ -23,9 +23,9 @@ impl Partition {
                 .map_or(Timestamp::EPOCH, |it| it.created_at);
             let dispatcher = &mut leader.dispatcher;
             dispatcher.time_is(now);
-            dispatcher.note_worker_without_tokens(key.hub);
+            dispatcher.tokenless.note_worker(key.hub);
             let attribution = dispatcher.attribute(key, created_at, answer);
-            Ok(attribution.and_then(|id| dispatcher.begin_turn(id)))
+            Ok(attribution.and_then(|id| dispatcher.leases.begin_turn(id)))
         });
         let found = found.unwrap_or(Attribution::Late);
         found.and_then(|begun| Some(self.guard_turn(begun)))
@@ -39,10 +39,10 @@ impl Partition {
         task_id: i32,
     ) -> Option<ActivityLease> {
         let find = |dispatcher: &mut Dispatcher| {
-            dispatcher.note_worker_without_tokens(key.hub);
-            let lease = dispatcher.leased_activity(key, task_id);
+            dispatcher.tokenless.note_worker(key.hub);
+            let lease = dispatcher.leases.of_task(&dispatcher.tracker, key, task_id);
             if lease.is_none() {
-                dispatcher.note_late_answer_of(key, task_id);
+                dispatcher.flow_control.note_late_answer_of(key, task_id);
             }
             lease
         };
@@ -59,8 +59,8 @@ impl Partition {
     #[must_use]
     pub fn successor_of(&self, lease: longhaul_dispatch::LeaseId) -> Option<u64> {
         self.shared.with_leader(|leader, _, _| {
-            let dispatcher = &leader.dispatcher;
-            Ok((!dispatcher.is_own(lease)).then(|| dispatcher.leadership()))
+            let leases = &leader.dispatcher.leases;
+            Ok((!leases.is_own(lease)).then(|| leases.leadership()))
         })?
     }
 }

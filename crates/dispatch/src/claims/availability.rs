@@ -17,7 +17,7 @@ use longhaul_limiter::Priority;
 use tokio::time::Instant;
 
 use super::messages::{ByKind, PollSeq, Polled};
-use crate::tiers::Quota;
+use crate::queue::tiers::Quota;
 use crate::{Urgency, Wait, WorkKind};
 
 /// The state of one kind of work on the node.

@@ -1,4 +1,4 @@
-//! Leases queued items to a stream.
+//! Leases queued items to a stream. Each item takes four steps: select, load, record, lease.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -6,20 +6,21 @@ use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
-use longhaul_limiter::Permitted;
 use longhaul_types::{Feature, HubId};
 
-use super::load_item::{overlong, take, unreceivable};
-use super::{Dispatcher, End, Queued, instant};
+use super::{Dispatcher, Position};
+use crate::claimable::Claimable;
 use crate::eligibility::{Work, check_leases};
-use crate::fair_queue::Taken;
 use crate::fan_out::{FAN_OUT_MIN, FAN_OUT_PAUSE};
-use crate::history_fetch::HistoryFetch;
-use crate::lease::{Charge, Lease};
-use crate::tiers::Tier;
-use crate::tracker::ItemState;
+use crate::lease::{Charge, Delivery, Holder, Lease};
+use crate::load_item::{overlong, take, unreceivable};
+use crate::queue::fair_queue::Taken;
+use crate::queue::tiers::Tier;
+use crate::queue::tracker::ItemState;
+use crate::queue::{Popped, Queued};
 use crate::{
-    Claimed, Class, Extensions, HasWorker, Item, LeaseId, Share, StreamState, WorkKind, fingerprint,
+    Claimed, Class, Extensions, HasWorker, HistoryFetch, Item, LeaseId, Share, StreamState,
+    WorkKind,
 };
 
 /// A stream's request for work.
@@ -54,115 +55,46 @@ pub struct Served {
     pub(crate) has_left_fan_out: bool,
 }
 
-impl Dispatcher {
-    /// Takes the next item that has a permit, unless one from the ordinary queue goes first. Also returns the
-    /// [tokens](Permitted::tokens) of the permit.
-    fn take_permitted(
-        &mut self,
-        request: &ClaimRequest<'_>,
-        takes: impl Fn(&Class) -> bool,
-    ) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
-        let (hub, kind) = (request.stream.spec.hub, request.kind);
-        let tier = Some(request.share.tier).filter(|it| *it != Tier::Backlog)?;
-        let gate = self.task_queues.gate_mut(hub)?;
-        let accepts = |(of, class): &(WorkKind, Class)| *of == kind && takes(class);
-        let (now, slots) = (
-            instant(),
-            request.share.free.saturating_mul(request.share.streams),
-        );
-        gate.expire(now, |_| true);
-        let priority = gate.ask(request.stream.pools[kind as usize], accepts, slots)?;
-        let other = self
-            .queues
-            .get(&(hub, kind))
-            .and_then(|it| it.first_priority(tier, &takes));
-        if !self.task_queues.gate_goes_first(hub, kind, priority, other) {
-            return None;
-        }
-        let gate = self.task_queues.gate_mut(hub)?;
-        let Permitted {
-            class: (_, class),
-            item,
-            waited,
-            tokens,
-            account,
-        } = if tier == Tier::Passing {
-            gate.take_passing(accepts, slots, now)?
-        } else {
-            gate.take(accepts, slots, now)?
-        };
-        let taken = Taken {
+/// A claim in progress.
+struct Claim<'a> {
+    dispatcher: &'a mut Dispatcher,
+    tables: &'a mut dyn Tables,
+    request: &'a ClaimRequest<'a>,
+    nonce: &'a mut dyn FnMut() -> u64,
+    /// Whether the stream gets only its share of a fan-out.
+    shares_fan_outs: bool,
+    served: Served,
+}
+
+impl ClaimRequest<'_> {
+    pub(crate) fn hub(&self) -> HubId {
+        self.stream.spec.hub
+    }
+
+    /// Returns whether the stream takes the items of a class.
+    pub(crate) fn takes(&self, class: &Class) -> bool {
+        let work = Work {
+            kind: self.kind,
             class,
-            item,
-            waited,
+            has_worker: self.has_worker,
         };
-        Some((
-            taken,
-            tokens.map(|tokens| Box::new(Charge { account, tokens })),
-        ))
+        class.priority <= self.share.last_priority && work.check_claim(self.stream).is_ok()
     }
 
-    /// Takes the next item from the ordinary queue. One that the stream has abandoned is left to other streams once.
-    fn take_queued(
-        &mut self,
-        request: &ClaimRequest<'_>,
-        takes: impl Fn(&Class) -> bool,
-        served: &mut Served,
-    ) -> Option<Taken<Queued>> {
-        let (stream, kind) = (request.stream, request.kind);
-        let waiting = self.queues.get_mut(&(stream.spec.hub, kind))?;
-        let mut taken = waiting.pop((request.share.tier, self.now), takes)?;
-        if !taken.class.is_given_back() {
-            let entry = self.tracker.get_mut(&taken.item.item);
-            let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
-            if abandoned_by == Some(stream.id) && request.share.streams > 1 {
-                let flow = taken.item.item.key().clone();
-                waiting
-                    .queue
-                    .push_front(&taken.class, &flow, taken.item, self.now - taken.waited);
-                self.woken.push((stream.spec.hub, kind, taken.class));
-                served.left_to_others = true;
-                return None;
-            }
-            waiting.ages.remove(taken.item.since);
-            if waiting.first_work.is_backlog(&taken.class) {
-                served.backlog_waited = taken.waited;
-                taken.waited = taken.waited.min(waiting.first_work.serve_backlog(self.now));
-            }
-            self.count_first_work(stream.spec.hub, kind, &taken.class);
+    /// Returns whether an item has to be left to another worker, because it may refer to payloads that only that one can read.
+    fn is_for_payload_store(&self, class: &Class, claimed: &Claimed) -> bool {
+        if self.stream.spec.capabilities.extensions.large_payloads || class.has_references {
+            return false;
         }
-        self.ready
-            .subtract(stream.spec.hub, kind, taken.class.priority, 1);
-        Some(taken)
-    }
-
-    /// Gives back the tokens of an item that reaches no worker.
-    fn refund(&mut self, hub: HubId, charge: Option<&Charge>) {
-        if let Some(Charge { account, tokens }) = charge
-            && let Some(gate) = self.task_queues.gate_mut(hub)
-        {
-            gate.refund(account, *tokens);
-        }
-    }
-
-    /// Records that the item of a lease has reached no worker. It uses no tokens, and does not count as dispatched. The caller
-    /// ends the lease.
-    pub fn note_undelivered(&mut self, id: LeaseId) {
-        let Some(lease) = self.lease_mut(id) else {
-            return;
+        let needed = Extensions {
+            large_payloads: true,
+            ..Extensions::needed_for(self.kind, class)
         };
-        let (hub, kind) = (lease.item.key().hub, lease.item.kind());
-        let (charge, waited) = (lease.charge.take(), lease.waited.take());
-        let (queue, since) = (lease.class.queue.clone(), lease.since);
-        self.refund(hub, charge.as_deref());
-        if let Some(waited) = waited {
-            self.stats.work(hub, kind).dispatched.retract(waited);
-            if let Some(queue) = queue {
-                self.retract_dispatch(hub, &queue, since, waited);
-            }
-        }
+        (self.has_worker)(class, needed) && claimed.may_have_references()
     }
+}
 
+impl Dispatcher {
     /// Leases to a stream its share of the ready items.
     pub fn claim(
         &mut self,
@@ -171,206 +103,263 @@ impl Dispatcher {
         nonce: &mut dyn FnMut() -> u64,
         out: &mut VecDeque<Claimed>,
     ) -> Result<Served, TableFault> {
-        let ClaimRequest {
-            stream,
-            kind,
-            share,
-            now,
-            has_worker,
-        } = *request;
-        self.time_is(now.at);
-        let hub = stream.spec.hub;
-        if self.task_queues.is_paused(hub) {
+        let (hub, kind, share) = (request.hub(), request.kind, request.share);
+        self.time_is(request.now.at);
+        if self.flow_control.is_paused(hub) {
             return Ok(Served::default());
         }
-        let queued = self
-            .queues
-            .get(&(hub, kind))
-            .map_or(0, |it| it.queue.len() + it.given_back.len());
-        let ready = queued
-            + self
-                .task_queues
-                .offered(hub, kind)
-                .map(|(_, items)| items)
-                .sum::<usize>();
-        if share.tier == Tier::Ordinary
-            && let Some(waiting) = self.queues.get_mut(&(hub, kind))
-        {
-            waiting.first_work.join_backlogs(kind, &self.ready);
+        let gated = self.flow_control.offered(hub, kind).map(|(_, items)| items);
+        let ready = self.queue.get(hub, kind).map_or(0, |it| it.len()) + gated.sum::<usize>();
+        if share.tier == Tier::Ordinary {
+            self.queue.join_backlogs(hub, kind);
         }
-        let limit = share.of(ready);
-        let capabilities = stream.spec.capabilities;
-        let takes = |class: &Class| {
-            let work = Work {
-                kind,
-                class,
-                has_worker,
-            };
-            class.priority <= share.last_priority && work.check_claim(stream).is_ok()
-        };
-        let (mut left, mut served) = (limit, Served::default());
         let fan_out = share.fan_out.filter(|_| ready >= FAN_OUT_MIN);
-        let fan_out_max = fan_out.map(|it| it.of(ready));
+        let (limit, fan_out_max) = (share.of(ready), fan_out.map(|it| it.of(ready)));
         let budget = ReadBudget::begin(tables);
-        while left > 0 && fan_out_max != Some(served.of_fan_outs) {
-            if check_leases(stream, kind, || self.is_full_of_leases()).is_err() {
-                return Ok(served);
+        let mut claim = Claim {
+            dispatcher: self,
+            tables,
+            request,
+            nonce,
+            shares_fan_outs: fan_out.is_some(),
+            served: Served::default(),
+        };
+        let mut left = limit;
+        while left > 0 && fan_out_max != Some(claim.served.of_fan_outs) {
+            let is_full = || Claimable(claim.dispatcher).is_full_of_leases();
+            if check_leases(request.stream, kind, is_full).is_err() {
+                return Ok(claim.served);
             }
+            let Dispatcher {
+                paging, tracker, ..
+            } = &mut *claim.dispatcher;
             // Otherwise, work of a later priority would overtake the rows that are not read yet.
-            if budget.is_spent(tables) || (left < limit && self.vacate()) {
-                (served.has_spent_budget, served.left_to_others) = (true, true);
-                return Ok(served);
+            if budget.is_spent(claim.tables) || (left < limit && paging.vacate(tracker)) {
+                (claim.served.has_spent_budget, claim.served.left_to_others) = (true, true);
+                return Ok(claim.served);
             }
-            let taken = self
-                .take_permitted(request, takes)
-                .or_else(|| Some((self.take_queued(request, takes, &mut served)?, None)));
-            let Some((taken, charge)) = taken else {
-                return Ok(served);
+            let Some((taken, charge)) = claim.select() else {
+                return Ok(claim.served);
             };
-            let Taken {
-                class,
-                item: Queued { item, ticket, .. },
-                waited,
-            } = taken;
-            match self.tracker.place(&item) {
-                Some(
-                    ItemState::Queued { ticket: it, lost }
-                    | ItemState::Delayed { ticket: it, lost },
-                ) if it == ticket => {
-                    self.delays.remove(&ticket);
-                    if let Some(lost) = lost.and_then(|it| self.leases.remove(&it)) {
-                        self.late.note_ended(&lost);
-                    }
-                }
-                Some(ItemState::Leased { lease })
-                    if lease == ticket && self.take_from_slow_worker(lease) => {}
-                _ => {
-                    self.refund(hub, charge.as_deref());
-                    continue;
-                }
-            }
-            if let Some((bytes, context)) = overlong(tables, &item, now, capabilities)? {
-                self.hold(item, class, stream.id, bytes, Some(&context));
-                self.refund(hub, charge.as_deref());
-                continue;
-            }
-            let mut id = LeaseId {
-                number: self.next_number(),
-                nonce: nonce(),
-            };
-            let token = |fingerprint: Option<u64>| {
-                id.nonce = fingerprint.unwrap_or(id.nonce);
-                self.tokens
-                    .issue(self.first_partition, kind, item.key(), id)
-            };
-            let early = self.early.get(item.key()).map(|it| &it.message);
-            let Some((mut body, mut claimed)) = take(
-                tables,
-                &item,
-                early,
-                now,
-                capabilities,
-                |key| {
-                    self.batch_limits
-                        .of(key)
-                        .min(charge.as_ref().map_or(usize::MAX, |it| it.tokens as usize))
-                },
-                token,
-            )?
-            else {
-                self.tracker.remove(&item);
-                self.refund(hub, charge.as_deref());
-                // The clock was set back after this item was queued, so it is not due any longer.
-                if let Item::Turn(key) = item {
-                    self.released.push(key);
-                }
+            let waited = taken.waited;
+            let Some((mut lease, mut claimed)) = claim.load(taken, charge.as_deref())? else {
+                claim.dispatcher.flow_control.refund(hub, charge.as_deref());
                 continue;
             };
-            if let Some(bytes) = unreceivable(&class, &claimed, capabilities) {
-                let turn = match &claimed {
-                    Claimed::Turn { turn, .. } => Some(&turn.context),
-                    _ => None,
-                };
-                self.hold(item, class, stream.id, bytes, turn);
-                self.refund(hub, charge.as_deref());
-                continue;
-            }
-            if is_for_payload_store(request, &class, &claimed) {
-                self.refund(hub, charge.as_deref());
-                self.queue(item, class.with_references(), None, End::Front);
-                continue;
-            }
-            if !capabilities.computes_turns {
-                self.repeat_turn(&mut body, &mut claimed);
-            }
-            let has_alias = kind == WorkKind::Activity
-                && stream.needs_task_aliases()
-                && tables.partition().level.has(Feature::TaskAliases);
-            if let Claimed::Activity {
-                activity,
-                alias,
-                suspicion,
-                ..
-            } = &mut claimed
-                && let Item::Activity(_, seq) = &item
-            {
-                *suspicion = class.suspicion;
-                *alias = has_alias.then(|| fingerprint::task_alias(&activity.execution, *seq));
-            }
-            let ready_for = self.tracker.since(&item).map(|it| self.now.since(it));
-            if let Some(ready_for) = ready_for {
-                let work = self.stats.work(item.key().hub, kind);
-                work.dispatched.record(ready_for);
-                self.count_dispatch(&item, &class, ready_for);
-            }
-            let history = match &claimed {
-                Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
-                    // Nodes of earlier releases do not report that they have sent a history.
-                    match tables.partition().level.has(Feature::HistoryReceipts) {
-                        true => HistoryFetch::Incomplete,
-                        false => HistoryFetch::Sent,
-                    }
-                }
-                _ => HistoryFetch::NotNeeded,
-            };
-            let is_of_fan_out = fan_out.is_some()
-                && self
-                    .tracker
-                    .activities(item.key())
-                    .nth(FAN_OUT_MIN - 1)
-                    .is_some();
-            let is_new = ready_for.is_none_or(|it| it < FAN_OUT_PAUSE);
-            if is_of_fan_out && is_new && !stream.short_activities.lock().contains(&class.name) {
-                served.of_fan_outs += 1;
-            }
-            self.add_lease(Lease {
-                stream: Some(stream.clone()),
-                is_of_fan_out,
-                waited: ready_for,
-                charge,
-                history,
-                has_alias,
-                ..Lease::new(id, item, class, body, now.at)
-            });
+            lease.delivery = claim.record(&lease, &mut claimed, charge);
+            claim.dispatcher.add_lease(lease);
             out.push_back(claimed);
-            served.waited = waited;
+            claim.served.waited = waited;
             left -= 1;
         }
+        let mut served = claim.served;
         let has_rest = ((limit - left) as usize) < ready;
         served.has_left_fan_out = fan_out_max == Some(served.of_fan_outs) && has_rest;
         served.left_to_others = left == 0 && limit < share.free && (limit as usize) < ready;
         Ok(served)
     }
+
+    /// Records that the item of a lease has reached no worker. It uses no tokens, and does not count as dispatched. The caller
+    /// ends the lease.
+    pub fn note_undelivered(&mut self, id: LeaseId) {
+        let Some((delivery, lease)) = self.leases.undo_delivery(id) else {
+            return;
+        };
+        let (hub, stats) = (lease.item.key().hub, &mut self.recorder.stats);
+        self.flow_control.refund(hub, delivery.charge.as_deref());
+        if let Some(waited) = delivery.waited {
+            stats
+                .work(hub, lease.item.kind())
+                .dispatched
+                .retract(waited);
+            if let Some(queue) = &lease.class.queue {
+                stats.queue(hub, queue).dispatched.retract(waited);
+                self.flow_control.retract_dispatch(hub, queue, lease.since);
+            }
+        }
+    }
 }
 
-/// Returns whether an item has to be left to another worker, because it may refer to payloads that only that one can read.
-fn is_for_payload_store(request: &ClaimRequest<'_>, class: &Class, claimed: &Claimed) -> bool {
-    if request.stream.spec.capabilities.extensions.large_payloads || class.has_references {
-        return false;
+impl Claim<'_> {
+    /// Takes the next entry from the gate or from the ordinary queue. Also returns the tokens that its permit has used.
+    fn select(&mut self) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
+        let (dispatcher, request) = (&mut *self.dispatcher, self.request);
+        let (hub, kind) = (request.hub(), request.kind);
+        let permitted = dispatcher
+            .flow_control
+            .take_permitted(request, &dispatcher.queue);
+        if permitted.is_some() {
+            return permitted;
+        }
+        // An item that the stream has abandoned is left to other streams once.
+        let leaves = |item: &Item| {
+            let entry = dispatcher.tracker.get_mut(item);
+            let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
+            abandoned_by == Some(request.stream.id) && request.share.streams > 1
+        };
+        let (at, takes) = ((request.share.tier, dispatcher.now), |it: &Class| {
+            request.takes(it)
+        });
+        match dispatcher.queue.pop((hub, kind), at, takes, leaves)? {
+            Popped::Item(taken, backlog_waited) => {
+                self.served.backlog_waited = backlog_waited.unwrap_or(self.served.backlog_waited);
+                Some((taken, None))
+            }
+            Popped::Left(class) => {
+                dispatcher.effects.woken.push((hub, kind, class));
+                self.served.left_to_others = true;
+                None
+            }
+        }
     }
-    let needed = Extensions {
-        large_payloads: true,
-        ..Extensions::needed_for(request.kind, class)
-    };
-    (request.has_worker)(class, needed) && claimed.may_have_references()
+
+    /// Ends the delay and the earlier lease of an entry's item. Returns false if the entry is outdated.
+    fn acquire(&mut self, item: &Item, ticket: u64) -> bool {
+        let dispatcher = &mut *self.dispatcher;
+        match dispatcher.tracker.place(item) {
+            Some(
+                ItemState::Queued { ticket: it, lost } | ItemState::Delayed { ticket: it, lost },
+            ) if it == ticket => {
+                dispatcher.tracker.end_delay(ticket);
+                let lost = lost.and_then(|it| dispatcher.leases.end(it, &mut dispatcher.effects));
+                if let Some(lost) = lost {
+                    dispatcher.tokenless.expect_answer(&lost);
+                }
+                true
+            }
+            Some(ItemState::Leased { lease }) => {
+                lease == ticket && dispatcher.take_from_slow_worker(lease)
+            }
+            _ => false,
+        }
+    }
+
+    /// Reads the work of an entry, and creates its lease. Returns `None` if there is no work, or if this worker cannot have it.
+    fn load(
+        &mut self,
+        taken: Taken<Queued>,
+        charge: Option<&Charge>,
+    ) -> Result<Option<(Lease, Claimed)>, TableFault> {
+        let (class, Queued { item, ticket, .. }) = (taken.class, taken.item);
+        if !self.acquire(&item, ticket) {
+            return Ok(None);
+        }
+        let (dispatcher, request) = (&mut *self.dispatcher, self.request);
+        let (stream, worker) = (request.stream, request.stream.spec.capabilities);
+        if let Some((bytes, context)) = overlong(self.tables, &item, request.now, worker)? {
+            dispatcher.hold(item, class, stream.id, bytes, Some(&context));
+            return Ok(None);
+        }
+        let mut id = LeaseId {
+            number: dispatcher.leases.next_number(),
+            nonce: (self.nonce)(),
+        };
+        let token = |fingerprint: Option<u64>| {
+            id.nonce = fingerprint.unwrap_or(id.nonce);
+            let (tokens, partition) = (&dispatcher.tokens, dispatcher.first_partition);
+            tokens.issue(partition, request.kind, item.key(), id)
+        };
+        let operations_max = |key: &_| {
+            let charged = charge.map_or(usize::MAX, |it| it.tokens as usize);
+            dispatcher.batch_limits.of(key).min(charged)
+        };
+        let early = dispatcher.early.message(item.key());
+        let work = take(
+            self.tables,
+            &item,
+            early,
+            request.now,
+            worker,
+            operations_max,
+            token,
+        )?;
+        let Some((mut body, mut claimed)) = work else {
+            dispatcher.tracker.remove(&item);
+            // The clock was set back after this item was queued, so it is not due any longer.
+            if let Item::Turn(key) = item {
+                dispatcher.effects.released.push(key);
+            }
+            return Ok(None);
+        };
+        if let Some(bytes) = unreceivable(&class, &claimed, worker) {
+            let turn = match &claimed {
+                Claimed::Turn { turn, .. } => Some(&turn.context),
+                _ => None,
+            };
+            dispatcher.hold(item, class, stream.id, bytes, turn);
+            return Ok(None);
+        }
+        if request.is_for_payload_store(&class, &claimed) {
+            dispatcher.queue(item, class.with_references(), None, Position::Front);
+            return Ok(None);
+        }
+        if !worker.computes_turns {
+            dispatcher.tokenless.repeat_turn(&mut body, &mut claimed);
+        }
+        let holder = Holder::Connected(stream.clone());
+        let lease = Lease::new(id, (item, class, body), holder, request.now.at);
+        Ok(Some((lease, claimed)))
+    }
+
+    /// Counts an item as dispatched, and gives an activity the details that depend on its stream.
+    fn record(
+        &mut self,
+        lease: &Lease,
+        claimed: &mut Claimed,
+        charge: Option<Box<Charge>>,
+    ) -> Delivery {
+        let (dispatcher, stream) = (&mut *self.dispatcher, self.request.stream);
+        let (item, class, level) = (&lease.item, &lease.class, self.tables.partition().level);
+        let mut delivery = Delivery {
+            waited: dispatcher
+                .tracker
+                .since(item)
+                .map(|it| dispatcher.now.since(it)),
+            charge,
+            ..Delivery::default()
+        };
+        match claimed {
+            Claimed::Activity {
+                alias, suspicion, ..
+            } => {
+                delivery.has_alias = stream.needs_task_aliases() && level.has(Feature::TaskAliases);
+                *alias = delivery.has_alias.then(|| lease.task_alias()).flatten();
+                *suspicion = class.suspicion;
+            }
+            Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
+                // Nodes of earlier releases do not report that they have sent a history.
+                delivery.history = match level.has(Feature::HistoryReceipts) {
+                    true => HistoryFetch::Incomplete,
+                    false => HistoryFetch::Sent,
+                };
+            }
+            _ => {}
+        }
+        if let Some(waited) = delivery.waited {
+            let (hub, stats) = (item.key().hub, &mut dispatcher.recorder.stats);
+            stats.work(hub, item.kind()).dispatched.record(waited);
+            if let Some(queue) = &class.queue
+                && dispatcher
+                    .flow_control
+                    .count_dispatch(hub, queue, dispatcher.now)
+            {
+                stats.queue(hub, queue).dispatched.record(waited);
+            }
+        }
+        let is_large = || {
+            dispatcher
+                .tracker
+                .activities(item.key())
+                .nth(FAN_OUT_MIN - 1)
+                .is_some()
+        };
+        delivery.is_of_fan_out = self.shares_fan_outs && is_large();
+        if delivery.is_of_fan_out
+            && delivery.waited.is_none_or(|it| it < FAN_OUT_PAUSE)
+            && !stream.short_activities.lock().contains(&class.name)
+        {
+            self.served.of_fan_outs += 1;
+        }
+        delivery
+    }
 }

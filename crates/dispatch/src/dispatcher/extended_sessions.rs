@@ -10,41 +10,22 @@
 //!
 //! Only the last completion call under a lease gets the next work.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::batch::{Batch, take_batch_up_to};
 use longhaul_engine::dispatch::Turn;
-use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
-use longhaul_types::{NodeId, Timestamp};
+use longhaul_engine::{Now, TableFault, Tables};
 use tokio::sync::oneshot;
 
 use super::Dispatcher;
-use super::load_item::take_turn;
 use crate::lease::Body;
-use crate::tracker::ItemState;
-use crate::{Item, LeaseId};
+use crate::load_item::take_turn;
+use crate::queue::tracker::ItemState;
+use crate::{Asked, Item, LeaseId};
 
 /// How long a client may keep an instance without new work. The value is arbitrary; clients release it much earlier.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-
-/// The item that a completion refers to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
-    /// The item that is leased.
-    Now {
-        /// The number of this call.
-        call: u64,
-    },
-    /// The item that was committed last under this lease. The client repeats its completion.
-    Before {
-        /// The number of this call.
-        call: u64,
-    },
-    /// None that this leader knows.
-    Nothing,
-}
 
 /// The next work for a client that keeps an instance.
 #[derive(Debug)]
@@ -65,54 +46,11 @@ impl Dispatcher {
     /// the client wants to keep the lease. A client that repeats its last completion may not have received the work
     /// that followed it.
     pub fn begin_completion(&mut self, id: LeaseId, count: u32, keep: bool) -> Asked {
-        let Some(lease) = self.lease_mut(id) else {
-            return Asked::Nothing;
-        };
-        let is_kept = matches!(lease.body, Body::Kept);
-        let is_now = count == lease.answers && !is_kept;
-        if !is_now && count.checked_add(1) != Some(lease.answers) {
-            return Asked::Nothing;
-        }
-        lease.calls += 1;
-        if let Some(superseded) = lease.waiter.take() {
-            // The client of that call may have gone.
-            superseded.send(()).ok();
-        }
-        let call = lease.calls;
-        if is_now {
-            lease.keep = keep;
-            return Asked::Now { call };
-        }
-        if !keep {
+        let asked = self.leases.begin_call(id, count, keep);
+        if matches!(asked, Asked::Before { .. }) && !keep {
             self.release(id);
-        } else if lease.committing == 0 {
-            lease.body = Body::Kept;
         }
-        Asked::Before { call }
-    }
-
-    /// Follows the commit of an item. Returns whether its client keeps the lease.
-    pub(super) fn keep(&mut self, key: &InstanceKey) -> bool {
-        let Some(ItemState::Leased { lease }) = self.tracker.place(&Item::main_of(key)) else {
-            return false;
-        };
-        let now = self.now;
-        let Some(lease) = self.leases.get_mut(&lease) else {
-            return false;
-        };
-        let stream = lease.stream.as_ref();
-        if !lease.keep || stream.is_none_or(|stream| stream.is_draining()) {
-            return false;
-        }
-        let work = self.stats.work(key.hub, lease.item.kind());
-        work.answered.record(now.since(lease.since));
-        self.worker_times.record(lease.work(), lease.since, now);
-        lease.keep = false;
-        lease.answers += 1;
-        lease.since = now;
-        lease.encoded_parts.clear();
-        lease.body = Body::Kept;
-        true
+        asked
     }
 
     /// Returns the next work for a completion call. `told` says whether the call has been given some already. If not,
@@ -124,29 +62,28 @@ impl Dispatcher {
         told: bool,
         now: Now,
     ) -> Result<Continued, TableFault> {
-        let Some(lease) = self.lease_mut(id).filter(|it| it.calls == call) else {
+        let Some(lease) = self.leases.get(id).filter(|it| it.is_last_call(call)) else {
             return Ok(Continued::Over);
         };
-        let stream = lease.stream.as_ref();
-        let Some(worker) = stream
-            .filter(|it| !it.is_draining())
-            .map(|it| it.spec.capabilities)
-        else {
+        let stream = lease.stream().filter(|it| !it.is_draining());
+        let Some(worker) = stream.map(|it| it.spec.capabilities) else {
             // New work is left to other streams.
-            if matches!(lease.body, Body::Kept) {
-                self.release_kept(id.number);
+            if lease.is_kept() {
+                self.release_lease(id.number);
             }
             return Ok(Continued::Over);
         };
-        let (sender, receiver) = oneshot::channel();
-        lease.waiter = Some(sender);
+        let (receiver, lease) = self.leases.wait_for_work(id).expect("just seen");
         if told || lease.committing > 0 {
             return Ok(Continued::Wait(receiver));
         }
-        let (item, name) = (lease.item.clone(), lease.class.name.clone());
-        if self.is_limited(tables, &item, &name)? {
+        let item = lease.item.clone();
+        if self
+            .flow_control
+            .is_limited(tables, &item, &lease.class.name)?
+        {
             // Its next work needs a permit.
-            self.release_kept(id.number);
+            self.release_lease(id.number);
             return Ok(Continued::Over);
         }
         let next = match &item {
@@ -164,10 +101,8 @@ impl Dispatcher {
         };
         match next {
             Some((body, continued)) => {
-                let lease = self.lease_mut(id).expect("just seen");
-                lease.body = body;
-                lease.since = now.at;
-                self.task_queues.note_lease(&self.leases[&id.number]);
+                self.flow_control.note_lease(lease);
+                self.leases.resume(id, body, now.at);
                 let place = ItemState::Leased { lease: id.number };
                 self.tracker.put(&item, place, now.at);
                 Ok(continued)
@@ -180,64 +115,21 @@ impl Dispatcher {
         }
     }
 
-    /// Wakes the call that waits for new work of an item whose lease is kept.
-    pub(super) fn wake_keeper(&mut self, number: u64) {
-        if let Some(lease) = self.leases.get_mut(&number)
-            && matches!(lease.body, Body::Kept)
-        {
-            lease.waiter = None;
-        }
-    }
-
     /// Releases the lease of a client that no longer keeps it. Work that the client was given and has not completed is
     /// offered again at once. If a completion is being committed, the lease ends with it.
     pub fn release(&mut self, id: LeaseId) {
-        let Some(lease) = self.lease_mut(id) else {
-            return;
-        };
-        if lease.committing > 0 {
-            lease.keep = false;
-        } else {
-            self.release_kept(id.number);
-        }
-    }
-
-    pub(super) fn release_kept(&mut self, number: u64) {
-        let Some(lease) = self.remove_lease(number) else {
-            return;
-        };
-        if self.tracker.place(&lease.item) == Some(ItemState::Leased { lease: number }) {
-            self.tracker.remove(&lease.item);
-            self.released.push(lease.item.key().clone());
-        }
-    }
-
-    /// Returns the instances and entities whose lease was released, or whose turn was not due any longer when it was
-    /// claimed. They may have work to offer.
-    pub fn take_released(&mut self) -> Vec<InstanceKey> {
-        std::mem::take(&mut self.released)
-    }
-
-    /// Drains these streams of other nodes, because their workers are about to disconnect. Streams without a lease here
-    /// are not known here, but their own nodes give them no new work.
-    pub fn drain_foreign(&self, streams: &BTreeSet<(NodeId, u64)>) {
-        let worker_streams = self.leases.values().filter_map(|it| it.stream.as_ref());
-        for stream in worker_streams {
-            if stream.origin.is_some_and(|of| streams.contains(&of)) {
-                stream.drain();
-            }
+        match self.leases.get(id).map(|it| it.committing) {
+            Some(0) => self.release_lease(id.number),
+            Some(_) => self.leases.cancel_keep(id),
+            None => {}
         }
     }
 
     /// Releases leases that clients have kept for too long without new work.
-    pub fn release_idle(&mut self, now: Timestamp) {
-        let leases = self.leases.values();
-        let is_idle = |since| now.since(since) > IDLE_MAX;
-        let idle = leases.filter(|it| matches!(it.body, Body::Kept) && is_idle(it.since));
-        let mut idle: Vec<u64> = idle.map(|it| it.id.number).collect();
-        idle.sort_unstable();
-        for number in idle {
-            self.release_kept(number);
+    pub fn release_idle(&mut self) {
+        let is_idle = |since| self.now.since(since) > IDLE_MAX;
+        for number in self.leases.numbers(|it| it.is_kept() && is_idle(it.since)) {
+            self.release_lease(number);
         }
     }
 }

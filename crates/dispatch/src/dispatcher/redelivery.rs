@@ -1,39 +1,27 @@
-//! Items that come back from workers: abandoned, lost with their stream, or completed without progress.
+//! Items that come back from workers: abandoned, lost with their stream, or too large to be sent.
 
 use std::time::Duration;
 
 use longhaul_engine::InstanceKey;
-use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::turn::terminate;
 
-use super::{Class, Delay, Delayed, Dispatcher, End, Entry, FailureCause, Offer};
-use crate::lease::{Body, Lease};
-use crate::redelivery_policy::{DELAY_MAX, Next, RedeliveryReason};
-use crate::tracker::ItemState;
-use crate::{Item, LeaseId};
-
-/// Setbacks in a row from which an item is reported to operators. With the delays between them, they take 15 s.
-const REPEATED_SETBACKS: u32 = 5;
-
-/// Items that were too large for the worker that claimed them.
-#[derive(Debug, Default)]
-pub struct Overlong {
-    /// Delayed until another worker claims them.
-    pub held: Vec<Delayed>,
-    /// Turns that end terminated instances. They need no worker.
-    pub ended: Vec<CompleteTurn>,
-}
+use super::{Dispatcher, Position};
+use crate::lease::redelivery_policy::{DELAY_MAX, Next, RedeliveryReason};
+use crate::queue::Entry;
+use crate::queue::tracker::ItemState;
+use crate::{Class, FailureCause, Item, LeaseId, Offer, WorkKind};
 
 impl Dispatcher {
-    /// Queues a delayed item again. Does nothing if it is no longer delayed under the same ticket.
+    /// Queues a delayed or withheld item again. Does nothing if it is no longer delayed under the same ticket.
     pub fn offer_delayed(&mut self, offer: Offer) {
         let Offer {
             item,
             mut class,
             ticket,
+            is_withheld,
         } = offer;
-        self.delays.remove(&ticket);
+        self.tracker.end_delay(ticket);
         if self.tracker.overlong(&item).is_some() {
             // Its workers may have a higher limit by now.
             class.suspicion = class.suspicion.with_one_more_attempt();
@@ -41,8 +29,14 @@ impl Dispatcher {
         if let Some(ItemState::Delayed { ticket: it, lost }) = self.tracker.place(&item)
             && it == ticket
         {
+            let since = self.tracker.since(&item).filter(|_| is_withheld);
             self.purge(item.key(), item.kind(), |it| it == ticket);
-            self.queue(item, class, lost, End::Back);
+            self.queue(
+                item,
+                class,
+                lost,
+                since.map_or(Position::Back, Position::Since),
+            );
         }
     }
 
@@ -51,13 +45,14 @@ impl Dispatcher {
         let mut offered = 0;
         for (item, place) in self.tracker.parked_of(key) {
             if let ItemState::Delayed { ticket, .. } = place
-                && let Some(delay) = self.delays.get(&ticket)
+                && let Some(delay) = self.tracker.delays().get(&ticket)
             {
                 let class = delay.class.clone();
                 self.offer_delayed(Offer {
                     item,
                     class,
                     ticket,
+                    is_withheld: false,
                 });
                 offered += 1;
             }
@@ -65,70 +60,38 @@ impl Dispatcher {
         offered
     }
 
-    /// Follows the commit of a turn that consumed nothing. It counts as abandoned, because the worker would complete
-    /// the same turn in the same way again and again. Returns the item if it has to be delayed.
-    pub(crate) fn end_idle_turn(&mut self, key: &InstanceKey) -> Option<Delayed> {
-        let item = Item::Turn(key.clone());
-        match self.tracker.place(&item)? {
-            ItemState::Leased { lease } => {
-                let lease = self.remove_lease(lease)?;
-                self.redeliver(
-                    lease.item,
-                    lease.class,
-                    None,
-                    RedeliveryReason::Abandoned { by: None },
-                )
-            }
-            ItemState::Queued { lost, .. } | ItemState::Delayed { lost, .. } => {
-                // Its stream was lost earlier, so the item is queued or delayed already.
-                let lease = self.remove_lease(lost?)?;
-                self.forget_lost(&lease);
-                None
-            }
-        }
-    }
-
-    /// Returns whether a worker may have had an activity before it was last queued or leased.
-    pub fn is_redelivered(&self, key: &InstanceKey, seq: u64) -> bool {
-        self.tracker
-            .is_redelivered(&Item::Activity(key.clone(), seq))
-    }
-
     /// Keeps a worker's explanation of why it gives an item back, until the item is completed.
     pub fn set_abandon_reason(&mut self, id: LeaseId, reason: &str) {
-        let item = self.lease_mut(id).map(|lease| lease.item.clone());
-        if let Some(entry) = item.and_then(|item| self.tracker.get_mut(&item)) {
+        if let Some(entry) = self
+            .leases
+            .get(id)
+            .and_then(|it| self.tracker.get_mut(&it.item))
+        {
             entry.set_abandon_reason(reason);
         }
     }
 
-    /// Takes an item back from its worker, and returns it if it has to be delayed. If the client keeps the lease and
-    /// has no work, there is no item to take back, and only the lease ends.
-    pub fn abandon(&mut self, id: LeaseId, backoff: bool) -> Option<Delayed> {
-        let lease = self.lease_mut(id)?;
-        lease.owes_answer = false;
-        if matches!(lease.body, Body::Kept) {
-            self.release_kept(id.number);
-            return None;
+    /// Takes an item back from its worker. If the client keeps the lease and has no work, only the lease ends. Returns false if it
+    /// has ended already.
+    pub fn abandon(&mut self, id: LeaseId, backoff: bool) -> bool {
+        let Some(lease) = self.leases.expect_no_answer(id) else {
+            self.flow_control.note_late_answer(id);
+            return false;
+        };
+        // After the loss of its stream, the item is queued or delayed already.
+        if lease.is_kept() || !self.tracker.is_leased_as(&lease.item, id.number) {
+            self.release_lease(id.number);
+            return true;
         }
-        let lease = self.remove_lease(id.number)?;
-        if self.tracker.place(&lease.item) != Some(ItemState::Leased { lease: id.number }) {
-            // Its stream was lost earlier, so the item is queued or delayed already.
-            self.forget_lost(&lease);
-            return None;
-        }
-        let Lease {
-            item,
-            class,
-            stream,
-            ..
-        } = lease;
-        let by = stream.as_ref().map(|stream| stream.id);
+        let lease = self.end_lease(id.number).expect("just seen");
+        let stream = lease.stream().cloned();
+        let (item, class, by) = (lease.item, lease.class, stream.as_ref().map(|it| it.id));
         if backoff {
-            return self.redeliver(item, class, None, RedeliveryReason::Abandoned { by });
+            self.redeliver(item, class, None, RedeliveryReason::Abandoned { by });
+            return true;
         }
         if let Some(stream) = stream.filter(|it| it.origin.is_some() && class.suspicion.is_lost())
-            && self.task_queues.limits_deliveries(item.key().hub)
+            && self.flow_control.limits_deliveries(item.key().hub)
         {
             // Its node may have returned the item because of a last delivery, and would return the next one, too.
             stream.suspects.pause();
@@ -136,19 +99,53 @@ impl Dispatcher {
         if let (Some(stream), Some(entry)) = (by, self.tracker.get_mut(&item)) {
             entry.set_abandoned_by(stream);
         }
-        self.queue(item, class, None, End::Front);
-        None
+        self.queue(item, class, None, Position::Front);
+        true
     }
 
-    /// Counts that a leased item was abandoned or lost. Queues it at the front, or returns it if it has to be delayed.
-    fn redeliver(
+    /// Queues the items of a lost stream at the front, except those that are being committed.
+    pub fn stream_lost(&mut self, stream: u64) {
+        self.flow_control.end_stream(stream);
+        // The oldest ends up first.
+        for number in self.leases.of_stream(stream).into_iter().rev() {
+            self.lose(number);
+        }
+    }
+
+    pub(super) fn lose(&mut self, number: u64) {
+        if let Some(key) = self
+            .leases
+            .set_offered(number, false)
+            .map(|it| it.item.key().clone())
+        {
+            self.purge(&key, WorkKind::Orchestration, |it| it == number);
+        }
+        self.flow_control.end_lease(number);
+        if let Some(lease) = self.leases.by_number(number).filter(|it| !it.owes_answer) {
+            self.flow_control.reserve_place(&lease.item);
+        }
+        match self.leases.lose(number) {
+            Some(lease) if lease.is_kept() => self.release_lease(number),
+            // The lease keeps the parts of a completion. The last part may still arrive, and would be taken for the whole without the
+            // others.
+            Some(lease) if lease.committing == 0 => {
+                let (item, mut class) = (lease.item.clone(), lease.class.clone());
+                class.suspicion = class.suspicion.raised(self.now.since(lease.since));
+                self.redeliver(item, class, Some(number), RedeliveryReason::Lost);
+            }
+            Some(_) | None => {}
+        }
+    }
+
+    /// Counts that a leased item was abandoned or lost, and queues it at the front or delays it.
+    pub(super) fn redeliver(
         &mut self,
         item: Item,
         class: Class,
         lost: Option<u64>,
         reason: RedeliveryReason,
-    ) -> Option<Delayed> {
-        let work = self.stats.work(item.key().hub, item.kind());
+    ) {
+        let work = self.recorder.stats.work(item.key().hub, item.kind());
         match reason {
             RedeliveryReason::Lost => work.lost += 1,
             RedeliveryReason::Abandoned { .. } => work.abandoned += 1,
@@ -156,8 +153,10 @@ impl Dispatcher {
         if let Item::Batch(key) = &item {
             self.batch_limits.shrink(key);
         }
-        let deliveries_max = self.task_queues.deliveries_max(&item, &class);
-        let entry = self.tracker.get_mut(&item)?;
+        let deliveries_max = self.flow_control.deliveries_max(&item, &class);
+        let Some(entry) = self.tracker.get_mut(&item) else {
+            return;
+        };
         let rest = match class.is_given_back() && deliveries_max.is_none() {
             true => entry.rest_of_round(self.now),
             false => Duration::ZERO,
@@ -171,33 +170,43 @@ impl Dispatcher {
                 let is_last = deliveries_max == Some(attempts.saturating_add(1));
                 class.suspicion = class.suspicion.with_last(is_last);
                 if deliveries_max.is_some_and(|max| attempts >= max) {
-                    self.task_queues
+                    self.flow_control
                         .fail(&item, &class, FailureCause::Deliveries(attempts));
                     // The commit of the failure ends the delay.
-                    return Some(self.put_off(item, class, lost, DELAY_MAX, None));
+                    return self.put_off(item, class, lost, DELAY_MAX, None);
                 }
                 match self.redelivery.after(attempts, reason) {
-                    Next::Now => {
-                        self.queue(item, class, lost, End::Front);
-                        return None;
-                    }
+                    Next::Now => return self.queue(item, class, lost, Position::Front),
                     Next::After(delay) => (delay, class),
                     Next::Parked(_) if deliveries_max.is_some() => (DELAY_MAX, class),
                     Next::Parked(delay) => {
-                        self.park(&item, &class, attempts, delay);
+                        if self.tracker.park(&item) {
+                            tracing::warn!(
+                                partition = %self.partition,
+                                hub = item.key().hub.0,
+                                instance = %item.key().id,
+                                kind = item.kind().name(),
+                                name = %class.name,
+                                attempts,
+                                retry = ?delay,
+                                "a work item is parked, because workers have abandoned it or were lost with it too often in a row",
+                            );
+                        }
                         (delay, class)
                     }
                 }
             }
         };
-        if lost.is_none() && deliveries_max.is_none() && self.set_aside_if_too_many(&item) {
-            return None;
+        if lost.is_none() && deliveries_max.is_none() && self.paging.set_aside(&self.tracker, &item)
+        {
+            self.untrack(&item);
+            return self.flow_control.note_item(&item);
         }
         let by = match reason {
             RedeliveryReason::Abandoned { by } => by,
             RedeliveryReason::Lost => None,
         };
-        Some(self.put_off(item, class, lost, delay, by))
+        self.put_off(item, class, lost, delay, by);
     }
 
     /// Parks an item that is too large for the worker of a stream, and offers it to all other streams. If the worker
@@ -210,7 +219,7 @@ impl Dispatcher {
         bytes: u64,
         turn: Option<&TurnContext>,
     ) {
-        self.overlong
+        self.effects
             .ended
             .extend(turn.and_then(|it| terminate(it, self.now)));
         if self.tracker.hold(&item, bytes) {
@@ -227,13 +236,7 @@ impl Dispatcher {
         }
         let delay = self.redelivery.park_retry;
         // The class keeps its refusals. Otherwise two such streams would wake each other for the turn without end.
-        let held = self.put_off(item, class, None, delay, Some(stream));
-        self.overlong.held.push(held);
-    }
-
-    /// Returns the turns that were too long since the last call.
-    pub fn take_overlong(&mut self) -> Overlong {
-        std::mem::take(&mut self.overlong)
+        self.put_off(item, class, None, delay, Some(stream));
     }
 
     /// Delays an item. The stream `by` may not claim it before the delay ends, but other streams may.
@@ -244,125 +247,22 @@ impl Dispatcher {
         lost: Option<u64>,
         delay: Duration,
         by: Option<u64>,
-    ) -> Delayed {
-        let ticket = self.next_number();
+    ) {
+        let (ticket, until) = (self.leases.next_number(), self.now + delay);
         self.tracker
-            .put(&item, ItemState::Delayed { ticket, lost }, self.now);
-        self.tracker.keep(&item);
-        self.task_queues.note_item(&item);
-        if let Some(stream) = by {
-            self.offer_to_others(&item, class.clone().also_refused_by(stream), ticket, delay);
+            .delay((&item, class.clone()), (ticket, lost), (self.now, until));
+        self.flow_control.note_item(&item);
+        if let (Some(stream), Some(entry)) = (by, self.tracker.get_mut(&item)) {
+            entry.begin_round(until);
+            let class = class.clone().also_refused_by(stream);
+            self.enqueue(Entry::at_back(item.clone(), class, ticket, self.now));
         }
-        let (setbacks, parked) = self.tracker.failures(&item);
-        if parked || setbacks >= REPEATED_SETBACKS || self.tracker.abandon_reason(&item).is_some() {
-            self.tracker.refuse(&item, &class.name, self.now);
-        }
-        let waiting = Delay {
-            hub: item.key().hub,
-            kind: item.kind(),
-            class: class.clone(),
-            until: self.now + delay,
-            parked,
-            repeated_in: (setbacks >= REPEATED_SETBACKS).then(|| item.key().id.clone()),
-        };
-        self.delays.insert(ticket, waiting);
         let offer = Offer {
             item,
             class,
             ticket,
+            is_withheld: false,
         };
-        (offer, delay)
-    }
-
-    /// Lets streams that have not abandoned a delayed item claim it.
-    fn offer_to_others(&mut self, item: &Item, class: Class, ticket: u64, delay: Duration) {
-        if let Some(entry) = self.tracker.get_mut(item) {
-            entry.begin_round(self.now + delay);
-        }
-        self.queue_for_others(item, class, ticket);
-    }
-
-    /// Queues an item for the streams that its class does not exclude.
-    pub(super) fn queue_for_others(&mut self, item: &Item, class: Class, ticket: u64) {
-        self.enqueue(Entry {
-            item: item.clone(),
-            class,
-            ticket,
-            since: self.now,
-            end: End::Back,
-        });
-    }
-
-    fn park(&mut self, item: &Item, class: &Class, attempts: u32, delay: Duration) {
-        if self.tracker.park(item) {
-            tracing::warn!(
-                partition = %self.partition,
-                hub = item.key().hub.0,
-                instance = %item.key().id,
-                kind = item.kind().name(),
-                name = %class.name,
-                attempts,
-                retry = ?delay,
-                "a work item is parked, because workers have abandoned it or were lost with it too often in a row",
-            );
-        }
-    }
-
-    /// Queues the items of a lost stream at the front, except those that are being committed. Returns the items that
-    /// were lost too often in a row and have to be delayed.
-    pub fn stream_lost(&mut self, stream: u64) -> Vec<Delayed> {
-        let numbers = self.remove_stream(stream).into_iter();
-        numbers.filter_map(|number| self.lose(number)).collect()
-    }
-
-    /// Lets streams take further suspects beside those that they have outlived.
-    pub fn clear_suspects(&mut self) {
-        let cleared = self.leases.values().filter_map(|lease| {
-            let cleared = lease
-                .class
-                .suspicion
-                .cleared_after(self.now.since(lease.since));
-            Some((lease.id.number, cleared?))
-        });
-        let mut cleared = Vec::from_iter(cleared);
-        cleared.sort_unstable_by_key(|(number, _)| *number);
-        for (number, cleared) in cleared {
-            let lease = self.leases.get_mut(&number).expect("just seen");
-            let (kind, class) = (lease.item.kind(), lease.class.clone());
-            if let Some(stream) = &lease.stream {
-                stream.suspects.add(kind, cleared);
-                stream.suspects.remove(kind, class.suspicion);
-                lease.class.suspicion = cleared;
-                self.woken
-                    .push((stream.spec.hub, kind, class.for_all_streams()));
-            }
-        }
-    }
-
-    pub(super) fn lose(&mut self, number: u64) -> Option<Delayed> {
-        self.withdraw_offer(number);
-        self.task_queues.end_lease(number);
-        let lease = self.leases.get_mut(&number)?;
-        if !lease.owes_answer {
-            self.task_queues.reserve_place(&lease.item);
-        }
-        if let Some(stream) = lease.stream.take() {
-            lease.owes_answer &= !stream.echoes_tokens();
-            let kind = lease.item.kind();
-            stream.suspects.remove(kind, lease.class.suspicion);
-            stream.free_slot(kind);
-        }
-        if matches!(lease.body, Body::Kept) {
-            self.release_kept(number);
-            return None;
-        }
-        // Parts of a completion are kept. The last part may still arrive, and would be taken for the whole without the
-        // others.
-        if lease.committing > 0 {
-            return None;
-        }
-        let (item, mut class) = (lease.item.clone(), lease.class.clone());
-        class.suspicion = class.suspicion.raised(self.now.since(lease.since));
-        self.redeliver(item, class, Some(number), RedeliveryReason::Lost)
+        self.effects.delayed.push((offer, delay));
     }
 }

@@ -13,13 +13,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::{InstanceKey, TableFault, Tables};
+use longhaul_types::Timestamp;
 use tokio::time::Instant;
 
-use super::load_item::delivered_activity;
-use super::{Class, Delayed, Dispatcher, Offer};
-use crate::lease::{Body, Lease};
-use crate::tracker::ItemState;
-use crate::{Item, LeaseHolder, LeaseId, StreamLease, StreamState};
+use super::Dispatcher;
+use crate::lease::{Body, Holder, Lease, Stalls};
+use crate::load_item::delivered_activity;
+use crate::queue::tracker::ItemState;
+use crate::{Class, Item, LeaseHolder, LeaseId, Offer, StreamLease, StreamState};
 
 /// How long an item stays leased after the node of its stream has stopped. Overdue leases are checked every 5 s, so
 /// the item is offered again after 50 s at most.
@@ -38,30 +39,21 @@ pub enum Takeover {
 }
 
 impl Dispatcher {
-    /// Delays an item until it is passed to [`Dispatcher::offer_delayed`]. Returns `None` if the item is already
-    /// queued, delayed or leased.
-    pub fn withhold(&mut self, item: Item, class: Class) -> Option<Offer> {
+    /// Delays an item that has been ready since this time, until it is passed to [`Dispatcher::offer_delayed`]. Returns `None` if the
+    /// item is already queued, delayed or leased.
+    pub(super) fn withhold(&mut self, item: Item, class: Class, since: Timestamp) -> Option<Offer> {
         if self.tracker.place(&item).is_some() {
             return None;
         }
-        let ticket = self.next_number();
-        let place = ItemState::Delayed { ticket, lost: None };
-        self.tracker
-            .put(&item, place, self.ready_since.unwrap_or(self.now))
-            .inherit();
+        let ticket = self.leases.next_number();
+        let state = ItemState::Delayed { ticket, lost: None };
+        self.tracker.put(&item, state, since).inherit();
         Some(Offer {
             item,
             class,
             ticket,
+            is_withheld: true,
         })
-    }
-
-    /// Queues a withheld item. It has been ready since before.
-    pub fn offer_withheld(&mut self, offer: Offer) {
-        let since = self.tracker.since(&offer.item);
-        self.ready_since(since);
-        self.offer_delayed(offer);
-        self.ready_since(None);
     }
 
     /// Takes over a lease that an earlier leader gave. `stream` is the worker's stream, or `None` while the worker
@@ -81,24 +73,23 @@ impl Dispatcher {
             }
             Some(ItemState::Leased { .. }) => return Ok(Takeover::Ended),
             Some(ItemState::Queued { ticket, lost } | ItemState::Delayed { ticket, lost }) => {
-                self.delays.remove(&ticket);
+                self.tracker.end_delay(ticket);
                 self.purge(item.key(), item.kind(), |it| it == ticket);
                 if let Some(lost) = lost {
-                    self.leases.remove(&lost);
+                    self.leases.end(lost, &mut self.effects);
                 }
             }
             None => {}
         }
-        let class = self.prioritize(tables, &item, class)?;
-        let reconnects_until = match lease.holder {
-            LeaseHolder::Reconnecting { until } => Some(until),
-            LeaseHolder::Stream(_) => None,
+        let class = self
+            .flow_control
+            .prioritize(tables, &item, class, self.now)?;
+        let holder = match (stream, lease.holder) {
+            (Some(stream), _) => Holder::Connected(stream.clone()),
+            (None, LeaseHolder::Reconnecting { until }) => Holder::Reconnecting { until },
+            (None, LeaseHolder::Stream(_)) => Holder::Lost,
         };
-        self.add_lease(Lease {
-            stream: stream.cloned(),
-            reconnects_until,
-            ..Lease::new(lease.id, item, class, body, self.now)
-        });
+        self.add_lease(Lease::new(lease.id, (item, class, body), holder, self.now));
         Ok(Takeover::Taken)
     }
 
@@ -110,7 +101,7 @@ impl Dispatcher {
         key: &InstanceKey,
         id: LeaseId,
     ) -> Result<(), TableFault> {
-        if !self.is_own(id) && !self.leases.contains_key(&id.number) {
+        if !self.leases.is_own(id) && self.leases.by_number(id.number).is_none() {
             let holder = LeaseHolder::Reconnecting {
                 until: Instant::now() + RECONNECT_MAX,
             };
@@ -124,85 +115,38 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Returns whether this leader gave the lease.
-    pub fn is_own(&self, id: LeaseId) -> bool {
-        id.number >> LeaseId::COUNTER_BITS == self.leadership()
-    }
-
-    /// Returns the number that distinguishes the leases of this leader from those of others.
-    pub fn leadership(&self) -> u64 {
-        self.last_number >> LeaseId::COUNTER_BITS
-    }
-
     /// Handles the loss of a stream whose node stops, so that its worker connects to another one. Activities stay
-    /// leased meanwhile, and everything else is offered again. Returns the items that have to be delayed.
-    pub fn stream_reconnects(&mut self, stream: u64) -> Vec<Delayed> {
-        let mut delayed = Vec::new();
-        for number in self.remove_stream(stream) {
-            match self.leases.get_mut(&number) {
-                Some(lease) if matches!(lease.body, Body::Activity { .. }) => {
-                    lease.reconnects_until = Some(Instant::now() + RECONNECT_MAX);
-                    if let Some(stream) = lease.stream.take() {
-                        stream.free_slot(lease.item.kind());
-                    }
-                }
-                Some(_) | None => delayed.extend(self.lose(number)),
+    /// leased meanwhile, and everything else is offered again.
+    pub fn stream_reconnects(&mut self, stream: u64) {
+        let until = Instant::now() + RECONNECT_MAX;
+        for number in self.leases.of_stream(stream) {
+            if let Some(Body::Activity { .. }) = self.leases.by_number(number).map(|it| &it.body) {
+                self.leases.await_reconnection(number, until);
             }
         }
-        delayed
+        self.stream_lost(stream);
     }
 
-    /// Takes back the items of workers that have not reconnected in time. Returns those that have to be delayed.
-    pub fn take_back_reconnecting(&mut self) -> Vec<Delayed> {
+    /// Takes back the items of workers that have not reconnected in time.
+    pub fn take_back_reconnecting(&mut self) {
         let now = Instant::now();
-        let is_over = |lease: &&Lease| {
-            lease.committing == 0 && lease.reconnects_until.is_some_and(|until| until <= now)
-        };
-        let leases = self.leases.values().filter(is_over);
-        let mut numbers: Vec<u64> = leases.map(|lease| lease.id.number).collect();
-        numbers.sort_unstable_by(|a, b| b.cmp(a));
-        let lost = numbers.into_iter().filter_map(|number| {
-            self.leases.get_mut(&number)?.reconnects_until = None;
-            self.lose(number)
+        let over = self.leases.numbers(|it| {
+            it.committing == 0
+                && matches!(it.holder, Holder::Reconnecting { until } if until <= now)
         });
-        lost.collect()
+        for number in over.into_iter().rev() {
+            self.lose(number);
+        }
     }
 
     /// Ends the leadership, and frees the slots of all leases. Returns the leases that no other node can report to the
-    /// next leader: see `leases_known_here`.
+    /// next leader.
     pub fn release_all(&mut self) -> Vec<StreamLease> {
-        self.ready.clear();
-        let known_here = self.leases_known_here();
-        let mut leases: Vec<Lease> = self.leases.drain().map(|(_, lease)| lease).collect();
-        // Sorted, so that a simulation wakes the streams in the same order in every run.
-        leases.sort_unstable_by_key(|lease| lease.id.number);
-        self.stalled.clear();
-        for lease in leases {
-            if let Some(stream) = &lease.stream {
-                self.release_suspect(stream, &lease);
-                stream.free_slot(lease.item.kind());
-            }
-        }
+        self.queue.counts().clear();
+        let known_here = self.leases.known_only_here();
+        self.stalls = Stalls::default();
+        self.leases.clear();
         known_here
-    }
-
-    /// Returns the activity leases that no other node knows: those of this node's streams, and those of workers that
-    /// reconnect. Other nodes know the leases of their own streams.
-    pub(crate) fn leases_known_here(&self) -> Vec<StreamLease> {
-        let leases = self.leases.values().filter_map(|lease| {
-            let holder = match (&lease.stream, lease.reconnects_until) {
-                (Some(stream), _) if stream.origin.is_none() => LeaseHolder::Stream(stream.id),
-                (None, Some(until)) => LeaseHolder::Reconnecting { until },
-                _ => return None,
-            };
-            let is_activity = matches!(lease.body, Body::Activity { .. });
-            is_activity.then(|| StreamLease {
-                key: lease.item.key().clone(),
-                id: lease.id,
-                holder,
-            })
-        });
-        leases.collect()
     }
 }
 

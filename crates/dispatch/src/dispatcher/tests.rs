@@ -1,8 +1,10 @@
 //! Tests of the dispatcher with an engine in memory.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::HashSet;
 use longhaul_engine::Tables;
 use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::dispatch::TurnContext;
@@ -11,7 +13,7 @@ use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::turn::{Action, Answer, Decided, decide};
 use longhaul_engine::{Command, Effect, Reply, Status, apply};
-use longhaul_types::{ExecutionId, InstanceId, PartitionCount};
+use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, PartitionCount};
 
 mod cluster;
 mod extended_sessions;
@@ -26,10 +28,14 @@ mod takeover;
 mod tokenless;
 
 use super::*;
-use crate::CommandTarget;
-use crate::fair_queue::FairQueue;
+use crate::queue::fair_queue::FairQueue;
 use crate::worker_streams::{WorkerStream, WorkerStreams};
-use crate::{Capabilities, Claimed, Extensions, Filters, NameFilter, Share, StreamSpec, Tokens};
+use crate::{
+    ActivityOut, Attribution, BegunTurn, Blocked, Capabilities, Claimed, CommandTarget, Delayed,
+    Extensions, Failure, FailureCause, Filters, ItemLocation, ItemStatus, LeaseId, NameFilter,
+    Offer, OverdueClass, Share, StreamAddress, StreamSpec, StreamState, TokenlessAnswer, instant,
+    report,
+};
 
 const HUB: HubId = HubId(1);
 
@@ -49,13 +55,7 @@ impl Fixture {
     }
 
     fn with(redelivery: RedeliveryPolicy) -> Self {
-        let dispatcher = Dispatcher::new(
-            PartitionId(0),
-            ReadyCounts::default(),
-            tokens(),
-            redelivery,
-            1,
-        );
+        let dispatcher = Dispatcher::new(Tenure::of_whole(1), tokens(), redelivery);
         Self {
             tables: MemTables::new(PartitionState::new(PartitionId(0), one_partition())),
             dispatcher,
@@ -74,7 +74,19 @@ impl Fixture {
     }
 
     fn stream(&self, limit: u32, filters: Option<Filters>) -> WorkerStream {
-        let capabilities = Capabilities::default();
+        self.open(limit, filters, Capabilities::default())
+    }
+
+    fn stream_with(&self, capabilities: Capabilities) -> WorkerStream {
+        self.open(10, None, capabilities)
+    }
+
+    fn open(
+        &self,
+        limit: u32,
+        filters: Option<Filters>,
+        capabilities: Capabilities,
+    ) -> WorkerStream {
         self.worker_streams.open(StreamSpec {
             hub: HUB,
             worker_id: None,
@@ -84,12 +96,62 @@ impl Fixture {
         })
     }
 
+    /// Runs `act`, and returns the items that it has delayed.
+    fn delayed_by(&mut self, act: impl FnOnce(&mut Dispatcher)) -> Vec<Delayed> {
+        let before = self.dispatcher.effects.delayed.len();
+        act(&mut self.dispatcher);
+        self.dispatcher.effects.delayed.split_off(before)
+    }
+
+    fn abandon(&mut self, lease: LeaseId, backoff: bool) -> Option<Delayed> {
+        self.delayed_by(|it| _ = it.abandon(lease, backoff)).pop()
+    }
+
+    fn stream_lost(&mut self, stream: u64) -> Vec<Delayed> {
+        self.delayed_by(|it| it.stream_lost(stream))
+    }
+
+    fn stream_reconnects(&mut self, stream: u64) -> Vec<Delayed> {
+        self.delayed_by(|it| it.stream_reconnects(stream))
+    }
+
+    fn take_back_reconnecting(&mut self) -> Vec<Delayed> {
+        self.delayed_by(Dispatcher::take_back_reconnecting)
+    }
+
+    fn take_released(&mut self) -> Vec<InstanceKey> {
+        std::mem::take(&mut self.dispatcher.effects.released)
+    }
+
+    fn leased_turn(&self, key: &InstanceKey) -> Option<LeaseId> {
+        let Dispatcher {
+            leases, tracker, ..
+        } = &self.dispatcher;
+        Some(leases.of_item(tracker, &Item::Turn(key.clone()))?.id)
+    }
+
+    fn leased_activity(&self, key: &InstanceKey, task_id: i32) -> Option<LeaseId> {
+        let Dispatcher {
+            leases, tracker, ..
+        } = &self.dispatcher;
+        leases.of_task(tracker, key, task_id)
+    }
+
+    fn turn_standing(&self, key: &InstanceKey) -> Option<ItemStatus> {
+        let (instance, at) = (
+            self.tables.instances.get(key)?,
+            (NodeId(1), self.now.into()),
+        );
+        report::turn_status(&self.dispatcher, (key, instance), at)
+    }
+
     /// Applies a command and runs its effects as the leader does.
     fn apply(&mut self, command: Command) -> Reply {
         let target = CommandTarget::of(&command);
         let outcome = apply(&mut self.tables, self.now, command).expect("memory does not break");
         if matches!(outcome.reply, Reply::Done | Reply::Replaced) {
-            self.delayed.extend(target.end(&mut self.dispatcher));
+            let delayed = self.delayed_by(|it| it.commit(&target));
+            self.delayed.extend(delayed);
         }
         for effect in outcome.effects {
             match effect {
@@ -100,7 +162,7 @@ impl Fixture {
                     dialect,
                 } => {
                     let class = Class::new(name, version, dialect).first(dialect.is_none());
-                    self.dispatcher.offer_turn(key, class);
+                    self.dispatcher.offer(Item::Turn(key), class);
                 }
                 Effect::ActivityReady {
                     key,
@@ -114,9 +176,12 @@ impl Fixture {
                         .get(&key)
                         .is_some_and(|it| it.turns == 1);
                     let class = Class::new(name, version, None).first(is_first);
-                    self.dispatcher.offer_activity(key, seq, class);
+                    self.dispatcher.offer(Item::Activity(key, seq), class);
                 }
-                Effect::BatchReady { key } => self.dispatcher.offer_batch(key),
+                Effect::BatchReady { key } => {
+                    let class = Class::of_entity(&key);
+                    self.dispatcher.offer(Item::Batch(key), class);
+                }
                 Effect::TurnVoided { key } | Effect::BatchVoided { key } => {
                     self.dispatcher.void_turn(&key);
                 }
@@ -191,24 +256,21 @@ impl Fixture {
                 ItemState::Leased { .. } => {}
             }
             if let Some(number) = place.delivery() {
-                let lease = &dispatcher.leases[&number];
+                let lease = dispatcher.leases.by_number(number).expect("it lasts");
                 assert_eq!(lease.item, item, "the lease is of its item");
                 let lost = !matches!(place, ItemState::Leased { .. });
-                assert!(!lost || lease.stream.is_none(), "{item:?} was lost");
+                assert!(!lost || lease.is_lost(), "{item:?} was lost");
                 tracked_leases.insert(number);
             }
         }
-        let queues = dispatcher.queues.values().map(|waiting| &waiting.queue);
+        let queues = dispatcher.queue.all().map(|(.., it)| &it.queue);
         let queued: HashSet<u64> = queues
             .flat_map(FairQueue::items)
             .map(|it| it.ticket)
             .collect();
         assert_eq!(queued, tickets, "queued items");
-        assert_eq!(dispatcher.queued(), tickets.len());
-        let queues = dispatcher
-            .queues
-            .values()
-            .map(|waiting| &waiting.given_back);
+        assert_eq!(report::queued(dispatcher), tickets.len());
+        let queues = dispatcher.queue.all().map(|(.., it)| &it.given_back);
         let given_back: HashSet<u64> = queues
             .flat_map(FairQueue::items)
             .map(|it| it.ticket)
@@ -216,31 +278,36 @@ impl Fixture {
         assert!(
             given_back.difference(&delayed).all(|it| dispatcher
                 .leases
-                .get(it)
+                .by_number(*it)
                 .is_some_and(|lease| lease.is_offered)),
             "delayed items and slow turns for other streams"
         );
-        assert!(dispatcher.delays.keys().all(|it| delayed.contains(it)));
-        let counted = WorkKind::ALL.map(|kind| dispatcher.ready.count(kind));
+        assert!(
+            dispatcher
+                .tracker
+                .delays()
+                .keys()
+                .all(|it| delayed.contains(it))
+        );
+        let counted = WorkKind::ALL.map(|kind| dispatcher.queue.counts().count(kind));
         let ready = tickets.len() + given_back.len();
         assert_eq!(counted.iter().sum::<usize>(), ready);
-        for ((hub, kind), waiting) in &dispatcher.queues {
+        for (hub, kind, waiting) in dispatcher.queue.all() {
             let items = waiting.queue.len() + waiting.given_back.len();
-            assert_eq!(dispatcher.ready.may_have(*hub, *kind), items > 0);
+            assert_eq!(dispatcher.queue.counts().may_have(hub, kind), items > 0);
         }
-        let leases: HashSet<u64> = dispatcher.leases.keys().copied().collect();
+        let leases: HashSet<u64> = dispatcher.leases.all().map(|it| it.id.number).collect();
         assert_eq!(leases, tracked_leases, "leased items");
-        let on_streams = dispatcher.by_stream.values().flatten();
-        assert!(on_streams.copied().all(|it| leases.contains(&it)));
+        let connected = dispatcher.leases.all().filter_map(Lease::stream);
+        assert_eq!(dispatcher.leases.connected(), connected.count());
     }
 
     /// Checks that the dispatcher has no items, and keeps nothing of earlier ones.
     fn assert_idle(&self) {
         self.assert_consistent();
         assert!(self.dispatcher.tracker.is_empty());
-        assert!(self.dispatcher.leases.is_empty() && self.dispatcher.by_stream.is_empty());
-        assert!(self.dispatcher.delays.is_empty());
-        assert_eq!(self.dispatcher.queued(), 0);
+        assert!(self.dispatcher.leases.is_empty());
+        assert_eq!(report::queued(&self.dispatcher), 0);
     }
 
     fn claim(&mut self, stream: &WorkerStream, kind: WorkKind) -> Vec<Claimed> {
@@ -294,7 +361,7 @@ impl Fixture {
 
     /// Completes a turn as a worker does, and settles its lease.
     fn answer(&mut self, lease: LeaseId, actions: Vec<Action>) {
-        if let Some(BegunTurn { context, .. }) = self.dispatcher.begin_turn(lease) {
+        if let Some(BegunTurn { context, .. }) = self.dispatcher.leases.begin_turn(lease) {
             self.complete(&context, actions);
             self.dispatcher.settle(lease, Settled::Over);
         }
@@ -368,15 +435,13 @@ fn an_instance_has_one_leased_turn_and_the_next_one_after_its_commit() {
     assert!(fixture.claim_turns(&stream).is_empty(), "one is leased");
     let context = fixture
         .dispatcher
+        .leases
         .begin_turn(turns[0].0)
         .expect("leased")
         .context;
     assert_eq!(fixture.complete(&context, vec![]), Reply::Done);
-    assert_eq!(
-        fixture.dispatcher.settle(turns[0].0, Settled::Over),
-        None,
-        "the commit ended it"
-    );
+    fixture.dispatcher.settle(turns[0].0, Settled::Over);
+    assert_eq!(fixture.take_released(), [], "the commit ended it");
     assert_eq!(
         fixture.claim_turns(&stream).len(),
         1,
@@ -404,14 +469,14 @@ fn trap_53_a_lost_stream_gives_everything_back_at_once_in_order() {
     }
     let first = fixture.stream(2, None);
     let old = fixture.claim_turns(&first);
-    assert!(fixture.dispatcher.stream_lost(first.state.id).is_empty());
+    assert!(fixture.stream_lost(first.state.id).is_empty());
     assert_eq!(first.state.out(), 0);
     let second = fixture.stream(10, None);
     let again = fixture.claim_turns(&second);
     let ids: Vec<&str> = again.iter().map(|(_, id)| id.as_str()).collect();
     assert_eq!(ids, ["a", "b", "c"]);
     assert!(
-        fixture.dispatcher.begin_turn(old[0].0).is_none(),
+        fixture.dispatcher.leases.begin_turn(old[0].0).is_none(),
         "the old token is stale"
     );
 }
@@ -422,9 +487,10 @@ fn a_completion_after_the_loss_counts_until_the_turn_is_leased_again() {
     fixture.create("a", "A");
     let first = fixture.stream(1, None);
     let old = fixture.claim_turns(&first);
-    fixture.dispatcher.stream_lost(first.state.id);
+    fixture.stream_lost(first.state.id);
     let context = fixture
         .dispatcher
+        .leases
         .begin_turn(old[0].0)
         .expect("not leased again yet")
         .context;
@@ -448,14 +514,14 @@ fn parts_of_a_completion_outlive_the_stream_as_long_as_the_last_one_counts() {
         }],
         ..Answer::default()
     };
-    let lease = fixture.dispatcher.lease_mut(number).expect("leased");
-    lease.parts.put(0, part("X"), 1).expect("small");
-    fixture.dispatcher.stream_lost(stream.state.id);
-    let lease = fixture.dispatcher.lease_mut(number);
-    let whole = lease
-        .expect("the item may still be completed")
-        .parts
-        .whole();
+    let buffered = fixture
+        .dispatcher
+        .leases
+        .buffer_part(number, 0, part("X"), 1);
+    buffered.expect("small");
+    fixture.stream_lost(stream.state.id);
+    let begun = fixture.dispatcher.leases.begin_turn(number);
+    let whole = begun.expect("the item may still be completed").earlier;
     assert_eq!(whole.expect("kept").actions.len(), 1);
 }
 
@@ -465,8 +531,12 @@ fn a_turn_is_not_leased_again_while_its_completion_is_committed() {
     fixture.create("a", "A");
     let first = fixture.stream(1, None);
     let turns = fixture.claim_turns(&first);
-    fixture.dispatcher.begin_turn(turns[0].0).expect("leased");
-    fixture.dispatcher.stream_lost(first.state.id);
+    fixture
+        .dispatcher
+        .leases
+        .begin_turn(turns[0].0)
+        .expect("leased");
+    fixture.stream_lost(first.state.id);
     let second = fixture.stream(1, None);
     assert!(fixture.claim_turns(&second).is_empty());
     fixture.dispatcher.settle(turns[0].0, Settled::Unknown);
@@ -485,6 +555,7 @@ fn a_terminated_instance_takes_its_turn_back_from_the_worker() {
     let turns = fixture.claim_turns(&stream);
     let context = fixture
         .dispatcher
+        .leases
         .begin_turn(turns[0].0)
         .expect("leased")
         .context;
@@ -498,7 +569,8 @@ fn a_terminated_instance_takes_its_turn_back_from_the_worker() {
         fixture.complete(&context, vec![activity("X")]),
         Reply::Stale
     );
-    assert_eq!(fixture.dispatcher.settle(turns[0].0, Settled::Over), None);
+    fixture.dispatcher.settle(turns[0].0, Settled::Over);
+    assert_eq!(fixture.take_released(), []);
     fixture.assert_idle();
 }
 
@@ -509,20 +581,21 @@ fn trap_57_leases_are_found_without_a_token_if_only_one_can_be_meant() {
     let stream = fixture.stream(10, None);
     let turns = fixture.claim_turns(&stream);
     let key = Fixture::key("a");
-    assert_eq!(fixture.dispatcher.leased_turn(&key), Some(turns[0].0));
+    assert_eq!(fixture.leased_turn(&key), Some(turns[0].0));
     let context = fixture
         .dispatcher
+        .leases
         .begin_turn(turns[0].0)
         .expect("leased")
         .context;
     fixture.complete(&context, vec![activity("X"), activity("Y")]);
-    assert_eq!(fixture.dispatcher.leased_turn(&key), None);
+    assert_eq!(fixture.leased_turn(&key), None);
     let activities = fixture.claim(&stream, WorkKind::Activity);
     assert_eq!(
-        fixture.dispatcher.leased_activity(&key, 1),
+        fixture.leased_activity(&key, 1),
         Some(lease_of(&activities[0]))
     );
-    assert_eq!(fixture.dispatcher.leased_activity(&key, 3), None);
+    assert_eq!(fixture.leased_activity(&key, 3), None);
 }
 
 #[test]
@@ -543,7 +616,7 @@ fn trap_52_work_that_no_stream_takes_waits_and_blocks_nothing() {
         turns.iter().map(|(_, id)| id.as_str()).collect::<Vec<_>>(),
         ["b"]
     );
-    assert_eq!(fixture.dispatcher.queued(), 1);
+    assert_eq!(report::queued(&fixture.dispatcher), 1);
 }
 
 #[test]
@@ -588,12 +661,13 @@ fn a_lost_item_whose_completion_has_no_effect_is_queued_once() {
     fixture.create("a", "A");
     let first = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&first).remove(0);
-    fixture.dispatcher.stream_lost(first.state.id);
+    fixture.stream_lost(first.state.id);
     fixture
         .dispatcher
+        .leases
         .begin_turn(lease)
         .expect("not leased again");
     fixture.dispatcher.settle(lease, Settled::Unknown);
     fixture.assert_consistent();
-    assert_eq!(fixture.dispatcher.queued(), 1);
+    assert_eq!(report::queued(&fixture.dispatcher), 1);
 }

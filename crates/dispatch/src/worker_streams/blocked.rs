@@ -4,8 +4,8 @@ use longhaul_engine::InstanceKey;
 use longhaul_types::NodeId;
 
 use super::WorkerStreams;
-use crate::eligibility::{Work, check_leases};
-use crate::{Blocked, BlockedWork, Class, Dispatcher, WorkKind};
+use crate::eligibility::Work;
+use crate::{BlockedWork, Claimable, Class, Dispatcher, WorkKind};
 
 impl WorkerStreams {
     /// Returns the streams of all nodes whose filters accept an instance's queued work, but that the leader refuses. `class` has the
@@ -19,23 +19,22 @@ impl WorkerStreams {
         (kind, class): (WorkKind, &Class),
         here: NodeId,
     ) -> Vec<BlockedWork> {
+        let claimable = Claimable(dispatcher);
         let work = Work {
             kind,
-            class: dispatcher.queued_class(key, kind, class).unwrap_or(class),
+            class: claimable.class_of(key, kind, class).unwrap_or(class),
             has_worker: &|class, needed| self.has_worker(key.hub, kind, class, needed),
         };
-        let is_full_of_leases = dispatcher.is_full_of_leases();
+        let is_full_of_leases = claimable.is_full_of_leases();
         let mut streams = self.all_states();
         streams.retain(|it| it.spec.hub == key.hub);
         let blocked = streams.iter().filter_map(|stream| {
-            let checked = work.check_claim(stream);
-            let checked = checked.and_then(|()| check_leases(stream, kind, || is_full_of_leases));
             Some(BlockedWork {
                 kind,
                 name: class.name.clone(),
                 version: class.version.clone(),
                 stream: stream.address(here),
-                reason: checked.err().filter(|it| *it != Blocked::FilterMismatch)?,
+                reason: work.refusal(stream, || is_full_of_leases)?,
             })
         });
         blocked.collect()

@@ -1,5 +1,5 @@
 //! Takes a stream's share of the ready items from the partitions that this node leads: by priority, then by
-//! [tier](crate::tiers), then the oldest first.
+//! [tier](crate::queue::tiers), then the oldest first.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use super::{HostedPartition, HubStreams, WorkerStreams};
 use crate::fan_out::{FAN_OUT_MIN, FanOutShare};
-use crate::tiers::{Quota, Tier};
+use crate::queue::tiers::{Quota, Tier};
 use crate::waits::{ByPartition, Waits};
-use crate::{Claimed, Served, Share, StreamState, WorkKind};
+use crate::{Claimable, Claimed, Served, Share, StreamState, WorkKind};
 
 impl HubStreams {
     /// Returns the number of streams of this node that have a free slot. Stops counting where their share of `ready` items is one.
@@ -300,7 +300,7 @@ pub(crate) fn first_priority(
             .into_iter()
             .any(|it| it != Priority::DEFAULT && has(it))
         {
-            partition.read(|it| it.first_priority(kind, stream))?
+            partition.read(|it| Claimable(it).first_priority(kind, stream))?
         } else {
             has(Priority::DEFAULT).then_some(Priority::DEFAULT)
         }
@@ -319,7 +319,7 @@ pub(super) fn has_passing(
     let has_some = |partition: &Arc<dyn HostedPartition>| {
         let has = |priority| partition.ready().has_passing(kind, priority);
         Priority::ALL.into_iter().any(has)
-            && partition.read(|it| it.has_passing(kind, stream)) == Some(true)
+            && partition.read(|it| Claimable(it).has_passing(kind, stream)) == Some(true)
     };
     with_work(stream, kind, partitions).any(has_some)
         && stream.waits.lock().quotas[kind as usize].for_passing() > 0

@@ -8,8 +8,8 @@ use longhaul_types::{HashRange, HubId, NodeId, PartitionId};
 
 use crate::claims::LeasesRequest;
 use crate::{
-    AbandonDelay, Claimed, Class, Dispatcher, LeaseId, OverdueClass, ReadyCounts, Served, Share,
-    StreamLease, StreamState, Takeover, WorkKind,
+    AbandonDelay, Claimable, Claimed, Class, Dispatcher, LeaseId, OverdueClass, ReadyCounts,
+    Served, Share, StreamLease, StreamState, Takeover, WorkKind,
 };
 
 /// A partition with a replica on this node. It has a dispatcher while that replica leads, and no work otherwise.
@@ -83,12 +83,12 @@ impl dyn HostedPartition {
         admit: impl Fn(&Class) -> bool,
     ) -> bool {
         self.ready().may_have(hub, kind)
-            && self.read(|it| it.has_queued(hub, kind, &admit)) == Some(true)
+            && self.read(|it| Claimable(it).has_queued(hub, kind, &admit)) == Some(true)
     }
 
     /// Returns whether there are items that other streams may take, but this one may not.
     pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
         self.ready().may_have(stream.spec.hub, kind)
-            && self.read(|it| it.has_refused(kind, stream)) == Some(true)
+            && self.read(|it| Claimable(it).has_refused(kind, stream)) == Some(true)
     }
 }

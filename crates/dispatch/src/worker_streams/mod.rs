@@ -50,9 +50,8 @@ use crate::eligibility::Work;
 use crate::fan_out::FanOutShares;
 use crate::idle_check::CheckState;
 use crate::{
-    Backlogs, Capabilities, Class, Dispatcher, Extensions, Foreign, Introduction, LeaseHolder,
-    Profile, StreamAddress, StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind,
-    WorkerName,
+    Backlogs, Capabilities, Class, Extensions, Foreign, Introduction, LeaseHolder, Profile,
+    StreamAddress, StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
 };
 
 /// The worker streams of this node. Cheap to clone.
@@ -268,7 +267,7 @@ impl WorkerStreams {
         for partition in self.partitions().iter() {
             leases.extend(
                 partition
-                    .read(Dispatcher::leases_known_here)
+                    .read(|it| it.leases.known_only_here())
                     .unwrap_or_default(),
             );
         }
@@ -342,7 +341,7 @@ impl WorkerStreams {
         let partitions = self.partitions();
         let stalled = partitions
             .iter()
-            .filter_map(|it| it.read(|it| it.stalled_streams(here)));
+            .filter_map(|it| it.read(|it| it.stalls.streams(here)));
         stalled.flatten().collect()
     }
 

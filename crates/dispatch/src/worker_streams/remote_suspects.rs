@@ -1,4 +1,4 @@
-//! Counts the lost activities that a stream has from other nodes among its [suspects](crate::suspicion).
+//! Counts the lost activities that a stream has from other nodes among its [suspects](crate::lease::suspicion).
 //!
 //! Each leader knows only the items that its own node has given to a stream. So the stream checks every item of another node, and
 //! returns one that may not run beside those that it has.
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::suspicion::Suspicion;
+use crate::lease::suspicion::Suspicion;
 use crate::{EncodedItem, StreamLeases, StreamState, Tokens, WorkKind};
 
 /// For how long they count at most, because the end of a lease is not reported after its link was lost.

@@ -12,7 +12,7 @@ use longhaul_types::{HubId, PartitionId};
 
 use super::WorkerStreams;
 use crate::eligibility::Work;
-use crate::{Class, Dispatcher, Extensions, Profile, StreamState, WorkKind};
+use crate::{Claimable, Class, Extensions, Profile, StreamState, WorkKind};
 
 /// Pause between two rounds. Work counts when it is queued in two of them in a row.
 const ROUND: Duration = Duration::from_millis(500);
@@ -82,15 +82,21 @@ impl WorkerStreams {
             .iter()
             .filter(|it| WorkKind::ALL.into_iter().any(|kind| it.has_ready(kind)));
         for partition in with_work {
-            for (hub, kind, class, _) in partition.read(Dispatcher::claimable).unwrap_or_default() {
+            for (hub, kind, class, _) in partition
+                .read(|it| Claimable(it).classes())
+                .unwrap_or_default()
+            {
                 let of_kind = waiting.entry((hub, kind)).or_default();
                 let entry = (partition.id(), hub, kind, class.clone());
                 if before.contains(&entry) {
                     let needed = Extensions::needed_for(kind, &class);
+                    let has_native = self.has_native(hub, kind, &class);
                     of_kind.push(WaitingWork {
                         kind,
-                        has_native: self.has_native(hub, kind, &class),
-                        has_best_fit: self.has_worker(hub, kind, &class, needed),
+                        has_native,
+                        has_best_fit: has_native
+                            && (needed == Extensions::NONE
+                                || self.has_worker(hub, kind, &class, needed)),
                         class,
                     });
                 }

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use futures::future::try_join_all;
+use longhaul_dispatch::SCHEDULE_ENTITY;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::query::{EntityQuery, EntityView, Span};
 use longhaul_http_types::{ErrorCode, InstanceRef, Page, Schedule, ScheduleRequest};
@@ -22,7 +23,7 @@ use crate::json::{Body, Query};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::schedule::operations::{self, Change, Sdk};
-use crate::schedule::{self, ENTITY, runs};
+use crate::schedule::{self, runs};
 use crate::state::{Dashboard, Hub, to_hub};
 
 const LIMIT_DEFAULT: usize = 100;
@@ -59,7 +60,7 @@ pub(super) async fn list(
     let _permit = dashboard.budget().take().await?;
     let query = EntityQuery {
         hub: hub.id,
-        id_prefix: format!("@{ENTITY}@"),
+        id_prefix: format!("@{SCHEDULE_ENTITY}@"),
         modified: Span::default(),
         transient: false,
     };
@@ -287,7 +288,7 @@ async fn sdk(dashboard: &Dashboard, hub: &Hub) -> Result<Sdk, Refusal> {
     let streams = work
         .streams
         .iter()
-        .filter(|stream| accepts(stream, WorkKind::Entity, ENTITY, None));
+        .filter(|stream| accepts(stream, WorkKind::Entity, SCHEDULE_ENTITY, None));
     // A worker without filters accepts all entities, also if it has none.
     let stream = streams
         .max_by_key(|it| it.filters.is_some())

@@ -7,6 +7,7 @@
 pub(crate) mod operations;
 pub(crate) mod runs;
 
+use longhaul_dispatch::SCHEDULE_ENTITY;
 use longhaul_engine::query::EntityView;
 use longhaul_http_types::{ActionPermit, Schedule, ScheduleActions, ScheduleStatus, Time};
 use longhaul_types::InstanceId;
@@ -14,12 +15,9 @@ use serde_json::{Map, Value};
 
 use crate::render::{self, Cut};
 
-/// Name of the entities that store schedules.
-pub(crate) const ENTITY: &str = "schedule";
-
 /// Returns the id of the entity that stores a schedule.
 pub(crate) fn entity_id(schedule: &str) -> InstanceId {
-    InstanceId::trusted(format!("@{ENTITY}@{schedule}"))
+    InstanceId::trusted(format!("@{SCHEDULE_ENTITY}@{schedule}"))
 }
 
 /// Reads a schedule from the state of an entity. Returns `None` if the state is not a schedule.

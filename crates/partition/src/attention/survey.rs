@@ -123,7 +123,7 @@ impl Survey {
         keys: &[InstanceKey],
     ) -> Result<(), TableFault> {
         for key in keys {
-            let flag = leader.dispatcher.flag_of_unread(&self.stuck, tables, key)?;
+            let flag = self.stuck.flag_of_unread(&leader.dispatcher, tables, key)?;
             self.unread_flags
                 .extend(flag.map(|flag| (key.clone(), flag)));
         }
@@ -161,7 +161,7 @@ impl Survey {
     /// Returns the flag that the instance's own work items give, or else the entities that it waits for. An entity may have
     /// answered already if the instance's turn is stuck.
     fn flag_of_work(&self, leader: &Leader, key: &InstanceKey) -> Option<Flag> {
-        let own = leader.dispatcher.flag_of(&self.stuck, key);
+        let own = self.stuck.flag_of(&leader.dispatcher, key);
         let own = own
             .into_iter()
             .chain(self.unread_flags.get(key).cloned())
@@ -201,9 +201,9 @@ impl Survey {
         let Some(mut source) = self.unread.pop() else {
             return Ok(Vec::new());
         };
-        let found = leader
-            .dispatcher
-            .list_unread(&self.stuck, &mut source, UNREAD_PAGE)?;
+        let found = self
+            .stuck
+            .list_unread(&leader.dispatcher, &mut source, UNREAD_PAGE)?;
         self.unread_listed += found.len();
         match found.last().cloned() {
             _ if source.is_done() => {}
@@ -233,9 +233,9 @@ impl Survey {
                 .extend(keys.last().map(|last| (name, Some(last.clone()))));
             return Some(keys);
         }
-        let keys = leader
-            .dispatcher
-            .list_stuck(&self.stuck, self.sources.last_mut()?, limit);
+        let keys = self
+            .stuck
+            .list(&leader.dispatcher, self.sources.last_mut()?, limit);
         if keys.is_empty() {
             self.sources.pop();
         }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_dispatch::Dispatcher;
+use longhaul_dispatch::Pager;
+use longhaul_dispatch::report::memory::WINDOW_ITEM_BYTES;
 use longhaul_engine::{InstanceKey, Now, ReadBudget, TableFault, Tables};
 use longhaul_storage::PartitionTables;
 use longhaul_waiting::{ClassId, ClassKind, Index, IndexState, Position, Report};
@@ -16,7 +17,7 @@ use crate::attention::pause_after;
 /// Maximum number of rows that the windows read while the partition is locked once.
 const PAGE_ROWS: usize = 256;
 
-/// See [`Dispatcher::tick_windows`].
+/// See [`Pager::tick`].
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How much of its waiting work a leader keeps in memory.
@@ -33,9 +34,7 @@ impl WaitingLimits {
     /// rest is for that which cannot leave memory: classes, leases and places.
     pub(crate) fn new(bytes: usize, items_max: usize) -> Self {
         Self {
-            items: (bytes / 4 / Dispatcher::WINDOW_ITEM_BYTES)
-                .min(items_max)
-                .max(1),
+            items: (bytes / 4 / WINDOW_ITEM_BYTES).min(items_max).max(1),
             spare_bytes: bytes / 8,
         }
     }
@@ -69,7 +68,7 @@ impl Leader {
         let Some((index, state)) = tables.index().filter(|_| self.indexed.is_none()) else {
             return Ok(());
         };
-        self.dispatcher.open_windows(index.clone(), limits.items)?;
+        self.dispatcher.paging.open(index.clone(), limits.items)?;
         self.signs.limit(limits.spare_bytes);
         self.indexed = Some(Indexed {
             index,
@@ -96,8 +95,7 @@ impl Leader {
     ) -> Result<(), TableFault> {
         self.open_index(tables, limits, now, notifications)?;
         self.time_is(tables, now, notifications)?;
-        self.dispatcher
-            .follow_checkpoint(tables, report, limits.items, now);
+        Pager::new(&mut self.dispatcher, tables, now).follow_checkpoint(report, limits.items);
         self.follow_written_alarms(tables, &report.alarms, now, notifications)?;
         self.signs.limit(limits.spare_bytes);
         let written_bytes = self.memory_bytes();
@@ -106,9 +104,10 @@ impl Leader {
                 (report.state, limits, written_bytes);
         }
         self.follow_state()?;
-        self.end_access(tables, notifications)?;
+        self.end_access(tables, || now, notifications)?;
         self.count_memory();
-        notifications.reading |= self.has_marks_to_read() || self.dispatcher.has_unread(None);
+        notifications.reading |=
+            self.has_marks_to_read() || self.dispatcher.paging.has_unread(None);
         Ok(())
     }
 
@@ -178,18 +177,21 @@ impl Leader {
         }
     }
 
+    fn wants_rows(&self) -> bool {
+        self.dispatcher.paging.wants_rows(&self.dispatcher.tracker)
+    }
+
     /// Reads a page of the rows for which the windows have room.
     pub(super) fn fill_windows(
         &mut self,
         tables: &mut dyn Tables,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        if self.dispatcher.wants_rows() {
+        if self.wants_rows() {
             let (now, activities) = (self.now(), self.activities());
-            self.dispatcher
-                .read_windows(tables, PAGE_ROWS, now, activities)?;
-            self.reconsider_released(tables, now, notifications)?;
-            notifications.reading |= self.dispatcher.wants_rows();
+            Pager::new(&mut self.dispatcher, tables, now).read(PAGE_ROWS, activities)?;
+            self.reconsider_released(tables, || now, notifications)?;
+            notifications.reading |= self.wants_rows();
         }
         Ok(())
     }
@@ -206,7 +208,7 @@ impl Leader {
         if let Some(indexed) = &mut self.indexed {
             if indexed.next_tick <= Instant::now() {
                 indexed.next_tick = Instant::now() + TICK_INTERVAL;
-                self.dispatcher.tick_windows(tables, now);
+                Pager::new(&mut self.dispatcher, tables, now).tick();
             }
             until_tick = Some(indexed.next_tick.saturating_duration_since(Instant::now()));
         }
@@ -214,20 +216,21 @@ impl Leader {
         if self.until_next_page().is_zero() {
             self.read_next_page(tables, page, now, notifications)?;
         }
-        Ok(if self.dispatcher.wants_rows() {
+        Ok(if self.wants_rows() {
             Some(Duration::ZERO)
         } else if self.has_next_page() {
             Some(self.until_next_page())
         } else {
-            until_tick.filter(|_| self.dispatcher.has_unread(None) || self.lacks_signs())
+            until_tick.filter(|_| self.dispatcher.paging.has_unread(None) || self.lacks_signs())
         })
     }
 
     /// Lets task queues find the holders of their places without reading all active instances.
     pub(crate) fn find_holders(&mut self, tables: &mut PartitionTables) -> Result<(), TableFault> {
-        if self.indexed.as_ref().is_some_and(|it| it.state.is_complete) {
+        if let Some(indexed) = self.indexed.as_ref().filter(|it| it.state.is_complete) {
             self.dispatcher
-                .find_holders_in_index(|| tables.unwritten_keys())?;
+                .flow_control
+                .find_holders_in_index(&*indexed.index, || tables.unwritten_keys())?;
         }
         Ok(())
     }

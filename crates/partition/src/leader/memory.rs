@@ -1,5 +1,6 @@
 //! Drops the alarms that can have no effect any more, and counts the memory of the work that still waits.
 
+use longhaul_dispatch::report::memory;
 use longhaul_engine::{Entity, Instance, InstanceKey, TableFault, Tables};
 use longhaul_types::Timestamp;
 
@@ -12,14 +13,14 @@ const WITHHELD_BYTES: usize = 140;
 impl Leader {
     /// Returns the estimated size of its waiting work in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let work = self.dispatcher.memory_bytes() + self.withheld.len() * WITHHELD_BYTES;
+        let work = memory::total_bytes(&self.dispatcher) + self.withheld.len() * WITHHELD_BYTES;
         work + self.timers.memory_bytes() + self.signs.memory_bytes()
     }
 
     /// Updates this leader's share of the node's memory for waiting work. Work that the next checkpoint can evict counts as
     /// [unwritten](Leader::unwritten_bytes) instead.
     pub(crate) fn count_memory(&mut self) {
-        let (bytes, leased) = (self.memory_bytes(), self.dispatcher.lease_bytes());
+        let (bytes, leased) = (self.memory_bytes(), memory::lease_bytes(&self.dispatcher));
         let written = self
             .indexed
             .as_ref()
@@ -33,8 +34,7 @@ impl Leader {
             Some(it) => self.memory.is_upgrading() && !it.state.is_complete,
         };
         self.memory.set_upgrading(is_upgrading);
-        self.dispatcher
-            .set_memory_full(self.memory.budget().is_nearly_full());
+        self.dispatcher.is_memory_full = self.memory.budget().is_nearly_full();
     }
 
     /// Drops the alarms of an instance or entity that its record no longer needs.

@@ -64,7 +64,6 @@ impl Leader {
             last_session: 0,
             next_tending: None,
         };
-        leader.dispatcher.begin_at(now.at);
         for effect in outstanding_messages(tables)? {
             leader.run(tables, effect, notifications)?;
         }
@@ -116,7 +115,7 @@ impl Leader {
                 other => self.run(tables, other, notifications)?,
             }
         }
-        self.end_page(tables, &page.keys, now, notifications)?;
+        self.end_page(tables, &page.keys)?;
         Ok(page.keys)
     }
 
@@ -162,20 +161,17 @@ impl Leader {
         }
         notifications.timers |= unread.is_empty();
         self.unread = (!unread.is_empty()).then_some(Unread::Unwritten(unread));
-        self.end_page(tables, &keys, now, notifications)
+        self.end_page(tables, &keys)
     }
 
     fn end_page(
         &mut self,
         tables: &mut dyn Tables,
         keys: &[InstanceKey],
-        now: Now,
-        notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
         for key in keys.iter().filter(|key| !key.id.is_entity()) {
             self.follow_instance(tables, key)?;
         }
-        self.reconsider_released(tables, now, notifications)?;
         self.count_memory();
         Ok(())
     }
@@ -246,7 +242,7 @@ impl Leader {
             && (self.unread.is_some()
                 || self.read_early.is_some()
                 || !self.withheld.is_empty()
-                || self.dispatcher.has_unread(Some(WorkKind::Activity)))
+                || self.dispatcher.paging.has_unread(Some(WorkKind::Activity)))
     }
 
     pub(super) fn activities(&self) -> Activities {
@@ -274,8 +270,8 @@ impl Leader {
         }
         self.earlier = EarlierLeases::None;
         for offer in std::mem::take(&mut self.withheld) {
-            self.dispatcher.offer_withheld(offer);
+            self.dispatcher.offer_delayed(offer);
         }
-        self.dispatcher.wake_windows();
+        self.dispatcher.paging.wake();
     }
 }

@@ -25,18 +25,6 @@ impl Leader {
         }
     }
 
-    /// Sorts the work that has become ready, and collects the wake-ups for it. Must be called before the partition's lock is
-    /// released.
-    pub(crate) fn end_access(
-        &mut self,
-        tables: &mut dyn Tables,
-        notifications: &mut Notifications,
-    ) -> Result<(), TableFault> {
-        self.sort(tables, notifications)?;
-        notifications.work.extend(self.dispatcher.take_woken());
-        Ok(())
-    }
-
     /// Fills the windows, and selects the task queues of everything that has changed.
     pub(crate) fn sort(
         &mut self,
@@ -44,7 +32,7 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
         self.fill_windows(tables, notifications)?;
-        if self.dispatcher.has_unsorted()
+        if self.dispatcher.flow_control.has_changes()
             && let Some(due) = self.dispatcher.sort(tables)?
         {
             self.tend_by(due, notifications);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_dispatch::{ReadyCounts, RedeliveryPolicy, Tokens};
+use longhaul_dispatch::{RedeliveryPolicy, Tenure, Tokens, report};
 use longhaul_engine::command::{CreateInstance, ReusePolicy, Undo};
 use longhaul_engine::history::event;
 use longhaul_engine::mem::MemTables;
@@ -119,13 +119,11 @@ fn the_first_turn_after_a_rewind_is_not_idle_the_next_one_that_takes_nothing_is(
 }
 
 fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
-    let dispatcher = Dispatcher::new(
-        PartitionId(0),
-        ReadyCounts::default(),
-        Tokens::new(&[1; 32]),
-        RedeliveryPolicy::default(),
-        1,
-    );
+    let tenure = Tenure {
+        began_at: now.at,
+        ..Tenure::of_whole(1)
+    };
+    let dispatcher = Dispatcher::new(tenure, Tokens::new(&[1; 32]), RedeliveryPolicy::default());
     let leader = Leader::new(
         1,
         dispatcher,
@@ -166,7 +164,7 @@ fn a_new_leader_knows_since_when_work_has_waited() {
     let later = Now::from(NOW + Duration::from_secs(720));
     let mut leader = new_leader(&mut tables, later);
     assert!(!read_page(&mut leader, &mut tables, later));
-    let backlog = leader.dispatcher.backlog(None);
+    let backlog = report::backlog(&leader.dispatcher, None);
     assert_eq!(backlog[0].oldest, Some((NOW, key().id)));
 }
 
@@ -181,16 +179,16 @@ fn a_new_leader_serves_before_it_has_read_everything_and_offers_each_turn_once()
     }
     let mut leader = new_leader(&mut tables, NOW.into());
     assert!(read_page(&mut leader, &mut tables, NOW.into()));
-    assert_eq!(leader.dispatcher.queued(), 2);
+    assert_eq!(report::queued(&leader.dispatcher), 2);
     let event = event::event_raised(NOW, "Go", None);
     commit(
         &mut leader,
         &mut tables,
         Command::RaiseEvent { key: key(), event },
     );
-    assert_eq!(leader.dispatcher.queued(), 3);
+    assert_eq!(report::queued(&leader.dispatcher), 3);
     while read_page(&mut leader, &mut tables, NOW.into()) {}
-    assert_eq!(leader.dispatcher.queued(), 5);
+    assert_eq!(report::queued(&leader.dispatcher), 5);
 }
 
 #[test]

@@ -9,6 +9,7 @@
 //! | turns and batches | completions that may create more of them than they end | all other completions |
 
 use longhaul_dispatch::Item;
+use longhaul_dispatch::report::memory;
 use longhaul_engine::command::{CompleteTurn, Ending, Outgoing};
 use longhaul_engine::{Command, Instance, Tables};
 
@@ -31,7 +32,8 @@ pub(super) fn admit(
     command: &Command,
 ) -> Result<(), ProposeError> {
     let dispatcher = &leader.dispatcher;
-    if !budget.is_exceeded_by_half() || 2 * dispatcher.class_bytes() < leader.memory_bytes() {
+    if !budget.is_exceeded_by_half() || 2 * memory::class_bytes(dispatcher) < leader.memory_bytes()
+    {
         return Ok(());
     }
     let (item, activities, created) = match command {
@@ -47,11 +49,11 @@ pub(super) fn admit(
         _ => return Ok(()),
     };
     let adds_activities = activities > 0;
-    let adds_other_work = created > usize::from(dispatcher.is_last_of_class(&item));
+    let adds_other_work = created > usize::from(dispatcher.paging.is_last_of_class(&item));
     if !adds_activities && !adds_other_work {
         return Ok(());
     }
-    let classes = dispatcher.classes_of(item.key().hub);
+    let classes = memory::classes_of(dispatcher, item.key().hub);
     if (adds_activities && classes.of_activities > RESERVED_CLASSES)
         || (adds_other_work && classes.of_other_work > RESERVED_CLASSES)
     {

@@ -3,6 +3,7 @@
 //! Calls for those that exist are accepted. They may let work end, or repeat a call that has taken effect. So are those of a
 //! task hub in which little waits, such as the one of the batch jobs with which an operator drains the node.
 
+use longhaul_dispatch::report;
 use longhaul_engine::message::MessageBody;
 use longhaul_engine::{Command, InstanceKey, Tables};
 use longhaul_types::Feature;
@@ -40,7 +41,7 @@ pub(super) fn admit<'a>(
         .filter(|it| it.hub == key.hub)
         .collect();
     let alarms = leader.timers.count_of_hub(key.hub, RESERVED_ITEMS);
-    let waiting = leader.dispatcher.queued_in(key.hub) + alarms + of_hub.len();
+    let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + of_hub.len();
     if is_owned && is_new && waiting >= RESERVED_ITEMS && !of_hub.contains(&key) {
         let full = if tables.partition().level.has(Feature::WaitingIndex) {
             FullBudget::Waiting(budget.bytes_max())

@@ -3,8 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use longhaul_dispatch::deadlocks::{Finding, Scope};
-use longhaul_dispatch::{Dispatcher, StreamAddress};
-use longhaul_dispatch::{Holders, Item};
+use longhaul_dispatch::{Dispatcher, Holders, Item, StreamAddress, report};
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::{Account, Need};
 use longhaul_types::HubId;
@@ -53,7 +52,7 @@ impl Partition {
     /// # Errors
     /// [`ReadError::NotLeader`].
     pub fn holders(&self, of: (HubId, &Scope, Need), limit: usize) -> Result<Holders, ReadError> {
-        self.read_holders(|dispatcher, here| dispatcher.holders(of, limit, here))
+        self.read_holders(|dispatcher, here| report::holders(dispatcher, of, limit, here))
     }
 
     /// Returns the oldest `limit` work items that a stream has.
@@ -61,7 +60,7 @@ impl Partition {
     /// # Errors
     /// [`ReadError::NotLeader`].
     pub fn leased_to(&self, stream: &StreamAddress, limit: usize) -> Result<Holders, ReadError> {
-        self.read_holders(|dispatcher, here| dispatcher.leased_to(stream, limit, here))
+        self.read_holders(|dispatcher, here| report::leased_to(dispatcher, stream, limit, here))
     }
 
     fn read_holders(
@@ -98,11 +97,7 @@ impl Partition {
 
     /// Follows the result of a search, if this replica leads.
     pub fn note_search(&self, hub: HubId, account: &Account, finding: &Finding) {
-        let now = self.shared.now();
-        self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.time_is(now.at);
-            leader.dispatcher.note_search(hub, account, finding);
-            Ok(())
-        });
+        self.shared
+            .with_dispatcher(|it| it.flow_control.note_search(hub, account, finding, it.now));
     }
 }

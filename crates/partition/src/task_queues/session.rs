@@ -65,6 +65,7 @@ impl SessionJob {
         self.partition.shared.with_leader(|leader, _, _| {
             Ok(leader
                 .dispatcher
+                .flow_control
                 .gate_of(self.hub, &self.news)
                 .and_then(|(gate, _)| act(gate)))
         })?
@@ -76,6 +77,7 @@ impl SessionJob {
                 let knows_leases = !leader.awaits_leases();
                 Ok(leader
                     .dispatcher
+                    .flow_control
                     .gate_of(self.hub, &self.news)
                     .map(|(_, knows_instances)| knows_leases && knows_instances))
             });
@@ -143,6 +145,7 @@ impl SessionJob {
             };
             let gate = leader
                 .dispatcher
+                .flow_control
                 .gate_of(self.hub, &self.news)
                 .filter(|(_, is_counted)| *is_counted);
             Ok(gate.map(|(gate, _)| gate.open(limiter, id)))

@@ -16,9 +16,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use longhaul_limiter::{
-    Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, SessionId, TenantKey,
+    Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Priority, SessionId,
+    TenantKey,
 };
-use longhaul_types::{Feature, NodeId};
+use longhaul_types::Feature;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -47,9 +48,15 @@ struct Leader {
 impl Leader {
     fn new(id: PartitionId, range: HashRange, worker_streams: &WorkerStreams) -> Self {
         let (ready, policy) = (ReadyCounts::default(), RedeliveryPolicy::default());
-        let dispatcher = Dispatcher::new(id, ready.clone(), tokens(), policy, 1 + u64::from(id.0));
+        let tenure = Tenure {
+            partition: id,
+            first_partition: id,
+            led: worker_streams.backlogs().lead(range),
+            ready: ready.clone(),
+            ..Tenure::of_whole(1 + u64::from(id.0))
+        };
         let fixture = Fixture {
-            dispatcher: dispatcher.among(worker_streams.backlogs().lead(range)),
+            dispatcher: Dispatcher::new(tenure, tokens(), policy),
             worker_streams: worker_streams.clone(),
             ..Fixture::new()
         };
@@ -77,7 +84,10 @@ impl Leader {
             ..
         } = &mut *fixture;
         dispatcher.sort(tables).expect("memory does not break");
-        let (woken, worker_streams) = (dispatcher.take_woken(), worker_streams.clone());
+        let (woken, worker_streams) = (
+            std::mem::take(&mut dispatcher.effects.woken),
+            worker_streams.clone(),
+        );
         drop(fixture);
         for (hub, kind, class) in woken.into_iter().filter(|_| self.wakes_streams) {
             worker_streams.wake_for(hub, kind, &class, 1);
@@ -115,7 +125,7 @@ impl HostedPartition for Leader {
     }
 
     fn overdue_classes(&self) -> Vec<OverdueClass> {
-        self.with(|it| it.dispatcher.overdue_classes(it.now))
+        self.with(|it| report::overdue_classes(&it.dispatcher, it.now))
     }
 
     fn claim(
@@ -145,7 +155,7 @@ impl HostedPartition for Leader {
 
     fn take_back_undelivered(&self, lease: LeaseId, delay: AbandonDelay) {
         self.with(|it| it.dispatcher.note_undelivered(lease));
-        self.delay(self.with(|it| it.dispatcher.abandon(lease, delay == AbandonDelay::Backoff)));
+        self.delay(self.with(|it| it.abandon(lease, delay == AbandonDelay::Backoff)));
     }
 
     fn take_over(&self, _: &StreamLease, _: Option<&Arc<StreamState>>) -> Takeover {
@@ -153,7 +163,7 @@ impl HostedPartition for Leader {
     }
 
     fn stream_lost(&self, stream: u64) {
-        let delayed = self.with(|it| it.dispatcher.stream_lost(stream));
+        let delayed = self.with(|it| it.stream_lost(stream));
         self.delay(delayed);
     }
 
@@ -382,7 +392,8 @@ impl Cluster {
                     dispatcher
                         .tend_task_queues(tables, 1_000, |_, _, _| true)
                         .expect("memory does not break");
-                    self.failed.extend(dispatcher.take_failures());
+                    self.failed
+                        .extend(dispatcher.flow_control.take_failures(&dispatcher.leases));
                     session.exchange(dispatcher, limiter);
                 },
             );
@@ -460,10 +471,13 @@ impl Cluster {
 
 impl Session {
     fn exchange(&mut self, dispatcher: &mut Dispatcher, limiter: &mut Limiter) {
-        if let Some((_, job)) = dispatcher.take_new_sessions().pop() {
+        if let Some((_, job)) = dispatcher.flow_control.take_new_sessions().pop() {
             self.job = Some(job);
         }
-        let Some((gate, true)) = self.job.as_ref().and_then(|it| dispatcher.gate_of(HUB, it))
+        let Some((gate, true)) = self
+            .job
+            .as_ref()
+            .and_then(|it| dispatcher.flow_control.gate_of(HUB, it))
         else {
             return;
         };

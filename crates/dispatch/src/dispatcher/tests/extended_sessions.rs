@@ -5,7 +5,6 @@ use std::time::Duration;
 use longhaul_engine::Dialect;
 use longhaul_engine::history::event::{event_raised, orchestrator_started};
 use longhaul_engine::turn::{ComputedTurn, Generation, from_computed};
-use longhaul_types::NodeId;
 
 use super::*;
 use crate::{Asked, Continued, Load};
@@ -37,6 +36,7 @@ impl Fixture {
         };
         let context = self
             .dispatcher
+            .leases
             .begin_turn(lease)
             .expect("a turn is leased")
             .context;
@@ -84,7 +84,7 @@ impl Fixture {
     }
 
     fn load(&self) -> Load {
-        self.dispatcher.load(HUB, self.now)
+        report::load(&self.dispatcher, HUB, self.now)
     }
 }
 
@@ -134,8 +134,8 @@ fn a_kept_lease_does_not_count_as_leased_until_there_is_work() {
     let client = it.client(5);
     it.create("a", "A");
     let place = |it: &Fixture| {
-        let status = it.dispatcher.turn_standing(&Fixture::key("a"), NodeId(1));
-        let rows = it.dispatcher.backlog(Some(HUB));
+        let status = it.turn_standing(&Fixture::key("a"));
+        let rows = report::backlog(&it.dispatcher, Some(HUB));
         let out: u64 = rows.iter().map(|row| row.out).sum();
         (status.map(|it| it.place), out)
     };
@@ -161,14 +161,15 @@ fn a_released_lease_leaves_nothing_behind() {
     let ways: [(&str, LetGo); 4] = [
         ("released", |it, lease, _| it.dispatcher.release(lease)),
         ("abandoned", |it, lease, _| {
-            assert!(it.dispatcher.abandon(lease, true).is_none());
+            assert!(it.abandon(lease, true).is_none());
         }),
         ("lost", |it, _, client| {
-            it.dispatcher.stream_lost(client.state.id);
+            it.stream_lost(client.state.id);
         }),
         ("idle", |it, _, _| {
             it.now = it.now + Duration::from_secs(601);
-            it.dispatcher.release_idle(it.now);
+            it.dispatcher.time_is(it.now);
+            it.dispatcher.release_idle();
         }),
     ];
     for (way, let_go) in ways {
@@ -178,7 +179,7 @@ fn a_released_lease_leaves_nothing_behind() {
         let (lease, _) = it.claim_turns(&client).remove(0);
         let call = it.compute(lease, 0, true);
         let_go(&mut it, lease, client);
-        assert_eq!(it.dispatcher.take_released(), [Fixture::key("a")], "{way}");
+        assert_eq!(it.take_released(), [Fixture::key("a")], "{way}");
         assert!(
             matches!(it.next_batch(lease, call), Continued::Over),
             "{way}"
@@ -222,5 +223,8 @@ fn the_load_counts_queued_and_leased_items_and_the_longest_wait() {
         oldest_secs: [0; 3],
     };
     assert_eq!(it.load(), working);
-    assert_eq!(it.dispatcher.load(HubId(9), it.now), Load::default());
+    assert_eq!(
+        report::load(&it.dispatcher, HubId(9), it.now),
+        Load::default()
+    );
 }

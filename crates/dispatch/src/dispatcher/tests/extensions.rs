@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use longhaul_engine::history::event::event_raised;
-use longhaul_types::NodeId;
 
 use super::*;
 
@@ -14,15 +13,9 @@ const ALL: Extensions = Extensions {
 
 impl Fixture {
     fn worker_with(&self, extensions: Extensions) -> WorkerStream {
-        self.worker_streams.open(StreamSpec {
-            hub: HUB,
-            worker_id: None,
-            limits: [10; 3],
-            filters: None,
-            capabilities: Capabilities {
-                extensions,
-                ..Capabilities::default()
-            },
+        self.stream_with(Capabilities {
+            extensions,
+            ..Capabilities::default()
         })
     }
 

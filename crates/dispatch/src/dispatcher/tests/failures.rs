@@ -10,14 +10,14 @@ fn trap_54_abandoned_items_come_back_later_each_time() {
     let mut delays = Vec::new();
     for _ in 0..8 {
         let (lease, _) = fixture.claim_turns(&stream).remove(0);
-        let (offer, delay) = fixture.dispatcher.abandon(lease, true).expect("it waits");
+        let (offer, delay) = fixture.abandon(lease, true).expect("it waits");
         assert!(fixture.claim_turns(&stream).is_empty(), "it waits");
         delays.push(delay.as_secs());
         fixture.dispatcher.offer_delayed(offer);
     }
     assert_eq!(delays, [1, 2, 4, 8, 16, 32, 60, 60]);
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    assert!(fixture.dispatcher.abandon(lease, false).is_none());
+    assert!(fixture.abandon(lease, false).is_none());
     assert_eq!(
         fixture.claim_turns(&stream).len(),
         1,
@@ -33,7 +33,7 @@ fn an_item_that_kills_its_workers_is_slowed_down() {
     for _ in 0..5 {
         let stream = fixture.stream(1, None);
         assert_eq!(fixture.claim_turns(&stream).len(), 1);
-        let delayed = fixture.dispatcher.stream_lost(stream.state.id);
+        let delayed = fixture.stream_lost(stream.state.id);
         delays.push(delayed.first().map_or(0, |(_, delay)| delay.as_secs()));
         for (offer, _) in delayed {
             fixture.dispatcher.offer_delayed(offer);
@@ -49,7 +49,7 @@ fn an_abandoned_item_goes_to_another_stream_first() {
     let first = fixture.stream(1, None);
     let second = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&first).remove(0);
-    fixture.dispatcher.abandon(lease, false);
+    fixture.abandon(lease, false);
     let claim = |fixture: &mut Fixture, stream: &WorkerStream| {
         let mut claimed = VecDeque::new();
         let (kind, share) = (WorkKind::Orchestration, Share::new(1, 2));
@@ -68,11 +68,8 @@ fn an_abandoned_item_goes_to_another_stream_first() {
     };
     assert_eq!(claim(&mut fixture, &first), (true, 0), "left to the other");
     assert_eq!(claim(&mut fixture, &second).1, 1);
-    let lease = fixture
-        .dispatcher
-        .leased_turn(&Fixture::key("a"))
-        .expect("leased");
-    fixture.dispatcher.abandon(lease, false);
+    let lease = fixture.leased_turn(&Fixture::key("a")).expect("leased");
+    fixture.abandon(lease, false);
     assert_eq!(claim(&mut fixture, &second), (true, 0));
     assert_eq!(claim(&mut fixture, &second).1, 1, "no other stream took it");
 }
@@ -84,11 +81,11 @@ fn an_item_that_one_stream_abandons_is_offered_to_all_others_at_once() {
     let (first, second) = (fixture.stream(1, None), fixture.stream(1, None));
     for delay in [1, 2, 4] {
         let (lease, _) = fixture.claim_turns(&first).remove(0);
-        let (early, rest) = fixture.dispatcher.abandon(lease, true).expect("it waits");
+        let (early, rest) = fixture.abandon(lease, true).expect("it waits");
         assert_eq!(rest.as_secs(), delay);
         assert!(fixture.claim_turns(&first).is_empty(), "it had its chance");
         let (lease, _) = fixture.claim_turns(&second).remove(0);
-        let (offer, rest) = fixture.dispatcher.abandon(lease, true).expect("it waits");
+        let (offer, rest) = fixture.abandon(lease, true).expect("it waits");
         assert_eq!(rest.as_secs(), delay, "a second refusal prolongs nothing");
         assert!(fixture.claim_turns(&second).is_empty());
         assert!(fixture.claim_turns(&first).is_empty());
@@ -97,7 +94,7 @@ fn an_item_that_one_stream_abandons_is_offered_to_all_others_at_once() {
         fixture.dispatcher.offer_delayed(offer);
     }
     let (lease, _) = fixture.claim_turns(&first).remove(0);
-    fixture.dispatcher.abandon(lease, true).expect("it waits");
+    fixture.abandon(lease, true).expect("it waits");
     let late = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&late).remove(0);
     fixture.answer(lease, vec![complete()]);
@@ -118,11 +115,18 @@ fn an_abandoned_item_is_offered_only_to_streams_that_accept_it() {
     };
     let other = fixture.stream(1, Some(other));
     let (lease, _) = fixture.claim_turns(&first).remove(0);
-    fixture.dispatcher.abandon(lease, true).expect("it waits");
+    fixture.abandon(lease, true).expect("it waits");
     assert!(fixture.claim_turns(&other).is_empty());
     fixture.replace("a", "B");
     assert_eq!(fixture.claim_turns(&other).len(), 1);
-    assert_eq!(fixture.dispatcher.ready.count(WorkKind::Orchestration), 0);
+    assert_eq!(
+        fixture
+            .dispatcher
+            .queue
+            .counts()
+            .count(WorkKind::Orchestration),
+        0
+    );
 }
 
 const PARKED: Duration = Duration::from_secs(900);
@@ -139,7 +143,7 @@ fn parks_early() -> Fixture {
 /// Claims the only turn and abandons it. Returns its delay.
 fn give_back(fixture: &mut Fixture, stream: &WorkerStream) -> Duration {
     let (lease, _) = fixture.claim_turns(stream).remove(0);
-    let (offer, delay) = fixture.dispatcher.abandon(lease, true).expect("it waits");
+    let (offer, delay) = fixture.abandon(lease, true).expect("it waits");
     fixture.assert_consistent();
     fixture.dispatcher.offer_delayed(offer);
     delay
@@ -154,12 +158,20 @@ fn an_item_that_no_worker_completes_is_parked_until_one_does() {
         .map(|_| give_back(&mut fixture, &stream).as_secs())
         .collect();
     assert_eq!(delays, [1, 2, 4, PARKED.as_secs(), PARKED.as_secs()]);
-    assert_eq!(fixture.dispatcher.parked(), [1, 0, 0], "counted once");
+    assert_eq!(
+        fixture.dispatcher.tracker.parked(),
+        [1, 0, 0],
+        "counted once"
+    );
 
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    assert_eq!(fixture.dispatcher.parked(), [1, 0, 0], "not completed yet");
+    assert_eq!(
+        fixture.dispatcher.tracker.parked(),
+        [1, 0, 0],
+        "not completed yet"
+    );
     fixture.answer(lease, vec![activity("X")]);
-    assert_eq!(fixture.dispatcher.parked(), [0; 3]);
+    assert_eq!(fixture.dispatcher.tracker.parked(), [0; 3]);
     let claimed = fixture.claim(&stream, WorkKind::Activity);
     fixture.finish(lease_of(&claimed[0]));
     assert_eq!(
@@ -177,14 +189,14 @@ fn losses_with_streams_park_an_item_too() {
     for _ in 0..4 {
         let stream = fixture.stream(1, None);
         assert_eq!(fixture.claim_turns(&stream).len(), 1);
-        let delayed = fixture.dispatcher.stream_lost(stream.state.id);
+        let delayed = fixture.stream_lost(stream.state.id);
         delays.push(delayed.first().map(|(_, delay)| *delay));
         for (offer, _) in delayed {
             fixture.dispatcher.offer_delayed(offer);
         }
     }
     assert_eq!(delays, [None, None, None, Some(PARKED)]);
-    assert_eq!(fixture.dispatcher.parked(), [1, 0, 0]);
+    assert_eq!(fixture.dispatcher.tracker.parked(), [1, 0, 0]);
 }
 
 #[test]
@@ -198,16 +210,16 @@ fn the_end_of_an_instance_ends_what_is_parked_of_it() {
     for _ in 0..4 {
         let claimed = fixture.claim(&stream, WorkKind::Activity);
         let lease = lease_of(&claimed[0]);
-        let (offer, delay) = fixture.dispatcher.abandon(lease, true).expect("it waits");
+        let (offer, delay) = fixture.abandon(lease, true).expect("it waits");
         if delay == PARKED {
             last = Some(offer);
         } else {
             fixture.dispatcher.offer_delayed(offer);
         }
     }
-    assert_eq!(fixture.dispatcher.parked(), [0, 1, 0]);
+    assert_eq!(fixture.dispatcher.tracker.parked(), [0, 1, 0]);
     fixture.replace("a", "B");
-    assert_eq!(fixture.dispatcher.parked(), [0; 3]);
+    assert_eq!(fixture.dispatcher.tracker.parked(), [0; 3]);
     fixture
         .dispatcher
         .offer_delayed(last.expect("it was parked"));
@@ -226,10 +238,10 @@ fn an_alarm_of_an_earlier_delay_does_not_end_a_later_one() {
     fixture.create("a", "A");
     let stream = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    let (early, _) = fixture.dispatcher.abandon(lease, true).expect("it waits");
+    let (early, _) = fixture.abandon(lease, true).expect("it waits");
     fixture.replace("a", "A");
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    let (late, _) = fixture.dispatcher.abandon(lease, true).expect("it waits");
+    let (late, _) = fixture.abandon(lease, true).expect("it waits");
     fixture.dispatcher.offer_delayed(early);
     assert!(fixture.claim_turns(&stream).is_empty());
     fixture.dispatcher.offer_delayed(late);
@@ -242,10 +254,10 @@ fn abandoning_an_item_that_was_lost_before_leaves_it_in_the_queue() {
     fixture.create("a", "A");
     let first = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&first).remove(0);
-    fixture.dispatcher.stream_lost(first.state.id);
-    assert!(fixture.dispatcher.abandon(lease, true).is_none());
+    fixture.stream_lost(first.state.id);
+    assert!(fixture.abandon(lease, true).is_none());
     fixture.assert_consistent();
-    assert!(fixture.dispatcher.begin_turn(lease).is_none());
+    assert!(fixture.dispatcher.leases.begin_turn(lease).is_none());
     let second = fixture.stream(1, None);
     assert_eq!(fixture.claim_turns(&second).len(), 1);
 }
@@ -267,6 +279,7 @@ fn a_turn_that_takes_nothing_waits_like_one_that_was_given_back() {
         let (lease, _) = fixture.claim_turns(&stream).remove(0);
         let context = fixture
             .dispatcher
+            .leases
             .begin_turn(lease)
             .expect("leased")
             .context;
@@ -313,8 +326,11 @@ fn items_that_are_leased_for_too_long_are_found_by_kind() {
             })
         };
         let now = fixture.now + Duration::from_secs(seconds);
-        let overdue = fixture.dispatcher.overdue(now, max);
-        overdue.into_iter().map(|(lease, _)| lease).collect()
+        let leases = &fixture.dispatcher.leases;
+        let overdue = leases.overdue(now, max).into_iter();
+        overdue
+            .filter_map(|it| Some(leases.by_number(it)?.id))
+            .collect()
     };
     assert_eq!(overdue(&fixture, 11, 10, 0), [turn]);
     assert_eq!(overdue(&fixture, 11, 0, 10), [activity]);
@@ -335,7 +351,7 @@ fn items_that_are_lost_together_are_delivered_apart() {
     for _ in 0..4 {
         let stream = fixture.stream(10, None);
         together.push(fixture.claim_turns(&stream).len());
-        for (offer, _) in fixture.dispatcher.stream_lost(stream.state.id) {
+        for (offer, _) in fixture.stream_lost(stream.state.id) {
             fixture.dispatcher.offer_delayed(offer);
         }
     }
@@ -364,7 +380,7 @@ fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
     let wait = |fixture: &mut Fixture, seconds| {
         fixture.now = fixture.now + Duration::from_secs(seconds);
         fixture.dispatcher.time_is(fixture.now);
-        fixture.dispatcher.offer_slow_turns(patience);
+        fixture.dispatcher.check_leases(patience);
     };
     wait(&mut fixture, 10);
     assert!(fixture.claim_turns(&idle).is_empty());
@@ -375,7 +391,7 @@ fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
     );
     let (second, _) = fixture.claim_turns(&idle).remove(0);
     assert!(
-        fixture.dispatcher.begin_turn(first).is_none(),
+        fixture.dispatcher.leases.begin_turn(first).is_none(),
         "the first lease has ended"
     );
     fixture.answer(second, Vec::new());
@@ -400,7 +416,7 @@ fn the_late_answer_of_a_slow_worker_ends_its_stall() {
         let lost = fixture.claim_turns(&slow);
         fixture.now = fixture.now + Duration::from_secs(11);
         fixture.dispatcher.time_is(fixture.now);
-        fixture.dispatcher.offer_slow_turns(Duration::from_secs(10));
+        fixture.dispatcher.check_leases(Duration::from_secs(10));
         for (lease, _) in fixture.claim_turns(&idle) {
             fixture.answer(lease, Vec::new());
         }
@@ -428,7 +444,7 @@ fn a_worker_that_outlives_its_suspects_gets_further_ones() {
         let pass = |fixture: &mut Fixture, seconds| {
             fixture.now = fixture.now + Duration::from_secs(seconds);
             fixture.dispatcher.time_is(fixture.now);
-            fixture.dispatcher.clear_suspects();
+            fixture.dispatcher.check_leases(Duration::ZERO);
         };
         for _ in 0..losses {
             let stream = fixture.stream(100, None);
@@ -436,7 +452,7 @@ fn a_worker_that_outlives_its_suspects_gets_further_ones() {
                 pass(&mut fixture, 60);
             }
             assert_eq!(stream.state.out(), 40);
-            for (offer, _) in fixture.dispatcher.stream_lost(stream.state.id) {
+            for (offer, _) in fixture.stream_lost(stream.state.id) {
                 fixture.dispatcher.offer_delayed(offer);
             }
         }

@@ -21,7 +21,7 @@ fn an_instance_with_thousands_of_activities_does_not_starve_another() {
         .map(instance_of)
         .collect();
     assert_eq!(order, ["many", "one", "many"]);
-    assert_eq!(fixture.dispatcher.queued(), 9_998);
+    assert_eq!(report::queued(&fixture.dispatcher), 9_998);
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn lost_activities_come_back_before_those_that_wait() {
         claimed.iter().map(of).collect()
     };
     let first = tasks(fixture.claim(&lost, WorkKind::Activity));
-    assert!(fixture.dispatcher.stream_lost(lost.state.id).is_empty());
+    assert!(fixture.stream_lost(lost.state.id).is_empty());
     let stream = fixture.stream(10, None);
     let again = tasks(fixture.claim(&stream, WorkKind::Activity));
     assert_eq!(first, [("many".to_owned(), 1), ("one".to_owned(), 1)]);

@@ -128,13 +128,13 @@ impl World {
                 } else {
                     self.activities.pop_front()
                 };
-                let delayed = out.and_then(|it| self.fixture.dispatcher.abandon(it, backoff));
+                let delayed = out.and_then(|it| self.fixture.abandon(it, backoff));
                 self.alarms.extend(delayed.map(|(offer, _)| offer));
             }
             Step::GiveUp => {
                 let dispatcher = &mut self.fixture.dispatcher;
                 for &lease in self.turns.front().iter().chain(&self.activities.front()) {
-                    let turn = dispatcher.begin_turn(*lease).is_some();
+                    let turn = dispatcher.leases.begin_turn(*lease).is_some();
                     if turn || dispatcher.begin_activity(*lease).is_some() {
                         dispatcher.settle(*lease, Settled::Unknown);
                     }
@@ -151,7 +151,7 @@ impl World {
             Step::LoseStream => {
                 let lost = self.fixture.stream(3, None);
                 let lost = std::mem::replace(&mut self.streams[stream], lost);
-                let delayed = self.fixture.dispatcher.stream_lost(lost.state.id);
+                let delayed = self.fixture.stream_lost(lost.state.id);
                 assert_eq!(lost.state.out(), 0);
                 self.alarms
                     .extend(delayed.into_iter().map(|(offer, _)| offer));
@@ -174,7 +174,8 @@ impl World {
         let Some(lease) = self.turns.pop_front() else {
             return;
         };
-        let Some(BegunTurn { context, .. }) = self.fixture.dispatcher.begin_turn(lease) else {
+        let Some(BegunTurn { context, .. }) = self.fixture.dispatcher.leases.begin_turn(lease)
+        else {
             return;
         };
         let actions = (1..)
@@ -189,8 +190,9 @@ impl World {
         let now = self.fixture.now;
         let turn = decide(&context, answer, now, &mut || ExecutionId::new("fresh"));
         self.fixture.apply(Command::CompleteTurn(Box::new(turn)));
-        let again = self.fixture.dispatcher.settle(lease, Settled::Over);
-        assert_eq!(again, None, "the instance was not replaced in between");
+        self.fixture.dispatcher.settle(lease, Settled::Over);
+        let again = self.fixture.take_released();
+        assert_eq!(again, [], "the instance was not replaced in between");
     }
 
     /// Completes all work, which ends every instance.
@@ -202,7 +204,7 @@ impl World {
         for which in 0..IDS.len() {
             self.step(Step::Event, which);
         }
-        while self.fixture.dispatcher.queued() > 0 {
+        while report::queued(&self.fixture.dispatcher) > 0 {
             self.step(Step::ClaimTurns, 0);
             self.step(Step::ClaimActivities, 0);
             while !self.turns.is_empty() {
@@ -244,17 +246,21 @@ fn replacing_an_instance_over_and_over_keeps_nothing() {
         let (lease, _) = fixture.claim_turns(&stream).remove(0);
         fixture.answer(lease, vec![activity("X"), activity("Y")]);
         let claimed = fixture.claim(&stream, WorkKind::Activity);
-        let delayed = fixture.dispatcher.abandon(lease_of(&claimed[0]), true);
+        let delayed = fixture.abandon(lease_of(&claimed[0]), true);
         assert!(delayed.is_some());
         fixture.apply(Command::RaiseEvent {
             key: Fixture::key("a"),
             event: bytes::Bytes::from_static(b"\x08\x01"),
         });
         let (lease, _) = fixture.claim_turns(&stream).remove(0);
-        fixture.dispatcher.abandon(lease, false);
+        fixture.abandon(lease, false);
     }
     fixture.replace("a", "A");
-    assert_eq!(fixture.dispatcher.queued(), 1, "the turn of the last one");
+    assert_eq!(
+        report::queued(&fixture.dispatcher),
+        1,
+        "the turn of the last one"
+    );
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
     fixture.answer(lease, vec![complete()]);
     fixture.assert_idle();

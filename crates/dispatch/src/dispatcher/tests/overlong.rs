@@ -9,15 +9,9 @@ pub(super) const RECEIVED_MAX: u32 = 2_000_000;
 
 impl Fixture {
     fn worker(&self, message_bytes_max: Option<u32>) -> WorkerStream {
-        self.worker_streams.open(StreamSpec {
-            hub: HUB,
-            worker_id: None,
-            limits: [10; 3],
-            filters: None,
-            capabilities: Capabilities {
-                message_bytes_max,
-                ..Capabilities::default()
-            },
+        self.stream_with(Capabilities {
+            message_bytes_max,
+            ..Capabilities::default()
         })
     }
 
@@ -44,7 +38,7 @@ impl Fixture {
         let claimed = self.claim(&worker, kind).len();
         self.now = self.now + Duration::from_secs(seconds);
         self.dispatcher.time_is(self.now);
-        for (offer, _) in self.dispatcher.stream_lost(worker.state.id) {
+        for (offer, _) in self.stream_lost(worker.state.id) {
             self.dispatcher.offer_delayed(offer);
         }
         claimed
@@ -77,12 +71,10 @@ fn a_turn_that_a_worker_cannot_receive_waits_for_another_and_stops_no_others() {
     let claimed = fixture.claim_turns(&limited);
     assert_eq!(claimed.len(), 1);
     assert_eq!(claimed[0].1, "short");
-    let Overlong { held, ended } = fixture.dispatcher.take_overlong();
-    assert_eq!((held.len(), ended.len()), (1, 0));
-    assert_eq!(fixture.dispatcher.parked(), [1, 0, 0]);
-    let status = fixture
-        .dispatcher
-        .turn_standing(&Fixture::key("long"), longhaul_types::NodeId(1));
+    let Effects { delayed, ended, .. } = &fixture.dispatcher.effects;
+    assert_eq!((delayed.len(), ended.len()), (1, 0));
+    assert_eq!(fixture.dispatcher.tracker.parked(), [1, 0, 0]);
+    let status = fixture.turn_standing(&Fixture::key("long"));
     let bytes = status.expect("it waits").overlong_bytes.expect("known");
     assert!(bytes > RECEIVED_MAX.into(), "{bytes}");
 
@@ -97,21 +89,21 @@ fn an_orchestration_that_no_worker_can_receive_can_be_terminated() {
     let limited = fixture.worker(Some(RECEIVED_MAX));
     fixture.outgrow(&limited, "long");
     assert!(fixture.claim_turns(&limited).is_empty());
-    assert!(fixture.dispatcher.take_overlong().ended.is_empty());
+    assert!(fixture.dispatcher.effects.ended.is_empty());
     fixture.apply(Command::Terminate {
         key: Fixture::key("long"),
         output: Some(Bytes::from_static(b"enough")),
         recurse: false,
     });
     assert!(fixture.claim_turns(&limited).is_empty());
-    let ended = fixture.dispatcher.take_overlong().ended.remove(0);
+    let ended = fixture.dispatcher.effects.ended.remove(0);
     let reply = fixture.apply(Command::CompleteTurn(Box::new(ended)));
     assert_eq!(reply, Reply::Done);
     let instance = fixture.tables.instance(&Fixture::key("long"));
     let instance = instance.expect("memory").expect("there");
     assert_eq!(instance.status, Status::Terminated);
     assert_eq!(instance.output.as_deref(), Some(&b"enough"[..]));
-    assert_eq!(fixture.dispatcher.parked(), [0; 3]);
+    assert_eq!(fixture.dispatcher.tracker.parked(), [0; 3]);
 }
 
 #[test]
@@ -122,7 +114,7 @@ fn workers_that_cannot_receive_a_turn_do_not_pass_it_back_and_forth() {
     for worker in workers.iter().cycle().take(6) {
         assert!(fixture.claim_turns(worker).is_empty());
     }
-    assert_eq!(fixture.dispatcher.take_overlong().held.len(), 2);
+    assert_eq!(fixture.dispatcher.effects.delayed.len(), 2);
     assert_eq!(fixture.claim_turns(&fixture.worker(None))[0].1, "long");
 }
 
@@ -131,7 +123,7 @@ fn a_large_payload_is_parked_after_it_has_broken_two_streams_and_then_tried_once
     for kind in [WorkKind::Orchestration, WorkKind::Activity] {
         let mut fixture = Fixture::with_large_payload(kind);
         assert_eq!([(); 3].map(|()| fixture.lose_after(0, kind)), [1, 1, 0]);
-        assert_eq!(fixture.dispatcher.parked()[kind as usize], 1);
+        assert_eq!(fixture.dispatcher.tracker.parked()[kind as usize], 1);
 
         let key = Fixture::key("large");
         let event = event_raised(fixture.now, "Another", None);

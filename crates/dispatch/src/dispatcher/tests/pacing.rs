@@ -5,7 +5,6 @@ use std::task::Poll;
 
 use futures::future::join_all;
 use longhaul_limiter::{Change, Definition, HubQueues, queue_name};
-use longhaul_types::NodeId;
 
 use super::*;
 use crate::fan_out::FanOutShare;
@@ -89,7 +88,7 @@ async fn a_stream_gets_an_activity_for_each_thread_that_is_counted() {
     assert_eq!(fixture.worker_streams.streams(None)[0].windows, [200, 4, 3]);
 
     fixture.finish(lease_of(&claimed[0]));
-    fixture.dispatcher.abandon(lease_of(&claimed[1]), false);
+    fixture.abandon(lease_of(&claimed[1]), false);
     assert_eq!(fixture.claim(&stream, ACTIVITY).len(), 2);
     fixture.dispatcher.void_activities(&Fixture::key("a"));
     assert_eq!(stream.state.free(ACTIVITY), 1, "the worker still runs four");

@@ -9,12 +9,11 @@ use longhaul_limiter::{
     Account, Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Need, SessionId,
     TenantKey,
 };
-use longhaul_types::{HashRange, NodeId};
 use tokio::sync::Notify;
 
 use super::*;
-use crate::Patience;
 use crate::deadlocks::{Deadlock, Finding, Scope};
+use crate::{Patience, StuckWork};
 
 mod model;
 
@@ -104,12 +103,15 @@ impl Limited {
                 .tend_task_queues(tables, 1, |_, _, _| true)
                 .expect("memory does not break");
             dispatcher.sort(tables).expect("memory does not break");
-            if let Some((_, job)) = dispatcher.take_new_sessions().pop() {
+            if let Some((_, job)) = dispatcher.flow_control.take_new_sessions().pop() {
                 self.job = Some(job);
             }
-            let is_sorted = dispatcher.resortings(None).is_some();
+            let is_sorted = dispatcher.flow_control.resortings(None).is_some();
             let job = self.job.as_ref().expect("it has limits");
-            let (gate, is_counted) = dispatcher.gate_of(HUB, job).expect("it is its job");
+            let (gate, is_counted) = dispatcher
+                .flow_control
+                .gate_of(HUB, job)
+                .expect("it is its job");
             let report = match gate.has_news(self.session) {
                 _ if !is_counted || !is_sorted => continue,
                 Some(false) if !self.limiter.has_news(self.session) => return,
@@ -204,13 +206,13 @@ impl Limited {
     }
 
     fn abandon(&mut self, lease: LeaseId) {
-        let delayed = self.fixture.dispatcher.abandon(lease, true);
+        let delayed = self.fixture.abandon(lease, true);
         self.fixture.delayed.extend(delayed);
         self.settle();
     }
 
     fn lose(&mut self, stream: &WorkerStream) {
-        let delayed = self.fixture.dispatcher.stream_lost(stream.state.id);
+        let delayed = self.fixture.stream_lost(stream.state.id);
         self.fixture.delayed.extend(delayed);
         self.settle();
     }
@@ -236,10 +238,9 @@ impl Limited {
     /// Returns the instances with a place, after checking that the figures agree.
     fn holders(&self) -> Vec<String> {
         let dispatcher = &self.fixture.dispatcher;
-        let holders = dispatcher
-            .holders((HUB, &scope(), Need::Start), usize::MAX, HERE)
-            .instances;
-        let figures = dispatcher.queue_figures(None);
+        let holders =
+            report::holders(dispatcher, (HUB, &scope(), Need::Start), usize::MAX, HERE).instances;
+        let figures = report::queue_figures(dispatcher, None);
         let counted: u64 = figures.values().map(|it| it.instances).sum();
         // A negative zero would be printed with its sign.
         assert!(figures.values().all(|it| it.per_second.is_sign_positive()));
@@ -250,17 +251,21 @@ impl Limited {
     /// Returns the instances that a survey finds in a deadlock.
     fn deadlocked(&self) -> Vec<String> {
         let dispatcher = &self.fixture.dispatcher;
-        let stuck =
-            dispatcher.stuck_work(self.fixture.now.into(), Patience::default(), |_, _, _| None);
+        let stuck = StuckWork::find(
+            dispatcher,
+            self.fixture.now.into(),
+            Patience::default(),
+            |_, _, _| None,
+        );
         let mut keys = Vec::new();
         for mut source in stuck.sources(Some(HUB), &Selector::default()) {
-            while let Some(key) = dispatcher.list_stuck(&stuck, &mut source, 1).pop() {
+            while let Some(key) = stuck.list(dispatcher, &mut source, 1).pop() {
                 keys.push(key);
             }
         }
         keys.retain(|key| {
-            dispatcher
-                .flag_of(&stuck, key)
+            stuck
+                .flag_of(dispatcher, key)
                 .is_some_and(|it| it.reason == Reason::Deadlocked)
         });
         keys.iter().map(|key| key.id.to_string()).collect()
@@ -286,7 +291,7 @@ async fn a_place_lasts_through_a_suspension_a_change_and_a_takeover() {
     limited
         .fixture
         .dispatcher
-        .offer_slow_turns(Duration::from_secs(10));
+        .check_leases(Duration::from_secs(10));
     limited.change_another_queue();
     let other = limited.fixture.stream(10, None);
     let lease = limited.claim_only(&other, "a");
@@ -294,6 +299,7 @@ async fn a_place_lasts_through_a_suspension_a_change_and_a_takeover() {
     let begun = limited
         .fixture
         .dispatcher
+        .leases
         .begin_turn(lease)
         .expect("it is leased");
     limited.change_another_queue();
@@ -317,13 +323,19 @@ async fn a_lost_first_turn_keeps_its_place_only_if_its_answer_may_be_committed()
             limited
                 .fixture
                 .dispatcher
+                .leases
                 .begin_turn(lease)
                 .expect("it is leased");
             limited.fixture.dispatcher.settle(lease, Settled::Unknown);
         }
         limited.lose(&stream);
         assert_eq!(limited.holders(), holders);
-        let can_complete = limited.fixture.dispatcher.begin_turn(lease).is_some();
+        let can_complete = limited
+            .fixture
+            .dispatcher
+            .leases
+            .begin_turn(lease)
+            .is_some();
         assert_eq!(can_complete, has_answered);
     }
 }
@@ -380,7 +392,12 @@ async fn only_waiting_children_ask_for_searches_and_ever_more_rarely() {
         let mut count = 0;
         for _ in 0..600 {
             tokio::time::advance(Duration::from_secs(1)).await;
-            count += limited.fixture.dispatcher.take_due_searches(10).len();
+            count += limited
+                .fixture
+                .dispatcher
+                .flow_control
+                .take_due_searches(10)
+                .len();
         }
         count
     }
@@ -409,10 +426,12 @@ async fn children_need_attention_for_as_long_as_their_deadlock_lasts() {
         (&Finding::Nothing, &[]),
         (&deadlock, &["x", "y"]),
     ] {
-        limited
-            .fixture
-            .dispatcher
-            .note_search(HUB, &account(), finding);
+        limited.fixture.dispatcher.flow_control.note_search(
+            HUB,
+            &account(),
+            finding,
+            limited.fixture.dispatcher.now,
+        );
         assert_eq!(limited.deadlocked(), expected);
     }
     limited.terminate("x");
@@ -448,18 +467,24 @@ async fn activities_that_outlive_their_instances_are_listed_first_until_they_end
         let turn = limited.claim_only(&stream, id);
         limited.answer(turn, actions);
         if id == "completed" {
-            limited.fixture.dispatcher.note_ended(&Fixture::key(id));
+            limited
+                .fixture
+                .dispatcher
+                .tracker
+                .set_ended(&Fixture::key(id), true);
         }
         leases.extend(limited.claim(&stream, WorkKind::Activity));
     }
     limited.fixture.replace("replaced", "Job");
     limited.settle();
 
-    let running = limited
-        .fixture
-        .dispatcher
-        .holders((HUB, &scope(), Need::Run), 3, HERE)
-        .running;
+    let running = report::holders(
+        &limited.fixture.dispatcher,
+        (HUB, &scope(), Need::Run),
+        3,
+        HERE,
+    )
+    .running;
     let listed = Vec::from_iter(running.iter().map(|it| (it.id.as_str(), it.is_orphaned)));
     assert_eq!(
         listed,
@@ -474,11 +499,8 @@ async fn activities_that_outlive_their_instances_are_listed_first_until_they_end
 
     let minute = Duration::from_secs(60);
     let orphans = |limited: &Limited| {
-        let (_, it) = limited
-            .fixture
-            .dispatcher
-            .orphans(None, minute, HERE)
-            .pop_first()?;
+        let (_, it) =
+            report::orphans(&limited.fixture.dispatcher, None, minute, HERE).pop_first()?;
         Some((it.count, it.oldest.id.to_string(), it.is_hanging))
     };
     assert_eq!(orphans(&limited), Some((2, "replaced".to_owned(), false)));

@@ -17,13 +17,7 @@ impl Fixture {
     pub(super) fn change_leader(&mut self) -> Vec<StreamLease> {
         let kept = self.dispatcher.release_all();
         let redelivery = RedeliveryPolicy::default();
-        self.dispatcher = Dispatcher::new(
-            PartitionId(0),
-            ReadyCounts::default(),
-            tokens(),
-            redelivery,
-            2,
-        );
+        self.dispatcher = Dispatcher::new(Tenure::of_whole(2), tokens(), redelivery);
         kept
     }
 
@@ -33,7 +27,9 @@ impl Fixture {
         let instance = self.tables.instance(&key).expect("memory").expect("there");
         let seq = *instance.activities.inline.keys().next().expect("scheduled");
         let class = Class::new("X".into(), None, None);
-        let withheld = self.dispatcher.withhold(Item::Activity(key, seq), class);
+        let withheld = self
+            .dispatcher
+            .withhold(Item::Activity(key, seq), class, self.now);
         withheld.expect("not tracked yet")
     }
 
@@ -118,12 +114,7 @@ async fn an_activity_waits_a_limited_time_for_its_worker_to_reconnect() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(10, None);
     fixture.lease_activity("a", &stream);
-    assert!(
-        fixture
-            .dispatcher
-            .stream_reconnects(stream.state.id)
-            .is_empty()
-    );
+    assert!(fixture.stream_reconnects(stream.state.id).is_empty());
     assert_eq!(stream.state.out(), 0);
     assert!(fixture.claim(&stream, WorkKind::Activity).is_empty());
 
@@ -133,10 +124,10 @@ async fn an_activity_waits_a_limited_time_for_its_worker_to_reconnect() {
     assert!(matches!(kept[0].holder, LeaseHolder::Reconnecting { .. }));
     fixture.withhold("a");
     assert_eq!(fixture.take_over(&kept[0], None), Takeover::Taken);
-    assert!(fixture.dispatcher.take_back_reconnecting().is_empty());
+    assert!(fixture.take_back_reconnecting().is_empty());
     assert!(fixture.claim(&stream, WorkKind::Activity).is_empty());
     tokio::time::advance(Duration::from_secs(15)).await;
-    assert!(fixture.dispatcher.take_back_reconnecting().is_empty());
+    assert!(fixture.take_back_reconnecting().is_empty());
     assert_eq!(fixture.claim(&stream, WorkKind::Activity).len(), 1);
 }
 
@@ -156,12 +147,12 @@ fn the_result_tells_whether_a_worker_may_have_had_the_activity_before() {
         let (first, second) = (fixture.stream(10, None), fixture.stream(10, None));
         let mut lease = fixture.lease_activity("a", &first);
         match before {
-            "abandoned" => assert!(fixture.dispatcher.abandon(lease, false).is_none()),
-            "lost" => assert!(fixture.dispatcher.stream_lost(first.state.id).is_empty()),
+            "abandoned" => assert!(fixture.abandon(lease, false).is_none()),
+            "lost" => assert!(fixture.stream_lost(first.state.id).is_empty()),
             "withheld" => {
                 fixture.change_leader();
                 let offer = fixture.withhold("a");
-                fixture.dispatcher.offer_withheld(offer);
+                fixture.dispatcher.offer_delayed(offer);
             }
             "restart" => {
                 let seq = fixture
@@ -170,12 +161,12 @@ fn the_result_tells_whether_a_worker_may_have_had_the_activity_before() {
                     .expect("leased")
                     .seq;
                 fixture.change_leader();
-                fixture.dispatcher.ready_since(Some(Timestamp::EPOCH));
-                fixture.dispatcher.offer_activity(
-                    Fixture::key("a"),
-                    seq,
+                let item = Item::Activity(Fixture::key("a"), seq);
+                let (class, since) = (
                     Class::new("X".into(), None, None),
+                    Position::Since(Timestamp::EPOCH),
                 );
+                fixture.dispatcher.offer_at(item, class, since);
             }
             _ => {}
         }

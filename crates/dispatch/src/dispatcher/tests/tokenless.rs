@@ -5,8 +5,11 @@ use longhaul_engine::dispatch::Turn;
 use longhaul_engine::history::event::event_raised;
 
 use super::*;
-use crate::late_answers::{CONNECTED_MAX, INSTANCES_MAX, LATE_MAX, PER_INSTANCE_MAX};
-use crate::{StreamLeases, fingerprint};
+use crate::StreamLeases;
+use crate::lease::fingerprint;
+use crate::tokenless::late_answers::{
+    CONNECTED_MAX, INSTANCES_MAX, LATE_MAX, LateAnswers, PER_INSTANCE_MAX,
+};
 use Attribution::{Late, Lease, Unconfirmed};
 
 /// Digests of the answer to an ended lease, and of the answer to the present turn.
@@ -22,20 +25,18 @@ const ENDINGS: [(&str, Ending); 7] = [
     ("takeover", |fixture, _| {
         fixture.now = fixture.now + PATIENCE * 2;
         fixture.dispatcher.time_is(fixture.now);
-        fixture.dispatcher.offer_slow_turns(PATIENCE);
+        fixture.dispatcher.check_leases(PATIENCE);
     }),
     ("timeout", |fixture, _| {
-        let overdue = fixture
-            .dispatcher
-            .overdue(fixture.now + PATIENCE * 2, |_| PATIENCE);
-        fixture.dispatcher.note_overdue(overdue[0].0);
-        fixture.dispatcher.abandon(overdue[0].0, true);
+        fixture.now = fixture.now + PATIENCE * 2;
+        fixture.dispatcher.time_is(fixture.now);
+        assert_eq!(fixture.dispatcher.take_back_overdue(|_| PATIENCE).len(), 1);
     }),
     ("lost stream", |fixture, stream| {
-        fixture.dispatcher.stream_lost(stream.state.id);
+        fixture.stream_lost(stream.state.id);
     }),
     ("stopped node", |fixture, stream| {
-        fixture.dispatcher.stream_reconnects(stream.state.id);
+        fixture.stream_reconnects(stream.state.id);
     }),
     ("termination", |fixture, _| {
         fixture.terminate();
@@ -57,15 +58,9 @@ impl Fixture {
     }
 
     fn tokenless_stream(&self) -> WorkerStream {
-        self.worker_streams.open(StreamSpec {
-            hub: HUB,
-            worker_id: None,
-            limits: [10; 3],
-            filters: None,
-            capabilities: Capabilities {
-                accepts_task_aliases: true,
-                ..Capabilities::default()
-            },
+        self.stream_with(Capabilities {
+            accepts_task_aliases: true,
+            ..Capabilities::default()
         })
     }
 
@@ -81,11 +76,11 @@ impl Fixture {
     fn succeed(&mut self) {
         self.change_leader();
         let clock = self.tables.partition().clock;
-        self.dispatcher
-            .late
-            .inherit(clock, tokio::time::Instant::now());
-        self.dispatcher
-            .offer_turn(Self::key("a"), Class::new("A".into(), None, None));
+        self.dispatcher.tokenless = Tokenless::succeeding(clock);
+        self.dispatcher.offer(
+            Item::Turn(Self::key("a")),
+            Class::new("A".into(), None, None),
+        );
         self.now = self.now + Duration::from_secs(1);
     }
 
@@ -150,7 +145,7 @@ impl Fixture {
 
     async fn pass(&mut self, time: Duration) {
         tokio::time::advance(time).await;
-        self.dispatcher.expire_late_answers();
+        self.dispatcher.tokenless.expire(&self.dispatcher.tracker);
     }
 }
 
@@ -191,7 +186,7 @@ fn turns_run_twice_while_a_late_answer_is_expected_and_once_after_it() {
         assert_eq!(fixture.runs_of_next_turn(&other), 2, "{name}");
         assert_eq!(fixture.arrive(OLD), Late, "{name}");
         assert_eq!(fixture.runs_of_next_turn(&other), 1, "{name}");
-        assert!(fixture.dispatcher.ballots.is_empty());
+        assert!(!fixture.dispatcher.tokenless.has_ballot(&Fixture::key("a")));
         fixture.assert_idle();
     }
 }
@@ -262,7 +257,7 @@ fn an_answer_during_the_commit_of_another_is_late() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     let (lease, _) = fixture.one_turn(&slow);
-    fixture.dispatcher.begin_turn(lease).expect("leased");
+    fixture.dispatcher.leases.begin_turn(lease).expect("leased");
     assert_eq!(fixture.arrive(OLD), Late);
 }
 
@@ -283,7 +278,7 @@ fn an_unconfirmed_answer_after_the_loss_of_the_stream_leaves_the_turn_queued_onc
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     fixture.one_turn(&slow);
-    fixture.dispatcher.stream_lost(slow.state.id);
+    fixture.stream_lost(slow.state.id);
     assert_eq!(fixture.arrive(NEW), Unconfirmed);
     assert_eq!(fixture.run_turn(&fixture.tokenless_stream(), Vec::new()), 1);
     fixture.assert_idle();
@@ -306,14 +301,14 @@ fn workers_with_tokens_neither_cause_nor_get_repeated_turns() {
     let (lease, _) = fixture.one_turn(&fixture.stream(1, None));
     fixture.dispatcher.note_token(lease);
     assert_eq!(fixture.arrive(OLD), Late);
-    assert!(fixture.dispatcher.begin_turn(lease).is_some());
+    assert!(fixture.dispatcher.leases.begin_turn(lease).is_some());
 }
 
 #[test]
 fn a_turn_that_is_given_back_leaves_no_late_answer() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
-    let lease = fixture.dispatcher.leased_turn(&Fixture::key("a"));
-    fixture.dispatcher.abandon(lease.expect("leased"), false);
+    let lease = fixture.leased_turn(&Fixture::key("a"));
+    fixture.abandon(lease.expect("leased"), false);
     assert_eq!(fixture.run_turn(&slow, Vec::new()), 1);
 }
 
@@ -393,7 +388,7 @@ async fn a_new_leader_expects_late_answers_for_more_reused_ids_than_it_can_remem
 /// Returns a fixture in which a worker has an activity of "a", that worker's stream, and the lease with its task id.
 fn with_running_activity() -> (Fixture, WorkerStream, (LeaseId, i32)) {
     let (mut fixture, slow) = Fixture::with_slow_worker();
-    let turn = fixture.dispatcher.leased_turn(&Fixture::key("a"));
+    let turn = fixture.leased_turn(&Fixture::key("a"));
     fixture.answer(turn.expect("leased"), vec![activity("X")]);
     let running = fixture.one_activity(&slow);
     (fixture, slow, running)
@@ -409,11 +404,7 @@ fn trap_57_a_late_result_does_not_count_for_a_later_activity_with_its_task_id() 
         fixture.replace("a", "A");
         fixture.run_turn(&slow, vec![activity("X")]);
         let (lease, new) = fixture.one_activity(&slow);
-        let found = |task_id| {
-            fixture
-                .dispatcher
-                .leased_activity(&Fixture::key("a"), task_id)
-        };
+        let found = |task_id| fixture.leased_activity(&Fixture::key("a"), task_id);
         assert_eq!(
             [found(old), found(1), found(new)],
             [None, None, Some(lease)]
@@ -427,27 +418,29 @@ fn the_result_of_an_earlier_delivery_of_an_activity_counts() {
     for ending in ["lost stream", "timeout", "restart"] {
         let (mut fixture, slow, (first, alias)) = with_running_activity();
         match ending {
-            "lost stream" => drop(fixture.dispatcher.stream_lost(slow.state.id)),
-            "timeout" => drop(fixture.dispatcher.abandon(first, true)),
+            "lost stream" => drop(fixture.stream_lost(slow.state.id)),
+            "timeout" => drop(fixture.abandon(first, true)),
             _ => {
                 fixture.change_leader();
                 let (seq, class) = (
                     fingerprint::number(first.nonce),
                     Class::new("X".into(), None, None),
                 );
-                fixture.dispatcher.offer_activity(key.clone(), seq, class);
+                fixture
+                    .dispatcher
+                    .offer(Item::Activity(key.clone(), seq), class);
             }
         }
         let other = fixture.tokenless_stream();
         let (second, _) = fixture.one_activity(&other);
         assert_eq!(
-            fixture.dispatcher.leased_activity(&key, alias),
+            fixture.leased_activity(&key, alias),
             Some(second),
             "{ending}"
         );
         fixture.finish(second);
         assert_eq!(
-            fixture.dispatcher.leased_activity(&key, alias),
+            fixture.leased_activity(&key, alias),
             None,
             "{ending}: it counts once"
         );
@@ -482,9 +475,7 @@ fn activities_of_two_generations_with_one_task_id_are_told_apart() {
     let second = fixture.one_activity(&slow);
     for (lease, task_id) in [first, second] {
         assert_eq!(
-            fixture
-                .dispatcher
-                .leased_activity(&Fixture::key("a"), task_id),
+            fixture.leased_activity(&Fixture::key("a"), task_id),
             Some(lease)
         );
     }
@@ -496,9 +487,7 @@ fn a_new_leader_recognises_the_alias_of_a_lease_that_it_takes_over() {
     let kept = fixture.change_leader();
     fixture.take_over(&kept[0], Some(&slow));
     assert_eq!(
-        fixture
-            .dispatcher
-            .leased_activity(&Fixture::key("a"), alias),
+        fixture.leased_activity(&Fixture::key("a"), alias),
         Some(lease)
     );
 }
@@ -507,14 +496,12 @@ fn a_new_leader_recognises_the_alias_of_a_lease_that_it_takes_over() {
 fn other_workers_get_the_task_id_and_so_do_all_during_an_upgrade() {
     let task_id = |level, stream: fn(&Fixture) -> WorkerStream| {
         let (mut fixture, slow, _) = with_running_activity();
-        fixture.dispatcher.stream_lost(slow.state.id);
+        fixture.stream_lost(slow.state.id);
         fixture.tables.partition_mut().level = level;
         let stream = stream(&fixture);
         let (lease, task_id) = fixture.one_activity(&stream);
         assert_eq!(
-            fixture
-                .dispatcher
-                .leased_activity(&Fixture::key("a"), task_id),
+            fixture.leased_activity(&Fixture::key("a"), task_id),
             Some(lease)
         );
         task_id

@@ -64,7 +64,7 @@ fn leader_step<R>(
 fn queued(partition: &Partition) -> usize {
     let queued = partition
         .shared
-        .with_leader(|leader, _, _| Ok(leader.dispatcher.queued()));
+        .with_leader(|leader, _, _| Ok(report::queued(&leader.dispatcher)));
     queued.expect("it leads")
 }
 

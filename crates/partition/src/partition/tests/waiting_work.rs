@@ -48,13 +48,11 @@ async fn create_many(node: &Node, count: usize) {
 /// Returns the numbers of the work items and of the alarms in memory.
 fn in_memory(node: &Node) -> (usize, usize) {
     let counts = node.partition().shared.with_leader(|leader, _, _| {
-        let delayed = leader
-            .dispatcher
-            .backlog(None)
+        let delayed = report::backlog(&leader.dispatcher, None)
             .into_iter()
             .map(|it| it.delayed as usize);
         let alarms = leader.timers.len() - delayed.sum::<usize>();
-        Ok((leader.dispatcher.queued_in(HUB), alarms))
+        Ok((report::queued_in(&leader.dispatcher, HUB), alarms))
     });
     counts.expect("it leads")
 }
@@ -176,7 +174,7 @@ async fn an_instance_on_disk_is_counted_and_explained_like_one_in_memory() {
     );
     let load = partition
         .shared
-        .with_leader(|it, _, _| Ok(it.dispatcher.load(HUB, inspection.at)));
+        .with_leader(|it, _, _| Ok(report::load(&it.dispatcher, HUB, inspection.at)));
     assert_eq!(load.expect("it leads").pending, [200, 0, 0]);
 
     pass(Patience::default().waiting).await;
@@ -446,7 +444,7 @@ async fn other_tasks_run_while_a_new_leader_fills_the_window_of_a_task_queue() {
         let shared = node.partition().shared;
         // Not `with_leader`, which reads a page itself.
         let leader = &shared.core.lock().leader;
-        let now = leader.as_ref().expect("it leads").dispatcher.queued_in(HUB);
+        let now = report::queued_in(&leader.as_ref().expect("it leads").dispatcher, HUB);
         assert!(now < read + ITEMS / 2, "from {read} to {now} at once");
         read = now;
     }

@@ -108,7 +108,7 @@ async fn work_that_another_stream_has_abandoned_is_found() {
         let world = World::start(|_| ());
         world.lead(|it| it.create("a", "A"));
         let (first, second) = (world.worker(node).await, world.worker(node).await);
-        world.lead(|it| it.dispatcher.abandon(first.lease(), true));
+        world.lead(|it| it.abandon(first.lease(), true));
         world.check_for(20).await;
         assert_eq!(second.instances(), ["a"]);
         assert_eq!(world.missed()[0].stream.stream, second.state.id);
@@ -123,11 +123,16 @@ async fn work_persists_for_as_long_as_offering_it_again_does_not_help() {
         world.lead(|it| {
             it.create("a", "A");
             // Streams do not look into a partition that counts no items.
-            it.dispatcher.ready.clear();
+            it.dispatcher.queue.counts().clear();
         });
         world.check_for(60).await;
         assert!(worker.instances().is_empty() && world.missed()[0].persists);
-        world.lead(|it| it.dispatcher.ready.add(HUB, TURN, Priority::DEFAULT));
+        world.lead(|it| {
+            it.dispatcher
+                .queue
+                .counts()
+                .add(HUB, TURN, Priority::DEFAULT)
+        });
         pass(20).await;
         assert_eq!(worker.instances(), ["a"]);
         assert!(!world.missed()[0].persists);
@@ -194,7 +199,7 @@ impl Fixture {
         for _ in 0..4 {
             let stream = self.stream(2, None);
             assert_eq!(self.claim_turns(&stream).len(), 2);
-            for (offer, _) in self.dispatcher.stream_lost(stream.state.id) {
+            for (offer, _) in self.stream_lost(stream.state.id) {
                 self.dispatcher.offer_delayed(offer);
             }
         }
@@ -236,7 +241,7 @@ const AT_LEADER: [(&str, Before, After); 9] = [
         None
     }),
     ("an abandon", CREATE, |it, worker| {
-        it.dispatcher.abandon(worker.lease(), true);
+        it.abandon(worker.lease(), true);
         None
     }),
     ("suspects", Fixture::suspect_two, NOTHING),
@@ -247,7 +252,7 @@ const AT_LEADER: [(&str, Before, After); 9] = [
     ),
     ("a stall", CREATE, |it, _| {
         it.dispatcher.time_is(it.now + Duration::from_secs(2));
-        it.dispatcher.offer_slow_turns(Duration::from_millis(1));
+        it.dispatcher.check_leases(Duration::from_millis(1));
         let other = it.stream(1, None);
         assert_eq!(it.claim_turns(&other).len(), 1);
         it.create("b", "A");
@@ -255,7 +260,7 @@ const AT_LEADER: [(&str, Before, After); 9] = [
     }),
     ("another dialect", CREATE, |it, _| {
         let class = Class::new("A".into(), None, Some(Dialect::Framework));
-        it.dispatcher.offer_turn(Fixture::key("b"), class);
+        it.dispatcher.offer(Item::Turn(Fixture::key("b")), class);
         let capabilities = Capabilities {
             computes_turns: true,
             ..Capabilities::default()
@@ -272,7 +277,7 @@ const AT_LEADER: [(&str, Before, After); 9] = [
         let item = Item::Activity(Fixture::key("b"), 1);
         assert!(
             it.dispatcher
-                .withhold(item, Class::new("A".into(), None, None))
+                .withhold(item, Class::new("A".into(), None, None), it.now)
                 .is_some()
         );
         None

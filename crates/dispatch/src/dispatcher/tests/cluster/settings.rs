@@ -80,7 +80,14 @@ async fn outcome(kind: WorkKind, definition: Definition) -> Outcome {
     let priority = items.first().map(|claimed| {
         let lease = Tokens::named_lease(claimed.token()).expect("ours");
         let leader = cluster.leader(&instance_of(claimed));
-        leader.with(|it| it.dispatcher.leases[&lease.number].class.priority)
+        leader.with(|it| {
+            it.dispatcher
+                .leases
+                .get(lease)
+                .expect("leased")
+                .class
+                .priority
+        })
     });
     drop(worker);
     cluster.tick().await;

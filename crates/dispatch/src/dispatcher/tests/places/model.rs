@@ -140,12 +140,11 @@ impl World {
             Step::Answer => fixture.answer(lease, Vec::new()),
             Step::BeginAnswer => {
                 turn.has_answered = true;
-                self.committing.extend(fixture.dispatcher.begin_turn(lease));
+                self.committing
+                    .extend(fixture.dispatcher.leases.begin_turn(lease));
             }
             _ => {
-                let delayed = fixture
-                    .dispatcher
-                    .abandon(lease, matches!(step, Step::Abandon));
+                let delayed = fixture.abandon(lease, matches!(step, Step::Abandon));
                 fixture.delayed.extend(delayed);
                 self.give_up(&id);
             }
@@ -200,7 +199,7 @@ impl World {
                 self.limited
                     .fixture
                     .dispatcher
-                    .offer_slow_turns(Duration::from_secs(1));
+                    .check_leases(Duration::from_secs(1));
             }
             Step::EndDelays => self.limited.end_delays(),
             Step::ChangeAnotherQueue => self.limited.change_another_queue(),

@@ -1,7 +1,7 @@
 //! Two nodes, of which one leads a partition that wakes no stream and notifies no node.
 
 use std::future::{pending, ready};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Waker};
 
 use tokio::task::JoinSet;

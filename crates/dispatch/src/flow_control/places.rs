@@ -1,0 +1,323 @@
+//! Decides which instances hold a place of their task queue, and counts them.
+//!
+//! ```text
+//!                      ┌──── first turn given back or lost ────┐
+//!                      ▼                                       │
+//!   pending ──► waits for a place ──permit, lease──► holds: `Leased` ──committed──► holds: `Begun` ──► ended
+//!                      │                               ▲       │
+//!                      │                             lease   lost after its answer
+//!                      │                               │       ▼
+//!                      └────────── lent ───────────► holds: `Reserved`
+//! ```
+//!
+//! Events only say which instance to look at. [`FlowControl::count_instance`] then derives its place from the state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use longhaul_engine::history::read::parent_name;
+use longhaul_engine::outstanding::read_active;
+use longhaul_engine::{Instance, InstanceKey, ReadBudget, Status, TableFault, Tables};
+use longhaul_limiter::{Account, HubQueues, Need, Queue, Usage, Work};
+use longhaul_types::{HubId, InstanceId};
+use longhaul_waiting::{ClassKind, Index, Position, Stage};
+
+use super::sorting::work;
+use super::waiting_children::WaitingChildren;
+use super::{FlowControl, LimitedHub};
+use crate::deadlocks::Scope;
+use crate::lease::Body;
+use crate::queue::tracker::ItemState;
+use crate::{Class, Item, ItemTracker, LeaseTable};
+
+/// The reason why an instance holds a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Holding {
+    /// Its first turn is committed.
+    Begun,
+    /// A worker has its first turn, or the answer is being committed.
+    Leased,
+    /// Its first turn waits for a worker, and needs no other place: an answer may still be committed, or the place is lent.
+    Reserved,
+}
+
+/// The instances of a hub that count against a limit.
+#[derive(Debug, Default)]
+pub(crate) struct Places {
+    /// Whether any task queue of the hub has a limit for instances.
+    are_limited: bool,
+    accounts: BTreeMap<InstanceId, Account>,
+    by_account: BTreeSet<(Account, InstanceId)>,
+    /// The holders that are still pending.
+    starting: BTreeMap<InstanceId, Holding>,
+    uncounted: Option<Uncounted>,
+    pub(crate) waiting: WaitingChildren,
+}
+
+/// The instances that may hold a place and are not counted yet.
+#[derive(Debug)]
+enum Uncounted {
+    /// All active ones after this key.
+    After(InstanceKey),
+    /// These.
+    Among(Vec<InstanceKey>),
+}
+
+impl Places {
+    pub(crate) fn len(&self) -> usize {
+        self.accounts.len()
+    }
+
+    /// Returns whether a pending instance holds a place.
+    pub(super) fn is_starting(&self, id: &InstanceId) -> bool {
+        self.starting.contains_key(id)
+    }
+
+    pub(super) fn are_counted(&self) -> bool {
+        self.uncounted.is_none()
+    }
+
+    /// Returns the holders in a task queue or one of its tenants.
+    pub(crate) fn holders(&self, scope: &Scope) -> impl Iterator<Item = &(Account, InstanceId)> {
+        let first = Account {
+            queue: scope.queue.clone(),
+            tenant: scope.tenant.clone().unwrap_or_default(),
+        };
+        let rest = self.by_account.range((first, InstanceId::trusted(""))..);
+        rest.take_while(move |(account, _)| scope.covers(account))
+    }
+
+    /// Returns why an instance that counts holds a place; `None` if it does not.
+    fn holding(
+        &self,
+        key: &InstanceKey,
+        status: Status,
+        (tracker, leases): (&ItemTracker, &LeaseTable),
+    ) -> Option<Holding> {
+        if status != Status::Pending {
+            return (!status.is_terminal()).then_some(Holding::Begun);
+        }
+        match tracker.place(&Item::Turn(key.clone()))? {
+            ItemState::Leased { lease } => {
+                let has_turn = matches!(leases.by_number(lease)?.body, Body::Turn(_));
+                has_turn.then_some(Holding::Leased)
+            }
+            ItemState::Queued { .. } | ItemState::Delayed { lost: Some(_), .. } => {
+                let before = self.starting.get(&key.id).copied();
+                before.filter(|it| *it == Holding::Reserved)
+            }
+            ItemState::Delayed { lost: None, .. } => None,
+        }
+    }
+}
+
+/// Returns whether an instance counts against the limits of its task queue.
+pub(super) fn counts(
+    queues: &HubQueues,
+    queue: &Queue,
+    work: &Work<'_>,
+    instance: &Instance,
+) -> bool {
+    let parent = || instance.parent.as_ref().map(|it| parent_name(&it.info));
+    queue.counts_instances && queues.counts(queue, work, parent().as_deref())
+}
+
+impl LimitedHub {
+    /// Returns the account in which an instance counts while it holds a place.
+    fn account_of(&self, key: &InstanceKey, instance: &Instance) -> Option<Account> {
+        let (item, queues) = (Item::Turn(key.clone()), self.gate.queues());
+        let work = work(&item, &instance.name, Some(instance), None);
+        let selection = queues.select(&work)?;
+        counts(queues, &selection.queue, &work, instance).then(|| selection.account())
+    }
+
+    fn set_place(&mut self, id: &InstanceId, place: Option<(Account, Holding)>) {
+        let (account, holding) = place.unzip();
+        match holding {
+            Some(it @ (Holding::Leased | Holding::Reserved)) => {
+                self.places.starting.insert(id.clone(), it)
+            }
+            Some(Holding::Begun) | None => self.places.starting.remove(id),
+        };
+        if self.places.accounts.get(id) == account.as_ref() {
+            return;
+        }
+        if let Some(before) = self.places.accounts.remove(id) {
+            self.subtract_usage(&before, Usage::INSTANCE);
+            self.places.by_account.remove(&(before, id.clone()));
+        }
+        if let Some(account) = account {
+            self.add_usage(&account, Usage::INSTANCE);
+            self.places.by_account.insert((account.clone(), id.clone()));
+            self.places.accounts.insert(id.clone(), account);
+        }
+    }
+
+    /// Forgets the instances, to count them in slices. Returns the pending holders, which have to be counted at once.
+    pub(super) fn begin_counting(&mut self, hub: HubId) -> Vec<InstanceKey> {
+        let before = std::mem::take(&mut self.places);
+        for account in before.accounts.into_values() {
+            self.subtract_usage(&account, Usage::INSTANCE);
+        }
+        let key = |id: &InstanceId| InstanceKey::new(hub, id.clone());
+        if self.gate.queues().all().any(|it| it.counts_instances) {
+            self.places = Places {
+                are_limited: true,
+                starting: before.starting,
+                uncounted: Some(Uncounted::After(key(&InstanceId::trusted("")))),
+                ..Places::default()
+            };
+        }
+        self.places.starting.keys().map(key).collect()
+    }
+}
+
+impl FlowControl {
+    /// Notes that an instance has changed its status.
+    pub(crate) fn note_instance(&mut self, key: &InstanceKey) {
+        let limited = self.hubs.get(&key.hub);
+        if limited.is_some_and(|it| it.places.are_limited) && !key.id.is_entity() {
+            self.touched.insert(key.hub);
+            self.uncounted_instances.push(key.clone());
+        }
+    }
+
+    /// Notes that an item has lost its lease, or waits anew.
+    pub(crate) fn note_item(&mut self, item: &Item) {
+        if let Item::Turn(key) = item
+            && let Some(limited) = self.hubs.get(&key.hub)
+            && limited.places.is_starting(&key.id)
+        {
+            self.note_instance(key);
+        }
+    }
+
+    /// Notes that the turn of an instance is no longer wanted. Another instance with its id does not inherit a reservation.
+    pub(crate) fn note_voided_turn(&mut self, key: &InstanceKey) {
+        if let Some(limited) = self.hubs.get_mut(&key.hub) {
+            limited.places.starting.remove(&key.id);
+        }
+        self.note_instance(key);
+    }
+
+    /// Returns whether a pending instance holds a place.
+    pub(crate) fn is_starting(&self, key: &InstanceKey) -> bool {
+        self.hubs
+            .get(&key.hub)
+            .is_some_and(|it| it.places.is_starting(&key.id))
+    }
+
+    /// Notes that the turn of an instance waits only on disk from now on.
+    pub(crate) fn note_evicted(&mut self, key: &InstanceKey) {
+        if let Some(limited) = self.hubs.get_mut(&key.hub) {
+            limited.places.waiting.remove(&key.id);
+        }
+    }
+
+    /// Keeps the place of a first turn that waits for a worker again, because its answer may still be committed.
+    pub(crate) fn reserve_place(&mut self, item: &Item) {
+        if let Item::Turn(key) = item
+            && let Some(limited) = self.hubs.get_mut(&key.hub)
+            && let Some(holding) = limited.places.starting.get_mut(&key.id)
+        {
+            *holding = Holding::Reserved;
+        }
+    }
+
+    /// Gives an instance its place or takes it away, as its record and the state of its turn demand. Returns whether it needs a place
+    /// and has none.
+    pub(crate) fn count_instance(
+        &mut self,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+        items: (&ItemTracker, &LeaseTable),
+    ) -> Result<bool, TableFault> {
+        let Some(limited) = self
+            .hubs
+            .get_mut(&key.hub)
+            .filter(|it| it.places.are_limited)
+        else {
+            return Ok(false);
+        };
+        self.touched.insert(key.hub);
+        let instance = tables.instance(key)?.filter(|it| !it.status.is_terminal());
+        let account = instance.and_then(|it| limited.account_of(key, it));
+        let holding = instance.and_then(|it| limited.places.holding(key, it.status, items));
+        let needs_place = account.is_some() && holding.is_none();
+        limited.set_place(&key.id, account.zip(holding));
+        if !needs_place {
+            limited.places.waiting.remove(&key.id);
+        }
+        Ok(needs_place)
+    }
+
+    /// Reserves a place above the limit for a sub-orchestration that waits for one. Returns the class of its turn.
+    pub(crate) fn lend_place(&mut self, key: &InstanceKey) -> Option<Class> {
+        let places = &mut self.hubs.get_mut(&key.hub)?.places;
+        let class = places.waiting.class_of(&key.id)?.clone();
+        places.starting.insert(key.id.clone(), Holding::Reserved);
+        Some(class)
+    }
+
+    /// Returns up to `limit` of the instances from before a change of the definitions, and loads their records. The caller must count
+    /// them.
+    pub(crate) fn next_uncounted(
+        &mut self,
+        tables: &mut dyn Tables,
+        hub: HubId,
+        limit: usize,
+    ) -> Result<Vec<InstanceKey>, TableFault> {
+        let places = &mut self.hub_mut(hub).expect("it has definitions").places;
+        let mut page = Vec::new();
+        let load = |tables: &mut dyn Tables, key: &InstanceKey| {
+            if key.hub == hub && !key.id.is_entity() {
+                tables.instance(key)?;
+                page.push(key.clone());
+            }
+            Ok(())
+        };
+        places.uncounted = match places.uncounted.take() {
+            None => None,
+            Some(Uncounted::After(after)) => {
+                let (_, next) = read_active(tables, Some(&after), limit, load)?;
+                next.filter(|it| it.hub == hub).map(Uncounted::After)
+            }
+            Some(Uncounted::Among(mut keys)) => {
+                let mut last = keys.split_off(keys.len().saturating_sub(limit));
+                let count = ReadBudget::read_some(tables, &last, load)?;
+                keys.extend(last.drain(count..));
+                (!keys.is_empty()).then_some(Uncounted::Among(keys))
+            }
+        };
+        Ok(page)
+    }
+
+    /// Finds the holders of places in the index of waiting work, for the hubs that would otherwise read all their active instances.
+    /// The index must be complete. `unwritten` returns the instances whose last changes it may lack.
+    pub fn find_holders_in_index(
+        &mut self,
+        index: &dyn Index,
+        mut unwritten: impl FnMut() -> BTreeSet<InstanceKey>,
+    ) -> Result<(), TableFault> {
+        for (hub, limited) in &mut self.hubs {
+            if !matches!(limited.places.uncounted, Some(Uncounted::After(_))) {
+                continue;
+            }
+            let mut keys = unwritten();
+            keys.retain(|it| it.hub == *hub && !it.id.is_entity());
+            for (class, _) in index.classes()? {
+                let has_begun =
+                    (class.hub, class.kind, class.stage) == (*hub, ClassKind::Open, Stage::Begun);
+                if has_begun
+                    && class
+                        .select(limited.gate.queues())
+                        .is_some_and(|(_, need)| need == Need::Start)
+                {
+                    let rows = index.rows(class.id(), &Position::first(), None, usize::MAX)?;
+                    keys.extend(rows.into_iter().map(|it| InstanceKey::new(*hub, it.id)));
+                }
+            }
+            limited.places.uncounted = Some(Uncounted::Among(Vec::from_iter(keys)));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,206 @@
+//! Connects the queues to their [windows](Windows) on the index of waiting work: evicts items, and loads them again.
+//!
+//! An evicted item is not tracked at all. So only items without a history of leases and failures are evicted.
+
+use std::sync::Arc;
+
+use foldhash::HashSet;
+use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
+use longhaul_types::WorkKind;
+use longhaul_waiting::{Index, ItemId, Presence, Queues, Report, RowClass, Windows};
+
+use crate::queue::tracker::ItemState;
+use crate::report::on_disk::unread_work;
+use crate::{Activities, Dispatcher, Item, ItemTracker};
+
+/// Number of items with one setback, and with several, that a leader keeps at least, however small its windows are.
+const DELAYED_MIN: usize = 64;
+
+/// The part of the index of waiting work that is in memory.
+#[derive(Debug, Default)]
+pub struct Paging {
+    /// `None` while all waiting work has to stay in memory.
+    index: Option<Arc<dyn Index>>,
+    windows: Windows,
+}
+
+/// One step in which the windows evict items from the queues, or load them.
+pub struct Pager<'a> {
+    dispatcher: &'a mut Dispatcher,
+    tables: &'a mut dyn Tables,
+    now: Now,
+    budget: ReadBudget,
+}
+
+impl Paging {
+    /// Begins to keep only about `size` of the items of an index in memory. Reads its classes, but no row yet.
+    pub fn open(&mut self, index: Arc<dyn Index>, size: usize) -> Result<(), TableFault> {
+        self.windows = Windows::open(index.classes()?, size);
+        self.index = Some(index);
+        Ok(())
+    }
+
+    pub(crate) fn index(&self) -> Option<&Arc<dyn Index>> {
+        self.index.as_ref()
+    }
+
+    pub(crate) fn windows(&self) -> &Windows {
+        &self.windows
+    }
+
+    /// Returns whether [`Pager::read`] may have something to do.
+    pub fn wants_rows(&self, tracker: &ItemTracker) -> bool {
+        tracker.has_vacated() || self.windows.wants_to_read()
+    }
+
+    /// Lets the windows look at all classes again.
+    pub fn wake(&mut self) {
+        self.windows.wake();
+    }
+
+    /// Returns whether items of this kind, or of any, wait only on disk.
+    pub fn has_unread(&self, kind: Option<WorkKind>) -> bool {
+        let mut unread = self.windows.unread();
+        unread.any(|it| kind.is_none() || it.class.work_kind() == kind)
+    }
+
+    /// Returns whether a class of written work ends with this item.
+    pub fn is_last_of_class(&self, item: &Item) -> bool {
+        self.windows.is_last_of_class(&item.id())
+    }
+
+    /// Tells the windows which items have left their queues. Returns whether a class has run out of items that are in memory.
+    pub(crate) fn vacate(&mut self, tracker: &mut ItemTracker) -> bool {
+        let mut is_dry = false;
+        for item in tracker.take_vacated() {
+            is_dry |= self.windows.vacate(&item.id());
+        }
+        is_dry
+    }
+
+    /// Takes on an item that a worker has given back, if too many others are delayed in memory. Returns whether it has. The caller
+    /// then forgets the item, and its window offers it again.
+    pub(crate) fn set_aside(&mut self, tracker: &ItemTracker, item: &Item) -> bool {
+        let limit = (self.windows.size() / 2).max(DELAYED_MIN);
+        tracker.would_exceed(item, limit) && self.windows.set_aside(&item.id())
+    }
+}
+
+impl<'a> Pager<'a> {
+    /// Begins a step.
+    pub fn new(dispatcher: &'a mut Dispatcher, tables: &'a mut dyn Tables, now: Now) -> Self {
+        Self {
+            budget: ReadBudget::begin(tables),
+            dispatcher,
+            tables,
+            now,
+        }
+    }
+
+    /// Follows a checkpoint, and evicts the written items beyond `size`.
+    pub fn follow_checkpoint(self, report: &Report, size: usize) {
+        self.with_windows(|windows, queues| windows.follow(report, size, queues));
+    }
+
+    /// Reads up to `limit` rows for which the windows have room, and queues their items. Leaves withheld activities on disk until the
+    /// next [`Paging::wake`].
+    pub fn read(self, limit: usize, activities: Activities) -> Result<(), TableFault> {
+        let Dispatcher {
+            paging, tracker, ..
+        } = &mut *self.dispatcher;
+        paging.vacate(tracker);
+        let Some(index) = paging
+            .index
+            .clone()
+            .filter(|_| paging.windows.wants_to_read())
+        else {
+            return Ok(());
+        };
+        let is_wanted = |class: &RowClass| {
+            activities == Activities::Offered || class.work_kind() != Some(WorkKind::Activity)
+        };
+        self.with_windows(|windows, queues| windows.read(&*index, limit, is_wanted, queues))
+    }
+
+    /// Must be called about once a second while there are [unread items](Paging::has_unread): see [`Windows::tick`].
+    pub fn tick(self) {
+        let flow_control = &self.dispatcher.flow_control;
+        let limited =
+            unread_work(self.dispatcher).filter(|it| it.waits_for_tenant_limits(flow_control));
+        let limited = Vec::from_iter(limited.map(|it| it.id));
+        let is_limited = |class: &RowClass| limited.binary_search(&class.id()).is_ok();
+        self.with_windows(|windows, queues| windows.tick(is_limited, queues));
+    }
+
+    fn with_windows<R>(mut self, act: impl FnOnce(&mut Windows, &mut Self) -> R) -> R {
+        let Dispatcher {
+            paging, tracker, ..
+        } = &mut *self.dispatcher;
+        paging.vacate(tracker);
+        let mut windows = std::mem::take(&mut paging.windows);
+        let result = act(&mut windows, &mut self);
+        self.dispatcher.paging.windows = windows;
+        result
+    }
+}
+
+impl Queues for Pager<'_> {
+    fn presence(&self, id: &ItemId) -> Presence {
+        presence(self.dispatcher, &Item::from(id.clone()))
+    }
+
+    fn load(&mut self, id: &ItemId) -> Result<(), TableFault> {
+        let item = Item::from(id.clone());
+        if self.dispatcher.tracker.place(&item).is_none() {
+            self.dispatcher
+                .offer_stored(self.tables, item, self.now, Activities::Offered)?;
+        }
+        Ok(())
+    }
+
+    fn load_given_back(&mut self, id: &ItemId) -> Result<(), TableFault> {
+        let item = Item::from(id.clone());
+        self.dispatcher
+            .offer_given_back(self.tables, item, self.now)
+    }
+
+    fn is_budget_spent(&self) -> bool {
+        self.budget.is_spent(self.tables)
+    }
+
+    fn watch(&mut self, id: &ItemId) {
+        self.dispatcher.tracker.watch(&Item::from(id.clone()));
+    }
+
+    fn evict(&mut self, mut ids: Vec<ItemId>) {
+        // Each purge passes all items of the instance.
+        ids.sort_unstable();
+        for ids in ids.chunk_by(|a, b| a.0 == b.0 && (a.1 == 0) == (b.1 == 0)) {
+            let items = ids.iter().map(|id| Item::from(id.clone()));
+            let states = items.filter_map(|item| self.dispatcher.untrack(&item));
+            let tickets = HashSet::from_iter(states.filter_map(|it| match it {
+                ItemState::Queued { ticket, .. } => Some(ticket),
+                ItemState::Delayed { .. } | ItemState::Leased { .. } => None,
+            }));
+            let first = Item::from(ids[0].clone());
+            self.dispatcher
+                .purge(first.key(), first.kind(), |it| tickets.contains(&it));
+        }
+    }
+}
+
+/// Returns whether an item is in memory, and whether it may be evicted.
+pub(crate) fn presence(dispatcher: &Dispatcher, item: &Item) -> Presence {
+    let is_in_use = || {
+        let key = item.key();
+        item.kind() == WorkKind::Orchestration
+            && (dispatcher.early.message(key).is_some()
+                || dispatcher.tokenless.has_ballot(key)
+                || dispatcher.flow_control.is_starting(key))
+    };
+    match dispatcher.tracker.is_plainly_queued(item) {
+        None => Presence::Absent,
+        Some(true) if !is_in_use() => Presence::Queued,
+        Some(_) => Presence::Pinned,
+    }
+}
