@@ -264,6 +264,20 @@ impl FlowControl {
         }
     }
 
+    /// Sets the task queues of all hubs that are [crowded](longhaul_limiter::Report::crowded).
+    pub(crate) fn set_crowded<'a>(
+        &mut self,
+        queues: impl Iterator<Item = &'a (HubId, QueueName)> + Clone,
+    ) {
+        for (hub, limited) in &mut self.hubs {
+            let of_hub = queues.clone().filter(|(of, _)| of == hub);
+            let names = of_hub.map(|(_, name)| name.clone()).collect();
+            if limited.gate.set_crowded(names) {
+                self.touched.insert(*hub);
+            }
+        }
+    }
+
     /// Removes the lanes that have been empty since the last call.
     pub fn sweep_gates(&mut self) {
         self.hubs.values_mut().for_each(|it| it.gate.sweep());

@@ -1,13 +1,15 @@
 //! Connects the queues to their [windows](Windows) on the index of waiting work: evicts items, and loads them again.
 //!
-//! An evicted item is not tracked at all. So only items without a history of leases and failures are evicted.
+//! An evicted item is not tracked at all. So items with a history of leases and failures are evicted only if they were set aside.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use foldhash::HashSet;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
-use longhaul_types::WorkKind;
-use longhaul_waiting::{Index, ItemId, Presence, Queues, Report, RowClass, Windows};
+use longhaul_limiter::{Need, QueueName, Vacancy};
+use longhaul_types::{HubId, WorkKind};
+use longhaul_waiting::{ClassId, Index, ItemId, Presence, Queues, Report, RowClass, Windows};
 
 use crate::queue::tracker::ItemState;
 use crate::report::on_disk::unread_work;
@@ -22,6 +24,8 @@ pub struct Paging {
     /// `None` while all waiting work has to stay in memory.
     index: Option<Arc<dyn Index>>,
     windows: Windows,
+    /// The classes in which the work of some tenants waits only on disk, with their needs, by task queue, as of the last tick.
+    crowded: BTreeMap<(HubId, QueueName), Vec<(ClassId, Need)>>,
 }
 
 /// One step in which the windows evict items from the queues, or load them.
@@ -30,6 +34,8 @@ pub struct Pager<'a> {
     tables: &'a mut dyn Tables,
     now: Now,
     budget: ReadBudget,
+    /// See [`Paging::delayed_max`]. The windows are not in their place during a step.
+    delayed_max: usize,
 }
 
 impl Paging {
@@ -64,6 +70,26 @@ impl Paging {
         unread.any(|it| kind.is_none() || it.class.work_kind() == kind)
     }
 
+    /// Returns whether [`Pager::tick`] has to be called even if no item is unread.
+    pub fn needs_ticks(&self) -> bool {
+        self.windows.has_set_aside() || !self.crowded.is_empty()
+    }
+
+    /// Lets the windows read the work of tenants that are no longer at their limits.
+    pub fn note_vacancies(&mut self, hub: HubId, vacancies: &[Vacancy]) {
+        for Vacancy {
+            account,
+            need,
+            room,
+        } in vacancies
+        {
+            let classes = self.crowded.get(&(hub, account.queue.clone()));
+            for (class, _) in classes.into_iter().flatten().filter(|(_, it)| it == need) {
+                self.windows.note_vacancy(*class, &account.tenant, *room);
+            }
+        }
+    }
+
     /// Returns whether a class of written work ends with this item.
     pub fn is_last_of_class(&self, item: &Item) -> bool {
         self.windows.is_last_of_class(&item.id())
@@ -81,8 +107,12 @@ impl Paging {
     /// Takes on an item that a worker has given back, if too many others are delayed in memory. Returns whether it has. The caller
     /// then forgets the item, and its window offers it again.
     pub(crate) fn set_aside(&mut self, tracker: &ItemTracker, item: &Item) -> bool {
-        let limit = (self.windows.size() / 2).max(DELAYED_MIN);
-        tracker.would_exceed(item, limit) && self.windows.set_aside(&item.id())
+        tracker.would_exceed(item, self.delayed_max()) && self.windows.set_aside(&item.id())
+    }
+
+    /// Returns the maximum number of items with one setback, and with several.
+    fn delayed_max(&self) -> usize {
+        (self.windows.size() / 2).max(DELAYED_MIN)
     }
 }
 
@@ -91,6 +121,7 @@ impl<'a> Pager<'a> {
     pub fn new(dispatcher: &'a mut Dispatcher, tables: &'a mut dyn Tables, now: Now) -> Self {
         Self {
             budget: ReadBudget::begin(tables),
+            delayed_max: dispatcher.paging.delayed_max(),
             dispatcher,
             tables,
             now,
@@ -122,12 +153,24 @@ impl<'a> Pager<'a> {
         self.with_windows(|windows, queues| windows.read(&*index, limit, is_wanted, queues))
     }
 
-    /// Must be called about once a second while there are [unread items](Paging::has_unread): see [`Windows::tick`].
+    /// Must be called about once a second while there are [unread items](Paging::has_unread), or [`Paging::needs_ticks`] says so: see
+    /// [`Windows::tick`]. Also tells the limiters in which task queues this leader wants to learn of vacancies.
     pub fn tick(self) {
         let flow_control = &self.dispatcher.flow_control;
-        let limited =
-            unread_work(self.dispatcher).filter(|it| it.waits_for_tenant_limits(flow_control));
-        let limited = Vec::from_iter(limited.map(|it| it.id));
+        let (mut limited, mut crowded) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        for work in
+            unread_work(self.dispatcher).filter(|it| it.waits_for_tenant_limits(flow_control))
+        {
+            limited.push(work.id);
+            if work.hides_tenants
+                && let (Some(queue), Some(need)) = (&work.queue, work.need)
+            {
+                let classes = crowded.entry((work.hub(), queue.name.clone()));
+                classes.or_default().push((work.id, need));
+            }
+        }
+        self.dispatcher.flow_control.set_crowded(crowded.keys());
+        self.dispatcher.paging.crowded = crowded;
         let is_limited = |class: &RowClass| limited.binary_search(&class.id()).is_ok();
         self.with_windows(|windows, queues| windows.tick(is_limited, queues));
     }
@@ -158,10 +201,25 @@ impl Queues for Pager<'_> {
         Ok(())
     }
 
-    fn load_given_back(&mut self, id: &ItemId) -> Result<(), TableFault> {
+    fn load_given_back(&mut self, id: &ItemId) -> Result<bool, TableFault> {
         let item = Item::from(id.clone());
         self.dispatcher
             .offer_given_back(self.tables, item, self.now)
+    }
+
+    fn evict_given_back(&mut self, id: &ItemId) -> bool {
+        let item = Item::from(id.clone());
+        let state = self.dispatcher.tracker.place(&item);
+        let may_go = matches!(state, Some(ItemState::Queued { lost: None, .. }))
+            && !is_in_use(self.dispatcher, &item);
+        if may_go {
+            self.evict(vec![id.clone()]);
+        }
+        may_go
+    }
+
+    fn has_room_for_given_back(&self) -> bool {
+        self.dispatcher.tracker.kept_after_several_setbacks() < self.delayed_max / 2
     }
 
     fn is_budget_spent(&self) -> bool {
@@ -191,16 +249,18 @@ impl Queues for Pager<'_> {
 
 /// Returns whether an item is in memory, and whether it may be evicted.
 pub(crate) fn presence(dispatcher: &Dispatcher, item: &Item) -> Presence {
-    let is_in_use = || {
-        let key = item.key();
-        item.kind() == WorkKind::Orchestration
-            && (dispatcher.early.message(key).is_some()
-                || dispatcher.tokenless.has_ballot(key)
-                || dispatcher.flow_control.is_starting(key))
-    };
     match dispatcher.tracker.is_plainly_queued(item) {
         None => Presence::Absent,
-        Some(true) if !is_in_use() => Presence::Queued,
+        Some(true) if !is_in_use(dispatcher, item) => Presence::Queued,
         Some(_) => Presence::Pinned,
     }
+}
+
+/// Returns whether another component depends on a queued turn.
+fn is_in_use(dispatcher: &Dispatcher, item: &Item) -> bool {
+    let key = item.key();
+    item.kind() == WorkKind::Orchestration
+        && (dispatcher.early.message(key).is_some()
+            || dispatcher.tokenless.has_ballot(key)
+            || dispatcher.flow_control.is_starting(key))
 }

@@ -136,6 +136,8 @@ pub struct Gate<C, T: Waiter> {
     session: Option<Session>,
     /// The lanes that have changed since the last report.
     changed: BTreeSet<u64>,
+    /// See [`Report::crowded`](crate::Report::crowded).
+    crowded: Vec<QueueName>,
     /// Whether the limiter needs one of these changes at once.
     is_urgent: bool,
 }
@@ -155,6 +157,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             ledger: Ledger::default(),
             session: None,
             changed: BTreeSet::new(),
+            crowded: Vec::new(),
             is_urgent: false,
         }
     }
@@ -463,6 +466,12 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     #[must_use]
     pub fn size(&self) -> (usize, usize) {
         (self.lanes.len(), self.index.len())
+    }
+
+    /// Returns the number of accounts that use a part of a limit.
+    #[must_use]
+    pub fn account_count(&self) -> usize {
+        self.ledger.len()
     }
 
     /// Returns the numbers of all lanes.

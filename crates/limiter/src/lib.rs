@@ -30,7 +30,7 @@ pub use gate::{Gate, Hold, LaneKey, LaneView, PERMIT_LIFETIME, Permitted, Place,
 pub use hub_queues::{Change, HubQueues, QUEUES_MAX, QUEUES_PER_HUB_MAX, Queue};
 pub use limiter::{Limit, Limiter, SILENCE_MAX, Status};
 pub use protocol::{
-    Account, Answer, Demand, Grant, Need, Report, SessionId, Usage, Want, WorkerPool,
+    Account, Answer, Demand, Grant, Need, Report, SessionId, Usage, Vacancy, Want, WorkerPool,
 };
 pub use selection::{
     DEFAULT_QUEUE, PRIORITY_TAG, QUEUE_TAG, Selection, Tags, Work, id_with_tenants,

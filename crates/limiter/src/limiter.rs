@@ -4,10 +4,12 @@
 //! told to send a report. So a call that waits for permits has no effect, and can be cancelled at any time.
 
 mod busy_pools;
+mod lane;
 mod meter;
 mod passing;
 mod queue;
 mod ranking;
+mod start_order;
 mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +20,7 @@ use longhaul_types::HashRange;
 
 use self::queue::{Granted, QueueState};
 use crate::hub_queues::HubQueues;
-use crate::protocol::{Account, Answer, Grant, Report, SessionId, Usage};
+use crate::protocol::{Account, Answer, Grant, Need, Report, SessionId, Usage, Vacancy};
 use crate::values::QueueName;
 
 /// A partition that sends no report for this long counts as holding nothing.
@@ -32,6 +34,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How often tenants that use nothing are forgotten.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Maximum number of vacancies that a session has not fetched.
+const VACANCIES_MAX: usize = 4_096;
 
 /// A limit that holds work back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -112,6 +117,10 @@ struct Session {
     unfetched_since: Instant,
     /// Whether its last answer has said that limits are contended.
     knows_contention: bool,
+    /// See [`Report::crowded`].
+    crowded: Vec<QueueName>,
+    /// The vacancies in these task queues that it has not fetched.
+    vacancies: Vec<Vacancy>,
 }
 
 impl Limiter {
@@ -172,6 +181,8 @@ impl Limiter {
             return reopen;
         };
         (session.next, session.heard) = (Some(report.sequence + 1), now);
+        session.crowded.clone_from(&report.crowded);
+        let were_full = self.full_tenants(&report);
         let mut changed = self.count(report, now);
         if opens {
             self.remove_split(now);
@@ -181,7 +192,43 @@ impl Limiter {
             changed = self.states.keys().cloned().collect();
         }
         self.grant(changed, now);
+        self.announce_vacancies(were_full);
         self.hand_out(range).unwrap_or(reopen)
+    }
+
+    /// Returns the accounts in a report that are at a limit of their tenant, each with the need to which that limit applies.
+    fn full_tenants(&self, report: &Report) -> Vec<(Account, Need)> {
+        let mut full = Vec::new();
+        for (account, ..) in &report.usage {
+            if let Some(state) = self.states.get(&account.queue) {
+                let needs = [Need::Start, Need::Run].into_iter();
+                let reached = needs.filter(|it| state.places_of(&account.tenant, *it) == 0);
+                full.extend(reached.map(|need| (account.clone(), need)));
+            }
+        }
+        full
+    }
+
+    /// Tells the crowded partitions which of these tenants have room that no waiting item has taken.
+    fn announce_vacancies(&mut self, were_full: Vec<(Account, Need)>) {
+        for (account, need) in were_full {
+            let room = self.states[&account.queue].places_of(&account.tenant, need);
+            if room == 0 {
+                continue;
+            }
+            for session in self.sessions.values_mut() {
+                if session.crowded.contains(&account.queue)
+                    && session.vacancies.len() < VACANCIES_MAX
+                {
+                    let account = account.clone();
+                    session.vacancies.push(Vacancy {
+                        account,
+                        need,
+                        room,
+                    });
+                }
+            }
+        }
     }
 
     /// Replaces the sessions for the same instances by an empty one, unless one of them is later.
@@ -208,6 +255,8 @@ impl Limiter {
             unfetched: Vec::new(),
             unfetched_since: now,
             knows_contention: false,
+            crowded: Vec::new(),
+            vacancies: Vec::new(),
         };
         self.sessions.insert(id.range, session);
         true
@@ -309,6 +358,7 @@ impl Limiter {
         Some(Answer::Permits {
             grants: grants.collect(),
             is_contended: session.knows_contention,
+            vacancies: std::mem::take(&mut session.vacancies),
         })
     }
 
@@ -384,7 +434,7 @@ impl Limiter {
         self.waits_since.is_none()
     }
 
-    /// Returns whether a session should send a report now: to fetch permits, to return those that are free, or to learn of its end.
+    /// Returns whether a session should send a report now: to fetch permits or vacancies, to return those that are free, or to learn of its end.
     #[must_use]
     pub fn has_news(&self, id: SessionId) -> bool {
         let session = self
@@ -393,7 +443,8 @@ impl Limiter {
             .filter(|it| it.id == id && it.next.is_some());
         session.is_none_or(|it| {
             let may_hoard = !it.knows_contention && !it.usage.is_empty();
-            !it.unfetched.is_empty() || (may_hoard && !self.contended.is_empty())
+            let has_answer = !it.unfetched.is_empty() || !it.vacancies.is_empty();
+            has_answer || (may_hoard && !self.contended.is_empty())
         })
     }
 

@@ -1,5 +1,7 @@
 //! The messages between the leader of a partition and the limiter.
 
+use std::num::NonZeroU64;
+
 use longhaul_types::HashRange;
 
 use crate::values::{Priority, QueueName, Tenant};
@@ -117,6 +119,8 @@ pub struct Report {
     pub usage: Vec<(Account, Usage, u32)>,
     /// The lanes that have changed.
     pub demands: Vec<Demand>,
+    /// The task queues in which the work of some tenants waits only on disk. The partition is told of their [vacancies](Vacancy).
+    pub crowded: Vec<QueueName>,
 }
 
 /// The items that wait in one lane: in one task queue, and for the same workers.
@@ -126,6 +130,8 @@ pub struct Demand {
     pub lane: u64,
     /// The task queue.
     pub queue: QueueName,
+    /// Equal for the lanes of all partitions whose items the same workers accept; `None` from a leader before release 0.5.
+    pub class: Option<NonZeroU64>,
     /// The need of all its items.
     pub need: Need,
     /// Their priority.
@@ -176,6 +182,19 @@ pub struct Grant {
     pub passes: bool,
 }
 
+/// A tenant that was at its limit for instances or concurrency, and has room again. Partitions then load its work from disk.
+///
+/// This is only a hint. If it is lost, the partitions find the work later, as they go through all tenants.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Vacancy {
+    /// The tenant and its task queue.
+    pub account: Account,
+    /// The need to which the limit applies.
+    pub need: Need,
+    /// Number of further items that it allows.
+    pub room: u32,
+}
+
 /// The limiter's answer to a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
@@ -185,6 +204,8 @@ pub enum Answer {
         grants: Vec<Grant>,
         /// Whether work waits for a limit anywhere, so that each permit that becomes free has to be reported at once.
         is_contended: bool,
+        /// The vacancies since the last answer, in the task queues that the report names as [crowded](Report::crowded).
+        vacancies: Vec<Vacancy>,
     },
     /// The session has ended, or was not opened.
     Reopen {

@@ -56,6 +56,12 @@ pub enum FullBudget {
          instances, or raise memory.waiting. Each distinct name, version and task queue with waiting work uses memory"
     )]
     Waiting(usize),
+    /// [`Memory::waiting`], mostly with the places of instances.
+    #[error(
+        "the instances that hold slots in task queues use up a node's memory for waiting work, {0} bytes; remove --instances and \
+         --tenant-instances from task queues whose instances run for a long time, terminate instances, or raise memory.waiting"
+    )]
+    Places(usize),
     /// [`Memory::waiting`], at a feature level that cannot keep waiting work on disk.
     #[error(
         "the backlog stays in memory until the upgrade from 0.3 is finalized, and has reached a node's limit of {0} bytes; \

@@ -24,7 +24,8 @@ use foldhash::HashMap;
 use longhaul_engine::TableFault;
 use longhaul_types::HubId;
 
-use self::window::Window;
+use self::set_aside::Read;
+use self::window::{LINE_SIZE_MIN, Window};
 use crate::class::{ClassId, RowClass};
 use crate::index::{ClassChange, Index, Report};
 use crate::position::{Group, ItemId, Position};
@@ -46,11 +47,18 @@ pub trait Queues {
     /// [`TableFault`] if the record cannot be read.
     fn load(&mut self, item: &ItemId) -> Result<(), TableFault>;
 
-    /// Does the same for an item that was [set aside](Windows::set_aside), so that it goes after other work.
+    /// Does the same for an item that was [set aside](Windows::set_aside), so that it goes after other work. Returns whether it has
+    /// queued the item.
     ///
     /// # Errors
     /// As [`Queues::load`].
-    fn load_given_back(&mut self, item: &ItemId) -> Result<(), TableFault>;
+    fn load_given_back(&mut self, item: &ItemId) -> Result<bool, TableFault>;
+
+    /// Removes such an item again, unless it has to stay in memory. Returns whether it has.
+    fn evict_given_back(&mut self, item: &ItemId) -> bool;
+
+    /// Returns whether the leader could keep many more items in memory that workers keep giving back.
+    fn has_room_for_given_back(&self) -> bool;
 
     /// Returns whether this step has read enough records.
     fn is_budget_spent(&self) -> bool;
@@ -82,6 +90,8 @@ pub struct Unread<'a> {
     pub class: &'a RowClass,
     /// Number of these items, as of the last checkpoint.
     pub items: u64,
+    /// Whether some groups may have all their items among them.
+    pub hides_groups: bool,
 }
 
 /// The windows of one leader on the classes of its ready work.
@@ -96,7 +106,7 @@ pub struct Windows {
     rows: HashMap<ItemId, (ClassId, Position)>,
     /// The classes that may have rows to read, those without a queued item first. A class may stand twice.
     to_read: VecDeque<ClassId>,
-    /// The memory for the rows that were set aside, as of the last [`Windows::wake`].
+    /// The memory for the rows that were set aside. It falls only in [`Windows::wake`].
     set_aside_bytes: usize,
 }
 
@@ -262,8 +272,28 @@ impl Windows {
             return false;
         };
         window.release(&row);
+        let before = window.set_aside.memory_bytes();
         window.set_aside.insert(&row);
+        self.set_aside_bytes += window.set_aside.memory_bytes() - before;
         true
+    }
+
+    /// Returns whether rows are set aside, or were until a moment ago.
+    #[must_use]
+    pub fn has_set_aside(&self) -> bool {
+        self.set_aside_bytes > 0
+    }
+
+    /// Reads up to `room` rows of a group before those of other closed groups, because its tenant is no longer at its limit.
+    pub fn note_vacancy(&mut self, id: ClassId, group: &Group, room: u32) {
+        let Some(window) = self.classes.get_mut(&id) else {
+            return;
+        };
+        let was_reading = window.wants_to_read(self.class_size);
+        window.note_vacancy(group, room, self.class_size);
+        if !was_reading && window.wants_to_read(self.class_size) {
+            self.to_read.push_back(id);
+        }
     }
 
     /// Returns whether [`Windows::read`] may have something to do.
@@ -312,7 +342,13 @@ impl Windows {
             {
                 limit -= self.fill(index, (id, from), room, limit, queues)?;
             }
-            limit -= self.sweep(index, id, limit, queues)?;
+            while limit > 0
+                && !queues.is_budget_spent()
+                && let Some(window) = self.classes.get_mut(&id)
+                && let Some(read) = window.set_aside.next_read(self.class_size)
+            {
+                limit -= self.sweep(index, (id, &read), limit, queues)?;
+            }
             if self
                 .classes
                 .get(&id)
@@ -329,15 +365,15 @@ impl Windows {
         &mut self,
         index: &dyn Index,
         (id, from): (ClassId, Position),
-        room: usize,
+        mut room: usize,
         limit: usize,
         queues: &mut dyn Queues,
     ) -> Result<usize, TableFault> {
-        let count = room.min(limit);
+        let count = room.max(LINE_SIZE_MIN).min(limit);
         // The further row tells whether the line goes on, and where.
         let rows = index.rows(id, &from, Some(&from.group), count + 1)?;
         let mut read = 0;
-        while read < rows.len().min(count) && (read == 0 || !queues.is_budget_spent()) {
+        while read < rows.len().min(count) && room > 0 && (read == 0 || !queues.is_budget_spent()) {
             let row = &rows[read];
             if self
                 .classes
@@ -346,6 +382,7 @@ impl Windows {
             {
                 queues.load(&row.item(id.hub))?;
                 self.note_known(id, row, queues);
+                room -= 1;
             }
             read += 1;
         }
@@ -355,53 +392,59 @@ impl Windows {
         Ok(read.max(1))
     }
 
-    /// Queues items that were set aside, if their pause has ended and they have room. Returns how many of `limit` rows it has read.
+    /// Queues items of a group that were set aside and are due. Returns how much of `limit` that has used: at least one.
     fn sweep(
         &mut self,
         index: &dyn Index,
-        id: ClassId,
+        (id, next): (ClassId, &Read),
         limit: usize,
         queues: &mut dyn Queues,
     ) -> Result<usize, TableFault> {
-        let Some(window) = self.classes.get_mut(&id).filter(|_| limit > 0) else {
-            return Ok(0);
-        };
-        let Some((from, mut room)) = window.set_aside.next_to_sweep(self.class_size) else {
-            return Ok(0);
-        };
-        let rows = index.rows(id, from, None, limit + 1)?;
-        let (mut read, mut loaded) = (0, Vec::new());
-        while read < rows.len().min(limit) && room > 0 && !queues.is_budget_spent() {
-            if window.set_aside.is_due(&rows[read]) {
-                queues.load_given_back(&rows[read].item(id.hub))?;
-                loaded.push(&rows[read]);
-                room -= 1;
+        let (group, count) = (&next.from.group, next.rows.min(limit));
+        let rows = index.rows(id, &next.from, Some(group), count + 1)?;
+        let (mut read, mut queued) = (0, Vec::new());
+        while read < rows.len().min(count)
+            && queued.len() < next.room
+            && (read == 0 || !queues.is_budget_spent())
+        {
+            let row = &rows[read];
+            if self.classes[&id].set_aside.is_due(row) {
+                let item = row.item(id.hub);
+                let is_queued = queues.load_given_back(&item)?;
+                self.note_known(id, row, queues);
+                if is_queued {
+                    queues.watch(&item);
+                    queued.push(row.clone());
+                }
             }
             read += 1;
         }
-        for row in &loaded {
-            self.note_known(id, row, queues);
-        }
-        let window = self.classes.get_mut(&id).expect("just seen");
-        for row in loaded {
-            if queues.presence(&row.item(id.hub)) == Presence::Pinned {
-                window.set_aside.note_queued(row);
-                queues.watch(&row.item(id.hub));
-            }
-        }
-        window.set_aside.move_cursor(rows.get(read).cloned());
+        let window = self.classes.get_mut(&id).expect("its sweep is reading");
+        window
+            .set_aside
+            .end_read(group, queued, rows.get(read).cloned());
         Ok(read.max(1))
     }
 
-    /// Must be called about once a second while there are [unread](Windows::unread) rows. Ends the pauses of rows that were set aside.
-    /// In the classes for which `is_limited` says that the limits of tenants may hold their items back, it also replaces the lines that
-    /// have not moved by closed ones, whose tenants may be within their limits.
+    /// Must be called about once a second while there are [unread](Windows::unread) rows or rows that were
+    /// [set aside](Windows::has_set_aside). Ends the pauses of the latter. In the classes for which `is_limited` says that the limits of
+    /// tenants may hold their items back, it also replaces the groups in memory by others, whose tenants may be within their limits.
     pub fn tick(&mut self, is_limited: impl Fn(&RowClass) -> bool, queues: &mut dyn Queues) {
-        let mut evicted = Vec::new();
+        let (mut evicted, has_room) = (Vec::new(), queues.has_room_for_given_back());
         for (id, window) in &mut self.classes {
             let closed = window.close_idle_lines(window.is_crowded() && is_limited(&window.class));
             evicted.extend(closed.iter().map(|row| row.item(id.hub)));
-            window.set_aside.tick();
+            window.open_extra_lines(self.class_size);
+            window.set_aside.tick(has_room);
+            if !window.set_aside.is_empty() && is_limited(&window.class) {
+                for row in window.set_aside.rotate() {
+                    if queues.evict_given_back(&row.item(id.hub)) {
+                        self.rows.remove(&row.item(id.hub));
+                        window.release(&row);
+                        window.set_aside.put_back(&row);
+                    }
+                }
+            }
             window.restart_if_passed(self.class_size);
         }
         for item in &evicted {
@@ -417,6 +460,7 @@ impl Windows {
             id: *id,
             class: &window.class,
             items: window.unread_rows(),
+            hides_groups: window.hides_groups(),
         });
         all.filter(|it| it.items > 0)
     }

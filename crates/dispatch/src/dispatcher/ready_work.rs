@@ -108,16 +108,16 @@ impl Dispatcher {
         Ok(withheld)
     }
 
-    /// Queues an item that was set aside, like one whose delay has ended after several setbacks.
+    /// Queues an item that was set aside, like one whose delay has ended after several setbacks. Returns whether it has.
     pub(crate) fn offer_given_back(
         &mut self,
         tables: &mut dyn Tables,
         item: Item,
         now: Now,
-    ) -> Result<(), TableFault> {
+    ) -> Result<bool, TableFault> {
         let stored = self.read_stored(tables, &item, now)?;
         let Some((class, _)) = stored.filter(|_| self.tracker.place(&item).is_none()) else {
-            return Ok(());
+            return Ok(false);
         };
         if let Item::Batch(key) = &item {
             self.batch_limits.shrink(key);
@@ -133,7 +133,7 @@ impl Dispatcher {
         {
             self.tracker.set_ended(item.key(), true);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Returns the class of an item that is ready, and since when it has been, in real time.

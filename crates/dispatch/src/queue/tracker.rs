@@ -407,6 +407,11 @@ impl ItemTracker {
         })
     }
 
+    /// Returns that number for items with several setbacks.
+    pub(crate) fn kept_after_several_setbacks(&self) -> usize {
+        self.kept[Setbacks::Several as usize]
+    }
+
     /// Stops counting an entry that was removed.
     fn release(&mut self, item: &Item, entry: &Entry) {
         self.parked[item.kind() as usize] -= u64::from(entry.is_parked());

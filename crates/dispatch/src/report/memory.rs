@@ -19,6 +19,8 @@ const DELAYED_BYTES: usize = 600;
 const LEASED_BYTES: usize = 500;
 /// An instance that counts against the limit of a task queue.
 const PLACE_BYTES: usize = 250;
+/// A tenant that uses a part of a limit, here and at the limiter. The limiter may be on another node, where it is not counted.
+const ACCOUNT_BYTES: usize = 450;
 
 /// A lease together with its item and its row in a window.
 const WHOLE_LEASE_BYTES: usize = 1_600;
@@ -38,6 +40,19 @@ pub struct ClassCounts {
 /// Returns the estimated size of the leased items in bytes. No checkpoint evicts them.
 pub fn lease_bytes(dispatcher: &Dispatcher) -> usize {
     dispatcher.leases.all().len() * WHOLE_LEASE_BYTES
+}
+
+/// Returns the estimated size of the places of instances and the accounts of their tenants in bytes. No checkpoint evicts them.
+pub fn place_bytes(dispatcher: &Dispatcher) -> usize {
+    let hubs = dispatcher.flow_control.hubs().values();
+    hubs.map(|it| it.places.len() * PLACE_BYTES + it.gate.account_count() * ACCOUNT_BYTES)
+        .sum()
+}
+
+/// Returns the number of a task hub's instances that hold a place.
+pub fn places_in(dispatcher: &Dispatcher, hub: HubId) -> usize {
+    let limited = dispatcher.flow_control.hubs().get(&hub);
+    limited.map_or(0, |it| it.places.len())
 }
 
 /// Counts the classes of a task hub's written work.
@@ -64,11 +79,6 @@ pub fn total_bytes(dispatcher: &Dispatcher) -> usize {
     let classes = queues.map(|(.., it)| it.queue.class_count() + it.given_back.class_count());
     let gates = dispatcher.flow_control.gates().map(|(_, gate)| gate.size());
     let gated = gates.map(|(lanes, items)| lanes * CLASS_BYTES + items * GATED_BYTES);
-    let places = dispatcher
-        .flow_control
-        .hubs()
-        .values()
-        .map(|it| it.places.len());
     tracked.instances * INSTANCE_BYTES
         + tracked.instances_with_activities * ACTIVITY_MAP_BYTES
         + tracked.activities * ACTIVITY_BYTES
@@ -76,6 +86,6 @@ pub fn total_bytes(dispatcher: &Dispatcher) -> usize {
         + gated.sum::<usize>()
         + dispatcher.tracker.delays().len() * DELAYED_BYTES
         + dispatcher.leases.all().len() * LEASED_BYTES
-        + places.sum::<usize>() * PLACE_BYTES
+        + place_bytes(dispatcher)
         + dispatcher.paging.windows().memory_bytes()
 }

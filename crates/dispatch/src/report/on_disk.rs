@@ -21,6 +21,8 @@ pub(crate) struct UnreadWork<'a> {
     pub(crate) rows: &'a RowClass,
     pub(crate) kind: WorkKind,
     pub(crate) items: u64,
+    /// Whether some tenants may have all their work of this class among them.
+    pub(crate) hides_tenants: bool,
     /// Their task queue.
     pub(crate) queue: Option<Arc<Queue>>,
     /// Their need, if they will wait at the gate.
@@ -143,6 +145,7 @@ pub(crate) fn unread_work(dispatcher: &Dispatcher) -> impl Iterator<Item = Unrea
             rows: unread.class,
             kind: unread.class.work_kind()?,
             items: unread.items,
+            hides_tenants: unread.hides_groups,
             need: gated.map(|(_, need)| *need),
             queue: selected.map(|(queue, _)| queue),
         })

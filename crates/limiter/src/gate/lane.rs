@@ -1,6 +1,8 @@
 //! The items of one task queue that wait for the same workers, with the same need and priority.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::num::NonZeroU64;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
@@ -42,6 +44,8 @@ impl<T> Permit<T> {
 #[derive(Debug)]
 pub(super) struct Lane<C, T> {
     pub(super) key: LaneKey<C>,
+    /// See [`Demand::class`]. Nodes of different builds may compute different hashes, which only makes the order less exact.
+    class_hash: Option<NonZeroU64>,
     waiting: BTreeMap<Position, T>,
     /// Numbers of the waiting items by [`Waiter::since`].
     ages: BTreeMap<i64, usize>,
@@ -70,10 +74,12 @@ pub(super) struct Lane<C, T> {
     pub(super) unreported: Option<Tenant>,
 }
 
-impl<C, T: Waiter> Lane<C, T> {
+impl<C: Hash, T: Waiter> Lane<C, T> {
     pub(super) fn new(key: LaneKey<C>, is_paused: bool) -> Self {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&key.class);
         Self {
             key,
+            class_hash: NonZeroU64::new(hash),
             waiting: BTreeMap::new(),
             ages: BTreeMap::new(),
             has_batches: false,
@@ -207,6 +213,7 @@ impl<C, T: Waiter> Lane<C, T> {
         Demand {
             lane: number,
             queue: self.key.queue.clone(),
+            class: self.class_hash,
             need: self.key.need,
             priority: self.priority_for_permits(),
             room: self.window.saturating_sub(self.permitted.len() as u32),

@@ -6,6 +6,7 @@ use std::time::Instant;
 use super::lane::Permit;
 use super::{Gate, PERMIT_LIFETIME, Waiter};
 use crate::protocol::{Grant, Report, SessionId, Usage};
+use crate::values::QueueName;
 
 /// Maximum number of tenants whose items one report counts.
 const WANTS_MAX: usize = 2_000;
@@ -72,6 +73,14 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         self.session.as_ref().is_some_and(is_news)
     }
 
+    /// Sets the task queues that are [crowded](Report::crowded). Returns whether they have changed.
+    pub fn set_crowded(&mut self, queues: Vec<QueueName>) -> bool {
+        let has_changed = self.crowded != queues;
+        self.crowded = queues;
+        self.is_urgent |= has_changed;
+        has_changed
+    }
+
     /// Returns whether items wait for permits.
     #[must_use]
     pub fn wants_permits(&self) -> bool {
@@ -100,6 +109,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             sequence: session.next - 1,
             usage: self.ledger.report(),
             demands,
+            crowded: self.crowded.clone(),
         })
     }
 

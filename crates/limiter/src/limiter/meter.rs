@@ -79,7 +79,8 @@ impl Meter {
         }
     }
 
-    fn places(&self, limits: Limits, need: Need) -> u32 {
+    /// Returns how many further items the limit for instances or concurrency allows.
+    pub(super) fn places(&self, limits: Limits, need: Need) -> u32 {
         let left = |limit: Option<u32>, used| limit.map_or(u32::MAX, |it| it.saturating_sub(used));
         match need {
             Need::Start => left(limits.instances, self.usage.instances),
@@ -122,6 +123,11 @@ impl Meter {
             .filter(|pace| self.capacity(*pace) >= ONE_TOKEN)?;
         let missing = (1.0 - self.tokens).max(0.0);
         Some(self.refilled + Duration::from_secs_f64(missing / pace.0) + Duration::from_micros(1))
+    }
+
+    /// Returns whether it has instances, but neither running work nor unused permits.
+    pub(super) fn holds_only_places(&self) -> bool {
+        self.usage.instances > 0 && self.usage.running == 0 && self.usage.unused == 0
     }
 
     /// Returns whether a new meter would be in the same state.

@@ -1,27 +1,26 @@
 //! One task queue at the limiter: chooses the lane and the tenant of each permit.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use longhaul_types::HashRange;
 
 use super::busy_pools::{BusyPools, Contender};
+use super::lane::{Lane, LaneId, Wanted};
 use super::meter::{Allowance, Meter};
-use super::passing::{HOLDERS_MAX, Passing};
+use super::passing::Passing;
 use super::ranking::{LeftoverReason, Ranking};
+use super::start_order::StartOrder;
 use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
 use crate::definition::Definition;
 use crate::hub_queues::Queue;
-use crate::protocol::{Demand, Grant, Need, Usage, WorkerPool};
-use crate::values::{Priority, Tenant};
+use crate::protocol::{Demand, Grant, Need, Usage};
+use crate::values::Tenant;
 
 /// Maximum number of waiting tenants whose room is added up for a status.
 const STATUS_TENANTS_MAX: usize = 1_000;
-
-/// The partition of a lane, and its number there.
-pub(super) type LaneId = (HashRange, u64);
 
 /// A new permit.
 pub(super) struct Granted {
@@ -39,6 +38,7 @@ pub(super) struct QueueState {
     passing: Passing,
     ranking: Ranking,
     busy_pools: BusyPools,
+    start_order: StartOrder,
     /// The lanes in which items wait.
     lanes: BTreeMap<LaneId, Lane>,
     /// Number of permits so far.
@@ -47,31 +47,6 @@ pub(super) struct QueueState {
     last_served: [u64; ROUNDS],
     /// The limit of the whole task queue that has prevented the last permit.
     reached: Option<Limit>,
-}
-
-#[derive(Debug)]
-struct Lane {
-    need: Need,
-    priority: Priority,
-    round: Round,
-    room: u32,
-    leftovers: Option<LeftoverReason>,
-    pool: WorkerPool,
-    has_workers: bool,
-    /// Number of the last permit that it has got.
-    last_served: u64,
-    wants: BTreeMap<Tenant, Wanted>,
-    /// The tenants that are not blocked. A turn here is too early if the tenant has been served in another lane since.
-    turns: BTreeSet<(u64, Tenant)>,
-}
-
-#[derive(Debug)]
-struct Wanted {
-    count: u32,
-    since: VecDeque<i64>,
-    tokens: VecDeque<u32>,
-    /// `None` while the tenant is blocked.
-    turn: Option<u64>,
 }
 
 impl QueueState {
@@ -84,6 +59,7 @@ impl QueueState {
             passing: Passing::default(),
             ranking: Ranking::default(),
             busy_pools: BusyPools::default(),
+            start_order: StartOrder::default(),
             lanes: BTreeMap::new(),
             granted: 0,
             last_served: [0; ROUNDS],
@@ -140,7 +116,24 @@ impl QueueState {
     }
 
     fn unblock(&mut self, tenant: &Tenant) {
-        for id in self.tenants.unblock(tenant) {
+        let lanes = self.tenants.unblock(tenant);
+        self.give_turns(tenant, lanes);
+    }
+
+    /// Lets the starts of a tenant compete again that have waited for an older one.
+    fn resume_starts(&mut self, tenant: &Tenant) {
+        let lanes = self.start_order.resume(tenant);
+        self.give_turns(tenant, lanes);
+    }
+
+    fn resume_all_starts(&mut self) {
+        for (tenant, lanes) in self.start_order.resume_all() {
+            self.give_turns(&tenant, lanes);
+        }
+    }
+
+    fn give_turns(&mut self, tenant: &Tenant, lanes: BTreeSet<LaneId>) {
+        for id in lanes {
             if let Some(lane) = self.lanes.get_mut(&id) {
                 let turn = self
                     .tenants
@@ -159,8 +152,18 @@ impl QueueState {
         now: Instant,
     ) {
         let id = (range, demand.lane);
+        if demand.need == Need::Start {
+            let had_workers = self.lanes.get(&id).is_some_and(|it| it.has_workers);
+            if had_workers && !demand.has_workers {
+                self.resume_all_starts();
+            }
+            for want in &demand.wants {
+                self.resume_starts(&want.tenant);
+            }
+        }
         self.ranking.note_demand(id, &demand, now);
         let lane = self.lanes.entry(id).or_insert_with(|| Lane {
+            class: demand.class,
             need: demand.need,
             priority: demand.priority,
             round: Round::of(self.queue.effective(), demand.priority, demand.need),
@@ -218,6 +221,7 @@ impl QueueState {
     /// Forgets the demands of a partition.
     pub(super) fn forget(&mut self, range: HashRange) {
         self.lanes.retain(|(of, _), _| *of != range);
+        self.resume_all_starts();
     }
 
     /// Grants the next permit, if the limits allow one, and a lane has room for it or it passes.
@@ -227,8 +231,19 @@ impl QueueState {
             self.unblock(&tenant);
         }
         self.ranking.prune(|id| self.lanes.contains_key(&id), now);
-        let (chosen, turn, tenant) = self.choose(now)?;
-        let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
+        let (chosen, id, turn, tenant) = loop {
+            let (chosen, turn, tenant) = self.choose(now)?;
+            let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
+            let is_ordered = self
+                .queue
+                .effective()
+                .limits_of(&tenant)
+                .instances
+                .is_some();
+            if !(is_ordered && self.start_order.defer(&mut self.lanes, id, &tenant)) {
+                break (chosen, id, turn, tenant);
+            }
+        };
         let tokens = self.tokens_for(id, &tenant, now);
         let definition = self.queue.effective();
         let passes = self
@@ -249,6 +264,9 @@ impl QueueState {
         self.total.grant(usage);
         self.tenants
             .grant(definition, &tenant, (usage, round, turn), now);
+        if usage.instances > 0 {
+            self.resume_starts(&tenant);
+        }
         let (range, lane) = id;
         let grant = Grant {
             lane,
@@ -322,20 +340,25 @@ impl QueueState {
         Some(chosen.clone())
     }
 
-    /// Returns the lane with the tenant's oldest start, if `chosen` has starts.
+    /// Returns the lane with the tenant's oldest start among those that could take the permit of `chosen`, if that has starts.
     fn with_oldest_start(&self, chosen: LaneId, tenant: &str) -> Option<LaneId> {
-        let chosen = self
-            .lanes
-            .get(&chosen)
-            .filter(|it| it.need == Need::Start)?;
         let order = |it: &Lane| (it.need, it.priority, self.ranking.of(it.pool, it.leftovers));
+        let of_starts = self.lanes.get(&chosen).filter(|it| it.need == Need::Start);
+        let wanted = order(of_starts?);
         let lanes = self
             .lanes
             .iter()
-            .filter(|(_, lane)| lane.room > 0 && order(lane) == order(chosen));
-        let starts =
-            lanes.filter_map(|(id, lane)| Some((*lane.wants.get(tenant)?.since.front()?, *id)));
+            .filter(|(id, lane)| (lane.room > 0 || **id == chosen) && order(lane) == wanted);
+        let starts = lanes.filter_map(|(id, lane)| {
+            let competing = lane.wants.get(tenant).filter(|it| it.turn.is_some())?;
+            Some((*competing.since.front()?, *id))
+        });
         starts.min().map(|(_, id)| id)
+    }
+
+    /// Returns how many further items a tenant's own limit for this need allows.
+    pub(super) fn places_of(&self, tenant: &str, need: Need) -> u32 {
+        self.tenants.places(self.queue.effective(), tenant, need)
     }
 
     /// Returns whether work waited for a limit when [`QueueState::grant`] last returned `None`.
@@ -352,14 +375,15 @@ impl QueueState {
         of_queue.into_iter().chain(self.tenants.next_token()).min()
     }
 
-    /// Forgets the tenants that use nothing. Lanes in which they wait learn their next turns first.
+    /// Forgets the tenants that use nothing, and the turns of those that only hold places. Lanes in which they wait learn their next
+    /// turns first.
     pub(super) fn sweep(&mut self, now: Instant) {
         let definition = self.queue.effective();
-        let idle = self.tenants.idle(definition, now);
+        let resting = self.tenants.resting(definition, now);
         for lane in self.lanes.values_mut() {
             // Either may be very large.
-            let candidates = match idle.len() < lane.wants.len() {
-                true => Vec::from_iter(idle.iter().cloned()),
+            let candidates = match resting.len() < lane.wants.len() {
+                true => Vec::from_iter(resting.iter().cloned()),
                 false => Vec::from_iter(lane.wants.keys().cloned()),
             };
             for tenant in candidates {
@@ -370,7 +394,7 @@ impl QueueState {
                 }
             }
         }
-        self.tenants.forget(&idle);
+        self.tenants.forget(definition, &resting);
         self.passing.sweep();
     }
 
@@ -401,77 +425,5 @@ impl QueueState {
             status.held_by[need as usize] = of_queue.or(of_tenant.map(Limit::of_tenant));
         }
         status
-    }
-}
-
-impl Lane {
-    fn remove(&mut self, tenant: &Tenant) -> Option<Wanted> {
-        let wanted = self.wants.remove(tenant)?;
-        if let Some(turn) = wanted.turn {
-            self.turns.remove(&(turn, tenant.clone()));
-        }
-        Some(wanted)
-    }
-
-    fn set_turn(&mut self, tenant: &Tenant, turn: Option<u64>) {
-        let Some(wanted) = self.wants.get_mut(tenant) else {
-            return;
-        };
-        if let Some(before) = std::mem::replace(&mut wanted.turn, turn) {
-            self.turns.remove(&(before, tenant.clone()));
-        }
-        self.turns.extend(turn.map(|turn| (turn, tenant.clone())));
-    }
-
-    /// Returns the tenant with the earliest turn that has not reached a limit of its own.
-    fn next_tenant(
-        &mut self,
-        id: LaneId,
-        tenants: &mut Tenants,
-        definition: &Definition,
-        now: Instant,
-    ) -> Option<(u64, Tenant)> {
-        loop {
-            let (turn, tenant) = self.turns.first()?.clone();
-            let next_turn = tenants.next_turn(definition, &tenant, self.round);
-            if turn < next_turn {
-                self.set_turn(&tenant, Some(next_turn));
-            } else if tenants.block(definition, &tenant, (id, self.need), now) {
-                self.set_turn(&tenant, None);
-            } else {
-                return Some((turn, tenant));
-            }
-        }
-    }
-
-    /// Returns the first tenant that `passes` and has not reached a limit of its own, with its turn.
-    fn passing_tenant(
-        &self,
-        passes: impl Fn(&Tenant) -> bool,
-        tenants: &mut Tenants,
-        definition: &Definition,
-        now: Instant,
-    ) -> Option<(u64, Tenant)> {
-        let (turn, tenant) = self.turns.iter().take(HOLDERS_MAX).find(|(_, tenant)| {
-            passes(tenant)
-                && tenants
-                    .reached(definition, tenant, self.need, now)
-                    .is_none()
-        })?;
-        let next_turn = tenants.next_turn(definition, tenant, self.round);
-        Some((next_turn.max(*turn), tenant.clone()))
-    }
-
-    fn serve(&mut self, tenant: &Tenant) {
-        self.room = self.room.saturating_sub(1);
-        let Some(wanted) = self.wants.get_mut(tenant) else {
-            return;
-        };
-        wanted.count -= 1;
-        wanted.since.pop_front();
-        wanted.tokens.pop_front();
-        if wanted.count == 0 {
-            self.remove(tenant);
-        }
     }
 }

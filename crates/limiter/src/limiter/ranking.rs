@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::queue::LaneId;
+use super::lane::LaneId;
 use crate::protocol::{Demand, WorkerPool};
 
 /// How long a pool counts as busy after an expiry, unless a stream asks there again. It ends because the cause may lie in one partition.

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use super::Limit;
+use super::lane::LaneId;
 use super::meter::{Allowance, Meter};
-use super::queue::LaneId;
 use crate::definition::Definition;
 use crate::protocol::{Need, Usage};
 use crate::values::{Priority, Tenant};
@@ -52,7 +52,8 @@ pub(super) struct Tenants {
 #[derive(Debug)]
 struct State {
     meter: Meter,
-    last_turns: [u64; ROUNDS],
+    /// `None` while it rests. That is most of the time for a tenant whose instances sleep, and there may be very many of those.
+    last_turns: Option<Box<[u64; ROUNDS]>>,
 }
 
 fn allowance(definition: &Definition, tenant: &str) -> Allowance {
@@ -85,7 +86,7 @@ impl Tenants {
     fn state(&mut self, definition: &Definition, tenant: &Tenant, now: Instant) -> &mut State {
         let new = || State {
             meter: Meter::new(self.origin),
-            last_turns: [0; ROUNDS],
+            last_turns: None,
         };
         let state = self.states.entry(tenant.clone()).or_insert_with(new);
         state.meter.refill(allowance(definition, tenant), now);
@@ -99,9 +100,9 @@ impl Tenants {
 
     /// Returns the earliest turn that a tenant may have.
     pub(super) fn next_turn(&self, definition: &Definition, tenant: &str, round: Round) -> u64 {
-        self.states
-            .get(tenant)
-            .map_or(0, |it| it.last_turns[round.0] + stride(definition, tenant))
+        let state = self.states.get(tenant);
+        let last_turns = state.and_then(|it| it.last_turns.as_ref());
+        last_turns.map_or(0, |it| it[round.0] + stride(definition, tenant))
     }
 
     /// Returns whether a tenant has reached one of its limits. If so, remembers that it waits in this lane.
@@ -156,7 +157,7 @@ impl Tenants {
         self.clocks[round.0] = clock;
         let state = self.state(definition, tenant, now);
         state.meter.grant(permit);
-        state.last_turns[round.0] = clock;
+        state.last_turns.get_or_insert_default()[round.0] = clock;
     }
 
     pub(super) fn replace(
@@ -210,18 +211,36 @@ impl Tenants {
             .reached(definition.limits_of(tenant), need)
     }
 
-    /// Returns the tenants that use nothing.
-    pub(super) fn idle(&mut self, definition: &Definition, now: Instant) -> BTreeSet<Tenant> {
-        let idle = self.states.iter_mut().filter_map(|(tenant, state)| {
-            let allowance = allowance(definition, tenant);
-            state.meter.refill(allowance, now);
-            state.meter.is_idle(allowance).then(|| tenant.clone())
-        });
-        idle.collect()
+    /// See [`Meter::places`].
+    pub(super) fn places(&self, definition: &Definition, tenant: &str, need: Need) -> u32 {
+        let limits = definition.limits_of(tenant);
+        match self.states.get(tenant) {
+            Some(state) => state.meter.places(limits, need),
+            None => Meter::new(self.origin).places(limits, need),
+        }
     }
 
-    /// Forgets tenants, with their last turns.
-    pub(super) fn forget(&mut self, tenants: &BTreeSet<Tenant>) {
-        self.states.retain(|tenant, _| !tenants.contains(tenant));
+    /// Returns the tenants that use nothing, and those that only hold places and still have their last turns.
+    pub(super) fn resting(&mut self, definition: &Definition, now: Instant) -> BTreeSet<Tenant> {
+        let resting = self.states.iter_mut().filter_map(|(tenant, state)| {
+            let allowance = allowance(definition, tenant);
+            state.meter.refill(allowance, now);
+            let has_turns_to_forget = state.last_turns.is_some() && state.meter.holds_only_places();
+            (has_turns_to_forget || state.meter.is_idle(allowance)).then(|| tenant.clone())
+        });
+        resting.collect()
+    }
+
+    /// Forgets the last turns of resting tenants, and all about those that use nothing.
+    pub(super) fn forget(&mut self, definition: &Definition, resting: &BTreeSet<Tenant>) {
+        for tenant in resting {
+            let Some(state) = self.states.get_mut(tenant) else {
+                continue;
+            };
+            state.last_turns = None;
+            if state.meter.is_idle(allowance(definition, tenant)) {
+                self.states.remove(tenant);
+            }
+        }
     }
 }

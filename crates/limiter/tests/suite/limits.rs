@@ -3,6 +3,8 @@
 mod batches;
 mod leftovers;
 mod passing;
+mod start_order;
+mod vacancies;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use longhaul_limiter::{
     Account, Answer, Change, Definition, Gate, HubQueues, LaneKey, Limit, Limiter, Limits, Need,
-    PERMIT_LIFETIME, Pause, Place, Priority, SILENCE_MAX, SessionId, Status,
+    PERMIT_LIFETIME, Pause, Place, Priority, SILENCE_MAX, SessionId, Status, Vacancy,
 };
 use longhaul_types::HashRange;
 
@@ -83,6 +85,9 @@ struct Leader {
     id: SessionId,
     reported: Instant,
     is_silent: bool,
+    /// Whether streams ask this partition for work.
+    is_asked: bool,
+    vacancies: Vec<Vacancy>,
 }
 
 struct Cluster {
@@ -115,6 +120,8 @@ impl Cluster {
             },
             reported: now,
             is_silent: false,
+            is_asked: true,
+            vacancies: Vec::new(),
         });
         Self {
             limiter: Limiter::new(1, queues.clone(), now),
@@ -173,7 +180,7 @@ impl Cluster {
         for leader in self.leaders.iter_mut().filter(|it| !it.is_silent) {
             let (gate, accepts) = (&mut leader.gate, |class: &u8| *class != UNWANTED);
             gate.expire(self.now, |_| self.slots.is_some());
-            while let Some(slots) = self.slots
+            while let Some(slots) = self.slots.filter(|_| leader.is_asked)
                 && gate.ask(POOL, accepts, slots).is_some()
             {
                 let taken = gate.take(accepts, slots, self.now).expect("offered");
@@ -200,7 +207,11 @@ impl Cluster {
                 Answer::Permits {
                     grants,
                     is_contended,
-                } => gate.receive(leader.id, grants, is_contended, self.now),
+                    vacancies,
+                } => {
+                    gate.receive(leader.id, grants, is_contended, self.now);
+                    leader.vacancies.extend(vacancies);
+                }
                 Answer::Reopen { .. } => gate.close(),
             }
         }

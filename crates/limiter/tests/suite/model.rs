@@ -408,6 +408,7 @@ impl World {
             sequence: 0,
             usage: Vec::new(),
             demands: Vec::new(),
+            crowded: Vec::new(),
         };
         limiter.report(report, now);
     }
@@ -485,6 +486,7 @@ impl World {
             Answer::Permits {
                 grants,
                 is_contended,
+                ..
             } if is_awaited => {
                 leader.unused.clone_from(&grants);
                 leader.gate.receive(id, grants, is_contended, instant);

@@ -54,6 +54,8 @@ pub(super) struct Indexed {
     /// The leader's memory after the last checkpoint.
     pub(super) written_bytes: usize,
     next_tick: Instant,
+    /// Whether the job that reads will wake up for it.
+    is_ticking: bool,
 }
 
 impl Leader {
@@ -79,6 +81,7 @@ impl Leader {
             marks_due: Instant::now(),
             written_bytes: usize::MAX,
             next_tick: Instant::now() + TICK_INTERVAL,
+            is_ticking: false,
         });
         self.stop_walking(tables);
         (notifications.timers, notifications.reading) = (true, true);
@@ -193,6 +196,9 @@ impl Leader {
             self.reconsider_released(tables, || now, notifications)?;
             notifications.reading |= self.wants_rows();
         }
+        // Setting an item aside writes nothing, so no checkpoint would wake the job.
+        let is_asleep = self.indexed.as_ref().is_some_and(|it| !it.is_ticking);
+        notifications.reading |= is_asleep && self.dispatcher.paging.needs_ticks();
         Ok(())
     }
 
@@ -216,12 +222,17 @@ impl Leader {
         if self.until_next_page().is_zero() {
             self.read_next_page(tables, page, now, notifications)?;
         }
+        let paging = &self.dispatcher.paging;
+        let is_ticking = paging.has_unread(None) || paging.needs_ticks() || self.lacks_signs();
+        if let Some(indexed) = &mut self.indexed {
+            indexed.is_ticking = is_ticking;
+        }
         Ok(if self.wants_rows() {
             Some(Duration::ZERO)
         } else if self.has_next_page() {
             Some(self.until_next_page())
         } else {
-            until_tick.filter(|_| self.dispatcher.paging.has_unread(None) || self.lacks_signs())
+            until_tick.filter(|_| is_ticking)
         })
     }
 

@@ -20,11 +20,12 @@ impl Leader {
     /// Updates this leader's share of the node's memory for waiting work. Work that the next checkpoint can evict counts as
     /// [unwritten](Leader::unwritten_bytes) instead.
     pub(crate) fn count_memory(&mut self) {
-        let (bytes, leased) = (self.memory_bytes(), memory::lease_bytes(&self.dispatcher));
+        let bytes = self.memory_bytes();
+        let pinned = memory::lease_bytes(&self.dispatcher) + memory::place_bytes(&self.dispatcher);
         let written = self
             .indexed
             .as_ref()
-            .map_or(bytes, |it| it.written_bytes.max(leased).min(bytes));
+            .map_or(bytes, |it| it.written_bytes.max(pinned).min(bytes));
         self.unwritten_bytes = (bytes - written) as u64;
         self.memory.set(written);
         let is_upgrading = match &self.indexed {

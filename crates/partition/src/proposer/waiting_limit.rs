@@ -3,7 +3,7 @@
 //! Calls for those that exist are accepted. They may let work end, or repeat a call that has taken effect. So are those of a
 //! task hub in which little waits, such as the one of the batch jobs with which an operator drains the node.
 
-use longhaul_dispatch::report;
+use longhaul_dispatch::report::{self, memory};
 use longhaul_engine::message::MessageBody;
 use longhaul_engine::{Command, InstanceKey, Tables};
 use longhaul_types::Feature;
@@ -12,7 +12,7 @@ use crate::errors::ProposeError;
 use crate::leader::Leader;
 use crate::memory::{Budget, FullBudget};
 
-/// Number of work items and alarms that each task hub may always have in a partition.
+/// Number of work items, alarms and places that each task hub may always have in a partition.
 const RESERVED_ITEMS: usize = 16;
 
 /// Checks whether `command` may follow the commands that are `under_way`.
@@ -41,12 +41,15 @@ pub(super) fn admit<'a>(
         .filter(|it| it.hub == key.hub)
         .collect();
     let alarms = leader.timers.count_of_hub(key.hub, RESERVED_ITEMS);
-    let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + of_hub.len();
+    let places = memory::places_in(&leader.dispatcher, key.hub);
+    let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + places + of_hub.len();
     if is_owned && is_new && waiting >= RESERVED_ITEMS && !of_hub.contains(&key) {
-        let full = if tables.partition().level.has(Feature::WaitingIndex) {
-            FullBudget::Waiting(budget.bytes_max())
-        } else {
+        let full = if !tables.partition().level.has(Feature::WaitingIndex) {
             FullBudget::UnfinishedUpgrade(budget.bytes_max())
+        } else if 2 * memory::place_bytes(&leader.dispatcher) > leader.memory_bytes() {
+            FullBudget::Places(budget.bytes_max())
+        } else {
+            FullBudget::Waiting(budget.bytes_max())
         };
         return Err(full.refuse());
     }

@@ -96,12 +96,13 @@ impl SessionJob {
                 report.session,
                 report.usage.is_empty() && report.demands.is_empty(),
             );
-            let (grants, is_contended) =
+            let (grants, is_contended, vacancies) =
                 match timeout(REPORT_TIMEOUT, transport.report(self.hub, report)).await {
                     Ok(Some(Answer::Permits {
                         grants,
                         is_contended,
-                    })) => (grants, is_contended),
+                        vacancies,
+                    })) => (grants, is_contended, vacancies),
                     Ok(Some(Answer::Reopen { limiter })) => return limiter,
                     Ok(None) | Err(_) => break,
                 };
@@ -114,6 +115,13 @@ impl SessionJob {
                 gate.receive(id, grants, is_contended, instant());
                 Some(gate.wants_permits())
             });
+            if !vacancies.is_empty() {
+                self.partition.shared.with_leader(|leader, _, _| {
+                    let paging = &mut leader.dispatcher.paging;
+                    paging.note_vacancies(self.hub, &vacancies);
+                    Ok(())
+                });
+            }
             let limiter_has_news = async {
                 sleep(if wants_permits == Some(true) {
                     WANTING_DELAY

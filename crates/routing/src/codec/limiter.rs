@@ -1,7 +1,9 @@
 //! Encodes the messages between leaders and limiters.
 
+use std::num::NonZeroU64;
+
 use longhaul_limiter::{
-    Account, Answer, Demand, Grant, Hold, Need, Priority, Report, SessionId, Usage, Want,
+    Account, Answer, Demand, Grant, Hold, Need, Priority, Report, SessionId, Usage, Vacancy, Want,
     WorkerPool,
 };
 use longhaul_proto::routing::v1::{self as wire, permits, report};
@@ -72,6 +74,7 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
     let demands = report.demands.iter().map(|it| report::Demand {
         lane: it.lane,
         queue: it.queue.to_string(),
+        class: it.class.map_or(0, NonZeroU64::get),
         need: it.need as u32,
         priority: it.priority.number(),
         room: it.room,
@@ -89,6 +92,7 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         sequence: report.sequence,
         usage: usage.collect(),
         demands: demands.collect(),
+        crowded: report.crowded.iter().map(ToString::to_string).collect(),
     }
 }
 
@@ -127,6 +131,7 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
         Ok(Demand {
             lane: it.lane,
             queue: it.queue.into(),
+            class: NonZeroU64::new(it.class),
             need: need(it.need)?,
             priority: Priority::new(it.priority).ok_or(Malformed::Value("priority"))?,
             room: it.room,
@@ -145,6 +150,7 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
         sequence: message.sequence,
         usage: usage.collect(),
         demands: demands.collect::<Result<_, Malformed>>()?,
+        crowded: message.crowded.into_iter().map(Into::into).collect(),
     };
     Ok((hub, report))
 }
@@ -154,6 +160,7 @@ pub(crate) fn answer_to_wire(answer: Answer) -> Response {
         Answer::Permits {
             grants,
             is_contended,
+            vacancies,
         } => {
             let grants = grants.into_iter().map(|it| permits::Grant {
                 lane: it.lane,
@@ -161,9 +168,16 @@ pub(crate) fn answer_to_wire(answer: Answer) -> Response {
                 tokens: it.tokens,
                 passes: it.passes,
             });
+            let vacancies = vacancies.into_iter().map(|it| permits::Vacancy {
+                queue: it.account.queue.to_string(),
+                tenant: it.account.tenant.to_string(),
+                need: it.need as u32,
+                room: it.room,
+            });
             Response::Permits(wire::Permits {
                 grants: grants.collect(),
                 is_contended,
+                vacancies: vacancies.collect(),
             })
         }
         Answer::Reopen { limiter } => Response::Reopen(limiter),
@@ -175,6 +189,7 @@ pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
         Response::Permits(wire::Permits {
             grants,
             is_contended,
+            vacancies,
         }) => {
             let grants = grants.into_iter().map(|it| Grant {
                 lane: it.lane,
@@ -182,9 +197,20 @@ pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
                 tokens: it.tokens.max(1),
                 passes: it.passes,
             });
+            let vacancies = vacancies.into_iter().map(|it| {
+                Ok(Vacancy {
+                    account: Account {
+                        queue: it.queue.into(),
+                        tenant: it.tenant.into(),
+                    },
+                    need: need(it.need)?,
+                    room: it.room,
+                })
+            });
             Ok(Answer::Permits {
                 grants: grants.collect(),
                 is_contended,
+                vacancies: vacancies.collect::<Result<_, Malformed>>()?,
             })
         }
         Response::Reopen(limiter) => Ok(Answer::Reopen { limiter }),
@@ -243,7 +269,7 @@ mod tests {
             },
             sequence: 4,
             usage: vec![(
-                account,
+                account.clone(),
                 Usage {
                     running: 5,
                     instances: 6,
@@ -254,6 +280,7 @@ mod tests {
             demands: Vec::from_iter((0..4).map(|set| Demand {
                 lane: 9,
                 queue: "imports".into(),
+                class: NonZeroU64::new(set),
                 need: Need::Run,
                 priority: Priority::LAST,
                 room: 10,
@@ -264,6 +291,7 @@ mod tests {
                 has_workers: set == 3,
                 wants: wants.clone(),
             })),
+            crowded: vec!["orders".into()],
         };
         // The only flag that release 0.3 reads.
         let demands = report_to_wire(HubId(7), &sent).demands;
@@ -283,6 +311,11 @@ mod tests {
             Answer::Permits {
                 grants,
                 is_contended: true,
+                vacancies: vec![Vacancy {
+                    account,
+                    need: Need::Run,
+                    room: 12,
+                }],
             },
             Answer::Reopen { limiter: 0 },
         ] {
@@ -294,7 +327,7 @@ mod tests {
     fn a_permit_of_an_earlier_release_has_one_token() {
         let permits = wire::Permits {
             grants: vec![permits::Grant::default()],
-            is_contended: false,
+            ..wire::Permits::default()
         };
         let Ok(Answer::Permits { grants, .. }) = answer(Response::Permits(permits)) else {
             panic!("it has permits");

@@ -72,6 +72,7 @@ struct Memory {
     records: Rows,
     items: BTreeMap<ItemId, Presence>,
     watched: BTreeSet<ItemId>,
+    has_room_for_given_back: bool,
 }
 
 impl Queues for Memory {
@@ -86,11 +87,21 @@ impl Queues for Memory {
         Ok(())
     }
 
-    fn load_given_back(&mut self, item: &ItemId) -> Result<(), TableFault> {
-        if self.records.contains_key(item) {
-            self.items.entry(item.clone()).or_insert(Presence::Pinned);
+    fn load_given_back(&mut self, item: &ItemId) -> Result<bool, TableFault> {
+        let is_queued = self.records.contains_key(item) && !self.items.contains_key(item);
+        if is_queued {
+            self.items.insert(item.clone(), Presence::Pinned);
         }
-        Ok(())
+        Ok(is_queued)
+    }
+
+    fn evict_given_back(&mut self, item: &ItemId) -> bool {
+        assert!(self.watched.remove(item), "{item:?} is not queued");
+        self.items.remove(item).is_some()
+    }
+
+    fn has_room_for_given_back(&self) -> bool {
+        self.has_room_for_given_back
     }
 
     fn is_budget_spent(&self) -> bool {
@@ -259,6 +270,36 @@ impl Leader {
         self.read_all();
     }
 
+    /// Lets a worker give back all items, until none is in memory.
+    fn set_all_aside(&mut self) {
+        while let Some(item) = self.memory.items.keys().next().cloned() {
+            self.set_aside(&item);
+        }
+    }
+
+    /// Ends all items of a group that are in memory or come into it without a tick. Returns their number.
+    fn drain(&mut self, group: &str) -> usize {
+        let mut ended = 0;
+        while let Some(item) = self.first_of(group) {
+            self.end(&item);
+            self.read_all();
+            ended += 1;
+        }
+        ended
+    }
+
+    fn first_of(&self, group: &str) -> Option<ItemId> {
+        let mut items = self.memory.items.keys();
+        let first = items.find(|it| &*self.memory.records[*it].1.group == group);
+        first.cloned()
+    }
+
+    fn note_vacancy(&mut self, group: &str, room: u32) {
+        self.windows
+            .note_vacancy(class(0).id(), &group.into(), room);
+        self.read_all();
+    }
+
     fn unread(&self) -> usize {
         self.windows.unread().map(|it| it.items as usize).sum()
     }
@@ -404,7 +445,93 @@ fn an_item_that_is_set_aside_returns_while_another_tenant_is_at_its_limit() {
     assert_eq!(leader.items(Presence::Pinned), [item]);
 }
 
-#[derive(Clone, Debug)]
+/// Returns a leader with windows of 64 items, and with this many rows for each of the tenants `t00`, `t01` and so on.
+fn with_tenants(tenants: usize, rows: usize) -> Leader {
+    let mut leader = Leader::new(64);
+    for tenant in 0..tenants {
+        (0..rows).for_each(|_| leader.add(0, &format!("t{tenant:02}")));
+    }
+    leader.checkpoint();
+    leader
+}
+
+#[test]
+fn given_back_items_of_full_tenants_do_not_hide_those_of_another_one() {
+    for (tenants, ticks_max) in [(2, 1), (10, 10)] {
+        let mut leader = with_tenants(tenants, 40);
+        leader.set_all_aside();
+        assert_eq!(leader.unread(), tenants * 40);
+        let last = format!("t{:02}", tenants - 1);
+        let served = (0..ticks_max).map(|_| {
+            leader.tick();
+            assert!(leader.memory.items.len() <= 16);
+            leader.drain(&last)
+        });
+        assert_eq!(served.sum::<usize>(), 40, "{tenants} tenants");
+    }
+}
+
+#[test]
+fn a_tenant_that_is_stuck_in_its_round_does_not_delay_the_rounds_of_another_one() {
+    let mut leader = with_tenants(2, 40);
+    leader.set_all_aside();
+    let mut rounds = Vec::new();
+    for tick in 1..=20 {
+        leader.tick();
+        rounds.extend(leader.first_of("t01").map(|_| tick));
+        while let Some(item) = leader.first_of("t01") {
+            leader.set_aside(&item);
+        }
+    }
+    assert_eq!(rounds, [1, 4, 9, 18]);
+}
+
+#[test]
+fn a_pause_ends_when_the_leader_has_room_for_given_back_items_again() {
+    let mut leader = with_tenants(1, 100);
+    for _ in 0..70 {
+        leader.set_all_aside();
+        leader.tick();
+    }
+    assert_eq!(leader.drain("t00"), 0);
+    leader.memory.has_room_for_given_back = true;
+    leader.tick();
+    assert_eq!(leader.drain("t00"), 100);
+}
+
+#[test]
+fn a_tenant_with_a_vacancy_gets_as_many_items_as_it_has_room_for_at_once() {
+    for room in [1, 20] {
+        let mut leader = with_tenants(50, 30);
+        assert_eq!(leader.first_of("t40"), None);
+        leader.note_vacancy("t40", room);
+        assert_eq!(leader.drain("t40"), room as usize);
+    }
+}
+
+#[test]
+fn vacancies_beyond_the_extra_lines_wait_for_one_and_do_not_stop_the_lap() {
+    let mut leader = with_tenants(50, 3);
+    let tenants = Vec::from_iter((20..50).map(|it| format!("t{it}")));
+    tenants.iter().for_each(|it| leader.note_vacancy(it, 1));
+    assert_eq!(leader.memory.items.len(), 8 * 3 + 8);
+    assert_eq!(leader.drain("t00"), 3);
+    assert!(leader.first_of("t08").is_some(), "the lap has moved on");
+    assert!(tenants.iter().all(|it| leader.drain(it) == 1));
+}
+
+#[test]
+fn a_tenant_with_a_vacancy_gets_the_next_sweep() {
+    let mut leader = with_tenants(20, 10);
+    leader.set_all_aside();
+    leader.tick();
+    leader.note_vacancy("t15", 1);
+    assert_eq!(leader.drain("t15"), 0);
+    (0..2).for_each(|_| leader.tick());
+    assert_eq!(leader.drain("t15"), 10);
+}
+
+#[derive(Clone, Copy, Debug)]
 enum Step {
     Add(u8, u8),
     /// Changes the record of any item, so that it has this class and group.
@@ -436,7 +563,55 @@ fn pick(items: Vec<ItemId>, at: usize) -> Option<ItemId> {
     items.get(at % items.len().max(1)).cloned()
 }
 
+impl Leader {
+    fn take(&mut self, step: Step) {
+        let all = Vec::from_iter(self.memory.records.keys().cloned());
+        match step {
+            Step::Add(class, group) => self.add(class, &group.to_string()),
+            Step::Move(at, class, group) => pick(all, at)
+                .iter()
+                .for_each(|it| self.put(it, class, &group.to_string())),
+            Step::Lease(at) => pick(self.items(Presence::Queued), at)
+                .iter()
+                .for_each(|it| self.leave(it, Presence::Pinned)),
+            Step::End(at) => pick(all, at).iter().for_each(|it| self.end(it)),
+            Step::Write => self.write(),
+            Step::Report => self.report(),
+            Step::Read(limit) => self.read(limit),
+            Step::Tick => self.tick(),
+            Step::Elect => self.elect(),
+        }
+    }
+}
+
 proptest! {
+    #[test]
+    fn no_item_is_lost_among_vacancies_and_items_that_are_set_aside(
+        size in prop_oneof![1..5_usize, 16..80_usize],
+        steps in prop::collection::vec((any_step(), 0..4_u8, any::<usize>()), 0..200),
+    ) {
+        let mut leader = Leader::new(size);
+        for (step, other, at) in steps {
+            leader.take(step);
+            let written = leader.memory.items.keys().filter(|it| leader.windows.has_item(it));
+            match (other, pick(written.cloned().collect(), at)) {
+                (0, Some(item)) => leader.set_aside(&item),
+                (1, _) => leader.note_vacancy(&(at % 5).to_string(), 1 + (at % 3) as u32),
+                _ => {}
+            }
+        }
+        leader.checkpoint();
+        prop_assert_eq!(leader.memory.items.len() + leader.unread(), leader.memory.records.len());
+        for _ in 0..130 {
+            while let Some(item) = leader.memory.items.keys().next().cloned() {
+                leader.end(&item);
+                leader.read_all();
+            }
+            leader.tick();
+        }
+        prop_assert_eq!(leader.memory.records.len(), 0);
+    }
+
     /// The drain needs no tick, so no cursor and no lap has missed a row.
     #[test]
     fn every_item_is_served_and_the_unread_ones_are_counted(
@@ -445,18 +620,7 @@ proptest! {
     ) {
         let mut leader = Leader::new(size);
         for step in steps {
-            let all = Vec::from_iter(leader.memory.records.keys().cloned());
-            match step {
-                Step::Add(class, group) => leader.add(class, &group.to_string()),
-                Step::Move(at, class, group) => pick(all, at).iter().for_each(|it| leader.put(it, class, &group.to_string())),
-                Step::Lease(at) => pick(leader.items(Presence::Queued), at).iter().for_each(|it| leader.leave(it, Presence::Pinned)),
-                Step::End(at) => pick(all, at).iter().for_each(|it| leader.end(it)),
-                Step::Write => leader.write(),
-                Step::Report => leader.report(),
-                Step::Read(limit) => leader.read(limit),
-                Step::Tick => leader.tick(),
-                Step::Elect => leader.elect(),
-            }
+            leader.take(step);
         }
         leader.write();
         leader.report();

@@ -4,9 +4,11 @@
 //! fill, and closes when that is used up, so that the lap can open the next one. The exception is a **blocked** class, most of whose
 //! tenants are at their own limits. There the idle lines close, and the others compete with no closed one, so they are filled again.
 //!
+//! A tenant with a **vacancy** does not wait for the lap. It gets an extra line, for as many items as its limit allows.
+//!
 //! `class_size` is always the maximum number of the class's queued items.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use foldhash::HashSet;
 use longhaul_engine::TableFault;
@@ -17,8 +19,11 @@ use crate::index::Index;
 use crate::position::{Group, Position};
 
 /// Maximum number of open lines in a class that does not fit, and the number of items for which each has room at least.
-const LINES_MAX: usize = 1_024;
-const LINE_SIZE_MIN: usize = 8;
+pub(super) const LINES_MAX: usize = 1_024;
+pub(super) const LINE_SIZE_MIN: usize = 8;
+
+/// Maximum number of vacancies that wait for an extra line. The lap finds the rows of any further ones.
+const VACANCIES_MAX: usize = 4_096;
 
 #[derive(Debug)]
 pub(super) struct Window {
@@ -28,6 +33,10 @@ pub(super) struct Window {
     known: HashSet<Position>,
     /// Boxed, because most classes have one line, and a B-tree allocates room for eleven.
     lines: BTreeMap<Group, Box<Line>>,
+    /// Number of the extra lines among them. They have as much room as the others, so that neither kind can starve the other.
+    extra_lines: usize,
+    /// The groups that wait for an extra line, each with its allowance.
+    vacancies: VecDeque<(Group, u32)>,
     /// Number of the queued items in all lines.
     queued: usize,
     /// The lines that have unread rows and room for them.
@@ -48,6 +57,8 @@ struct Line {
     queued: BTreeSet<Position>,
     /// The rows before it are known; `None` if all are.
     cursor: Option<Position>,
+    /// For an extra line: how many more items it may queue.
+    allowance: Option<u32>,
     /// Whether it has had no queued item since it was opened.
     is_new: bool,
     /// Whether it was opened since the last tick, and whether an item has left it since then.
@@ -63,6 +74,8 @@ impl Window {
             rows: 0,
             known: HashSet::default(),
             lines: BTreeMap::new(),
+            extra_lines: 0,
+            vacancies: VecDeque::new(),
             queued: 0,
             low: BTreeSet::new(),
             lap: None,
@@ -114,7 +127,7 @@ impl Window {
     }
 
     pub(super) fn wants_to_read(&self, class_size: usize) -> bool {
-        self.has_lines_to_read() || self.set_aside.next_to_sweep(class_size).is_some()
+        self.has_lines_to_read() || self.set_aside.wants_to_read(class_size)
     }
 
     fn has_lines_to_read(&self) -> bool {
@@ -124,6 +137,16 @@ impl Window {
     /// Returns whether groups without an open line may have unread rows.
     fn has_closed_lines(&self) -> bool {
         self.lap.is_some() || self.needs_lap
+    }
+
+    /// Returns whether some groups have no item in memory, although they may have work.
+    pub(super) fn hides_groups(&self) -> bool {
+        (self.has_closed_lines() && self.has_rows_for_lines()) || self.set_aside.is_crowded()
+    }
+
+    /// Returns the number of open lines, without the extra ones.
+    fn ordinary_lines(&self) -> usize {
+        self.lines.len() - self.extra_lines
     }
 
     fn fits(&self, class_size: usize) -> bool {
@@ -151,13 +174,33 @@ impl Window {
 
     /// Opens a line unless it is open, or there is no room for it. Returns it.
     fn open(&mut self, group: &Group, class_size: usize) -> Option<&mut Line> {
-        if !self.lines.contains_key(group) && self.lines.len() < self.lines_max(class_size) {
-            self.insert_line(group);
+        if !self.lines.contains_key(group) && self.ordinary_lines() < self.lines_max(class_size) {
+            self.insert_line(group, None);
         }
         self.lines.get_mut(group).map(Box::as_mut)
     }
 
-    fn insert_line(&mut self, group: &Group) {
+    /// Lets a group whose tenant has room for `allowance` items go before the lap.
+    pub(super) fn note_vacancy(&mut self, group: &Group, allowance: u32, class_size: usize) {
+        self.set_aside.prefer(group);
+        if self.vacancies.len() < VACANCIES_MAX {
+            self.vacancies.push_back((group.clone(), allowance));
+        }
+        self.open_extra_lines(class_size);
+    }
+
+    pub(super) fn open_extra_lines(&mut self, class_size: usize) {
+        while self.extra_lines < self.lines_max(class_size)
+            && let Some((group, allowance)) = self.vacancies.pop_front()
+        {
+            if self.has_closed_lines() && !self.lines.contains_key(&group) {
+                self.insert_line(&group, Some(allowance));
+            }
+        }
+    }
+
+    fn insert_line(&mut self, group: &Group, allowance: Option<u32>) {
+        self.extra_lines += usize::from(allowance.is_some());
         let cursor = self
             .has_closed_lines()
             .then(|| Position::before(group.clone()));
@@ -165,6 +208,7 @@ impl Window {
         let line = Line {
             queued: BTreeSet::new(),
             cursor,
+            allowance,
             is_new: true,
             is_young: true,
             has_moved: false,
@@ -178,7 +222,10 @@ impl Window {
             return BTreeSet::new();
         };
         self.low.remove(group);
-        self.is_crowded = false;
+        match line.allowance {
+            Some(_) => self.extra_lines -= 1,
+            None => self.is_crowded = false,
+        }
         self.needs_lap |= line.cursor.is_some() || !line.queued.is_empty();
         self.queued -= line.queued.len();
         for row in &line.queued {
@@ -193,12 +240,15 @@ impl Window {
         let Some(line) = self.lines.get(group) else {
             return;
         };
-        let may_fill =
-            line.cursor.is_some() && (line.is_new || self.is_blocked || !self.has_closed_lines());
-        if may_fill && line.queued.len() <= half {
+        let may_fill = match line.allowance {
+            Some(items) => items > 0,
+            None => line.is_new || self.is_blocked || !self.has_closed_lines(),
+        };
+        if may_fill && line.cursor.is_some() && line.queued.len() <= half {
             self.low.insert(group.clone());
         } else if line.queued.is_empty() {
             self.close(group);
+            self.open_extra_lines(class_size);
         } else {
             self.low.remove(group);
         }
@@ -219,10 +269,11 @@ impl Window {
     /// Adds the item of a known row to its line.
     pub(super) fn note_queued(&mut self, row: &Position) {
         if !self.lines.contains_key(&row.group) {
-            self.insert_line(&row.group);
+            self.insert_line(&row.group, None);
         }
         let line = self.lines.get_mut(&row.group).expect("just made sure");
         line.is_new = false;
+        line.allowance = line.allowance.map(|it| it.saturating_sub(1));
         self.queued += usize::from(line.queued.insert(row.clone()));
     }
 
@@ -281,8 +332,10 @@ impl Window {
     pub(super) fn trim(&mut self, class_size: usize) -> Vec<Position> {
         let mut evicted = Vec::new();
         if self.queued > class_size {
-            while self.lines.len() > self.lines_max(class_size) {
-                let last = self.lines.keys().next_back().expect("there are lines");
+            while self.ordinary_lines() > self.lines_max(class_size) {
+                let mut lines = self.lines.iter();
+                let last = lines.rfind(|(_, it)| it.allowance.is_none());
+                let (last, _) = last.expect("there are ordinary lines");
                 evicted.extend(self.close(&last.clone()));
             }
             let line_size = self.line_size(class_size);
@@ -297,7 +350,7 @@ impl Window {
                 }
             }
         }
-        self.is_crowded &= self.lines.len() >= self.lines_max(class_size);
+        self.is_crowded &= self.ordinary_lines() >= self.lines_max(class_size);
         self.review_all(class_size);
         evicted
     }
@@ -355,6 +408,7 @@ impl Window {
         loop {
             let line = &self.lines[&self.low.pop_first()?];
             let room = line_size.saturating_sub(line.queued.len());
+            let room = line.allowance.map_or(room, |it| room.min(it as usize));
             if let Some(cursor) = line.cursor.as_ref().filter(|_| room > 0) {
                 return Some((cursor.clone(), room));
             }

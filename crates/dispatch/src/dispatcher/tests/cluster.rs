@@ -493,6 +493,7 @@ impl Session {
             Permits::Permits {
                 grants,
                 is_contended,
+                ..
             } => gate.receive(self.id, grants, is_contended, instant()),
             Permits::Reopen { .. } => gate.close(),
         }

@@ -577,6 +577,128 @@ async fn items_that_workers_give_back_neither_fill_the_memory_nor_hide_the_other
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn given_back_items_return_although_all_rows_fit_and_no_checkpoint_follows() {
+    let node = Node::start(Config {
+        window_items_max: 128,
+        ..config()
+    })
+    .await;
+    create_many(&node, 100).await;
+    let (partition, mut stream) = (node.partition(), node.stream(1));
+    for _ in 0..100 {
+        partition.abandon(claim(&node, &mut stream).await, AbandonDelay::Backoff);
+    }
+    assert_eq!(partition.backlog(None).expect("it leads")[0].delayed, 64);
+    drop(stream);
+    // Completions would cause a checkpoint.
+    let mut other = node.stream(100);
+    for _ in 0..100 {
+        let claimed = tokio::time::timeout(10 * SECOND, claim(&node, &mut other)).await;
+        assert!(claimed.is_ok(), "an item stays on disk");
+    }
+}
+
+/// Returns a task queue in which each tenant runs one instance at a time.
+fn one_instance_per_tenant() -> Definition {
+    Definition {
+        tenant: "id-prefix::".parse().ok(),
+        tenant_limits: Limits {
+            instances: Some(1),
+            ..Limits::default()
+        },
+        ..Definition::default()
+    }
+}
+
+/// Starts a node with that task queue and a limiter.
+async fn node_with_tenants(config: Config) -> Node {
+    let node = Node::start(config).await;
+    let limiter = Arc::new(LocalLimiter(node.partitions.downgrade()));
+    node.partitions.task_queues().set_transport(limiter);
+    define(&node, one_instance_per_tenant()).await;
+    node
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_whose_place_is_freed_does_not_wait_for_a_lap_over_the_full_ones() {
+    let node = node_with_tenants(Config {
+        window_items_max: 16,
+        ..config()
+    })
+    .await;
+    let mut stream = node.stream(1);
+    for tenant in 0..100 {
+        node.create(&format!("{tenant}:1")).await;
+        answer(&node, &mut stream, Vec::new()).await;
+        node.create(&format!("{tenant}:2")).await;
+    }
+    let idle = tokio::time::timeout(10 * SECOND, claim(&node, &mut stream)).await;
+    assert!(idle.is_err(), "all tenants are full");
+    for tenant in [90, 50, 70, 30] {
+        let (key, began) = (key(&format!("{tenant}:1")), Instant::now());
+        let terminate = Command::ForceTerminate { key, reason: None };
+        node.partition()
+            .propose(terminate)
+            .await
+            .expect("committed");
+        let (next, _) = answer(&node, &mut stream, Vec::new()).await;
+        assert_eq!(next, format!("{tenant}:2"));
+        assert!(began.elapsed() < SECOND, "{:?}", began.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn given_back_items_of_a_full_tenant_do_not_hide_those_of_another_one() {
+    let node = node_with_tenants(config()).await;
+    for number in 0..200 {
+        node.create(&format!("a:{number}")).await;
+    }
+    node.create("z:0").await;
+    checkpoint().await;
+    let (partition, mut old) = (node.partition(), node.stream(1));
+    // The old worker rejects each item several times, so that the leader's room for such items is full.
+    for _ in 0..1_000 {
+        partition.abandon(claim(&node, &mut old).await, AbandonDelay::Backoff);
+    }
+    drop(old);
+    let mut new = node.stream(1);
+    let mut tenants = Vec::new();
+    for _ in 0..2 {
+        let next = tokio::time::timeout(90 * SECOND, answer(&node, &mut new, Vec::new()));
+        let (id, _) = next.await.expect("both tenants have room");
+        tenants.push(id[..1].to_owned());
+    }
+    tenants.sort_unstable();
+    assert_eq!(tenants, ["a", "z"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn starts_are_rejected_when_the_places_of_sleeping_instances_fill_the_memory() {
+    const BYTES: usize = 100_000;
+    let node = node_with_tenants(Config {
+        node_waiting_bytes_max: BYTES,
+        ..config()
+    })
+    .await;
+    let mut stream = node.stream(1);
+    for tenant in 0..BYTES / 500 {
+        match node
+            .partition()
+            .propose(creation(&format!("{tenant}:1")))
+            .await
+        {
+            Ok(_) => drop(answer(&node, &mut stream, Vec::new()).await),
+            Err(ProposeError::MemoryFull(crate::FullBudget::Places(BYTES))) => {
+                assert!(tenant >= BYTES / 1_000, "after only {tenant} instances");
+                return;
+            }
+            Err(other) => panic!("{other}"),
+        }
+    }
+    panic!("no start was rejected");
+}
+
 /// A backlog, and memory for the leases of a third of it.
 const BACKLOG: usize = 2_000;
 const BUDGET: usize = 1_200_000;

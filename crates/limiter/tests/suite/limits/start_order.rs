@@ -1,0 +1,112 @@
+//! A tenant's instances start oldest first, in any order in which streams ask partitions, and even if lanes have little room.
+
+use super::*;
+
+const TENANTS: [&str; 5] = ["a", "b", "c", "d", "e"];
+
+fn start(tenant: &'static str, since: i64, partition: usize) -> Work {
+    Work {
+        place: Place::Since(since),
+        ..RUN.needing(Need::Start).of(tenant).at(partition)
+    }
+}
+
+/// Returns a cluster in which each tenant runs one instance at a time, and whose limiter knows these starts before any stream asks.
+fn with_starts(starts: impl IntoIterator<Item = Work>) -> Cluster {
+    let mut cluster = Cluster::new(NO_LIMITS, limit(Need::Start, 1));
+    cluster.slots = None;
+    starts.into_iter().for_each(|it| cluster.add(1, it));
+    cluster.settle();
+    cluster.slots = Some(1);
+    cluster
+}
+
+fn started(cluster: &Cluster, tenant: &str) -> Vec<Place> {
+    let of_tenant = cluster.handed_out.iter().filter(|it| it.tenant == tenant);
+    of_tenant.map(|it| it.place).collect()
+}
+
+#[test]
+fn each_tenant_keeps_its_order_while_tenants_compete_for_the_room_of_lanes() {
+    for classes in [1, 2] {
+        let starts = (0..40_u8).map(|number| {
+            let (tenant, partition) = (usize::from(number) % 5, usize::from(number) * 7 / 3);
+            Work {
+                class: number / 20 % classes,
+                ..start(TENANTS[tenant], number.into(), partition % PARTITIONS)
+            }
+        });
+        let mut cluster = with_starts(starts);
+        if classes > 1 {
+            // The limiter learns which classes a pool accepts only from the partitions that it has asked.
+            for leader in &mut cluster.leaders {
+                leader.gate.ask(POOL, |_| true, 1);
+                leader.gate.close();
+            }
+            cluster.limiter = Limiter::new(2, cluster.queues.clone(), cluster.now);
+        }
+        cluster.end(40);
+        for (first, tenant) in (0..).zip(TENANTS) {
+            let expected = Vec::from_iter((first..40).step_by(5).map(Place::Since));
+            assert_eq!(started(&cluster, tenant), expected, "{classes} classes");
+        }
+    }
+}
+
+#[test]
+fn a_start_waits_for_an_older_one_in_a_partition_that_no_stream_has_asked() {
+    let mut cluster = with_starts([start("a", 1, 1), start("a", 2, 0), start("b", 3, 0)]);
+    cluster.leaders[1].is_asked = false;
+    cluster.pass(ms(2_000), ms(10));
+    assert_eq!(started(&cluster, "a"), []);
+    assert_eq!(started(&cluster, "b"), [Place::Since(3)]);
+    cluster.leaders[1].is_asked = true;
+    cluster.end(3);
+    assert_eq!(started(&cluster, "a"), [1, 2].map(Place::Since));
+}
+
+#[test]
+fn a_start_does_not_wait_for_an_older_one_that_its_workers_do_not_take() {
+    let older = start("a", 1, 1);
+    let unwanted = Work {
+        class: UNWANTED,
+        ..older
+    };
+    let given_back = Work {
+        is_given_back: true,
+        ..older
+    };
+    for older in [unwanted, given_back, older.with(Priority::LAST)] {
+        let mut cluster = with_starts([older, start("a", 2, 0)]);
+        cluster.leaders[1].is_asked = false;
+        cluster.settle();
+        assert_eq!(started(&cluster, "a"), [Place::Since(2)], "{older:?}");
+    }
+}
+
+#[test]
+fn a_start_stops_waiting_when_the_older_one_is_removed_or_its_partition_is_silent() {
+    for is_removed in [true, false] {
+        let mut cluster = with_starts([start("a", 1, 1), start("a", 2, 0)]);
+        cluster.leaders[1].is_asked = false;
+        cluster.settle();
+        if is_removed {
+            cluster.leaders[1].gate.remove(&0, |_, _| true);
+        } else {
+            cluster.leaders[1].is_silent = true;
+            cluster.pass(SILENCE_MAX + ms(1_000), ms(100));
+        }
+        cluster.settle();
+        assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
+    }
+}
+
+#[test]
+fn a_partition_that_workers_cannot_reach_stops_no_starts_unless_tenants_have_instance_limits() {
+    let mut cluster = Cluster::new(limit(Need::Start, 1), NO_LIMITS);
+    cluster.leaders[1].is_asked = false;
+    cluster.add(1, start("a", 1, 1));
+    cluster.add(1, start("a", 2, 0));
+    cluster.settle();
+    assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
+}
