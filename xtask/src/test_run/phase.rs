@@ -43,6 +43,8 @@ pub(super) enum Tier {
     Always,
     /// In the complete run, and in CI if its inputs have changed since then.
     Optional,
+    /// Only in the complete run.
+    Complete,
     /// In `cargo xtask soak`. A phase that takes more than two hours on two cores is to be shortened.
     Soak,
     /// If another phase needs it.
@@ -119,6 +121,13 @@ impl Phase {
         }
     }
 
+    pub(super) const fn only_in_complete_run(self) -> Self {
+        Self {
+            tier: Tier::Complete,
+            ..self
+        }
+    }
+
     pub(super) const fn checks(self, checks_min: u64) -> Self {
         Self { checks_min, ..self }
     }
@@ -175,6 +184,7 @@ impl Tier {
             Self::Quick => "quick",
             Self::Always => "always",
             Self::Optional => "optional",
+            Self::Complete => "complete",
             Self::Soak => "soak",
             Self::Prerequisite => "if needed",
         }

@@ -42,6 +42,8 @@ pub(super) const PHASES: &[Phase] = &[
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
     // Its workers miss their time limits beside a browser.
     suite("python", Computes, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(601),
+    suite("previous-release", Computes, "the SDK scenarios of the previous release", &["tests/releases/previous/run.sh"]).after(&[SERVER, "released-builds"])
+        .needs(&["python3", "node", "javac", "mvn", "go"]).checks(1_100).only_in_complete_run(),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
         .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
             "tests/sdk/java/pom.xml"]),

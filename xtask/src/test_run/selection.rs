@@ -13,7 +13,7 @@ use super::{
 const SOAK_PREFIX: &str = "soak-";
 
 /// The tiers of the complete run.
-const COMPLETE: [Tier; 3] = [Tier::Quick, Tier::Always, Tier::Optional];
+const COMPLETE: [Tier; 4] = [Tier::Quick, Tier::Always, Tier::Optional, Tier::Complete];
 
 /// Variables with which tests run fewer cases, or rewrite what they should compare.
 const NARROWING_VARIABLES: [&str; 6] = [

@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Runs the previous release's own SDK scenarios against the current server, to find changes that break existing programs.
+# Arguments name the SDKs (default: all five). LONGHAUL_BIN names the binary (default: this checkout's release build).
+# The last line printed is "N passed, M failed, K skipped".
+set -euo pipefail
+commit=53d1c635
+
+# These scenarios test the old manual or the old upgrade paths rather than a user's program. Their current versions replace them.
+python_exceptions=(
+    --deselect=scenarios/test_demo.py::test_the_guide
+    --deselect=scenarios/test_task_queues_page.py::test_the_page_works_as_written
+    --deselect=scenarios/test_waiting_work.py::test_a_backlog_of_the_last_release_is_indexed_despite_kills
+    --ignore=scenarios/test_releases.py
+)
+
+here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
+root="$(realpath "$here/../../..")"
+LONGHAUL_BIN="$(realpath "${LONGHAUL_BIN:-$root/target/release/longhaul}")"
+export LONGHAUL_BIN
+builds="${LONGHAUL_RELEASED_BUILD:-$commit}"
+if [[ "${builds%%:*}" != *"$commit"* ]]; then
+    echo "$commit is no longer the previous release; update the commit and the exceptions in $here" >&2
+    exit 1
+fi
+
+scratch="$(mktemp -d)"
+trap 'rm -rf "$scratch"' EXIT
+mkdir "$scratch/sources"
+git -C "$root" archive "$commit" | tar --extract --directory "$scratch/sources"
+cd "$scratch/sources"
+git init --quiet
+git apply --unidiff-zero "$here/exceptions.patch"
+
+[ $# -gt 0 ] || set -- python javascript java dotnet go
+passed=0 failed=0 skipped=0
+for sdk in "$@"; do
+    arguments=()
+    [ "$sdk" != python ] || arguments=("${python_exceptions[@]}")
+    status=0
+    "tests/sdk/$sdk/run.sh" "${arguments[@]}" 2>&1 | tee "$scratch/log" || status=$?
+    counts="$(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed(, ([0-9]+) skipped)?$/\1 \2 \4/p' "$scratch/log" | tail -n 1)"
+    read -r sdk_passed sdk_failed sdk_skipped <<<"${counts:-0 1}"
+    [ "$status" -eq 0 ] || [ "$sdk_failed" -gt 0 ] || sdk_failed=1
+    passed=$((passed + sdk_passed)) failed=$((failed + sdk_failed)) skipped=$((skipped + ${sdk_skipped:-0}))
+done
+echo "$passed passed, $failed failed, $skipped skipped"
+[ "$failed" -eq 0 ]
