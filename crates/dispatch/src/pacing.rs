@@ -21,7 +21,7 @@ use std::time::Duration;
 use longhaul_limiter::HubQueues;
 use tokio::time::Instant;
 
-use self::probing::{PROBES_MAX, Probing};
+use self::probing::{Count, PROBES_MAX, Probing};
 use crate::WorkKind;
 
 /// Spare items are those that the worker would begin within this time, at its recent rate. They also make turns wait, so that a turn
@@ -103,6 +103,8 @@ pub(crate) struct Pace {
     spare: Spare,
     /// Number of leased items that the worker is known to run at once, by kind.
     threads: [u32; 3],
+    /// The highest count so far. While a round finds fewer, some threads are still occupied.
+    most_threads: u32,
     answers: [RecentAnswers; 3],
     probing: Probing,
 }
@@ -115,6 +117,7 @@ impl Pace {
             limits,
             spare: Spare::None,
             threads: [0; 3],
+            most_threads: 0,
             answers: [RecentAnswers::new(now); 3],
             probing: Probing::new(last_round, now),
         }
@@ -194,7 +197,7 @@ impl Pace {
     /// Records that leases have ended. A thread whose item has got no answer is not used again until a probe has found it free.
     pub(crate) fn note_ends(&mut self, kind: WorkKind, ends: Ends, now: Instant) {
         self.answers[kind as usize].add(ends.answered, now);
-        self.probing.note_ends(kind, ends);
+        self.probing.note_ends(kind, ends, now);
         if ends.unanswered > 0 && self.paces(kind) {
             let threads = &mut self.threads[kind as usize];
             *threads = threads.saturating_sub(ends.unanswered);
@@ -210,7 +213,11 @@ impl Pace {
 
     /// Lets time pass, and takes the result of a round that is over.
     pub(crate) fn advance(&mut self, now: Instant) {
-        let Some(counted) = self.probing.finish(now) else {
+        let Some(Count {
+            threads: counted,
+            is_inexact,
+        }) = self.probing.finish(now)
+        else {
             return;
         };
         for kind in WorkKind::ALL {
@@ -219,6 +226,12 @@ impl Pace {
             }
             self.threads[kind as usize] = self.threads[kind as usize].max(counted[kind as usize]);
         }
+        let paced = WorkKind::ALL.into_iter().filter(|it| self.paces(*it));
+        let found = paced.map(|it| counted[it as usize]).fold(0, u32::max);
+        if found >= self.most_threads && !is_inexact {
+            self.probing.confirm(found >= self.pool.assumed, now);
+        }
+        self.most_threads = self.most_threads.max(found);
     }
 
     /// Returns when [`Pace::advance`] or [`Pace::begin_round`] has something to do, while the stream has `leased` items.

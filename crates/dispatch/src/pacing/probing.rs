@@ -34,7 +34,18 @@ const SETTLE: Duration = Duration::from_millis(50);
 
 /// Pause after a round that has found no further thread. It doubles each time in a row.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(16);
+const PAUSE_MAX: Duration = Duration::from_secs(16);
+
+/// The count is stable once this many rounds have confirmed it.
+const CONFIRMATIONS: u32 = 3;
+
+/// The same for a count below the SDK's default, which more likely means that some threads are occupied. These take five minutes.
+const CONFIRMATIONS_OF_FEW: u32 = 24;
+
+/// Pause after a round that confirms a stable count. It doubles each time. Probing never ends entirely, because items of the worker's
+/// previous stream may occupy threads for a long time.
+const STABLE_PAUSE_MIN: Duration = Duration::from_secs(5 * 60);
+const STABLE_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// Probes are lost if they have had no result for this time, while an item that was sent after them has had one.
 const LOST_AFTER: Duration = Duration::from_secs(1);
@@ -51,6 +62,8 @@ pub(super) struct Probing {
     round: Option<Round>,
     paused_until: Instant,
     next_pause: Duration,
+    /// Number of rounds that have found the same count since it last changed.
+    confirmations: u32,
     replace_after: Duration,
     response: Response,
 }
@@ -72,6 +85,16 @@ struct Round {
     /// Number of answers for which the activities that were sent before the probes can still account.
     answers_owed: i64,
     hold: Option<Hold>,
+    /// Whether `earlier` has fallen after the held calls ended, so that the round may miss a thread.
+    is_inexact: bool,
+}
+
+/// The result of a round.
+pub(super) struct Count {
+    /// How many items of each kind the worker can run at once, at least.
+    pub(super) threads: [u32; 3],
+    /// Whether the worker may have had further free threads.
+    pub(super) is_inexact: bool,
 }
 
 #[derive(Debug)]
@@ -99,6 +122,7 @@ impl Probing {
             round: None,
             paused_until: now,
             next_pause: PAUSE_MIN,
+            confirmations: 0,
             replace_after: REPLACE_AFTER,
             response: Response::Unknown,
         }
@@ -115,6 +139,21 @@ impl Probing {
     /// Ends the pause, because the next round may find more threads.
     pub(super) fn hurry(&mut self, now: Instant) {
         (self.paused_until, self.next_pause) = (now, PAUSE_MIN);
+        self.confirmations = 0;
+    }
+
+    /// Records that the last round has found exactly the known threads. Once the count is stable, the pause becomes much longer.
+    pub(super) fn confirm(&mut self, has_default_threads: bool, now: Instant) {
+        self.confirmations += 1;
+        let needed = if has_default_threads {
+            CONFIRMATIONS
+        } else {
+            CONFIRMATIONS_OF_FEW
+        };
+        if let Some(doublings) = self.confirmations.checked_sub(needed) {
+            let pause = STABLE_PAUSE_MIN.saturating_mul(2_u32.saturating_pow(doublings));
+            self.paused_until = now + pause.min(STABLE_PAUSE_MAX);
+        }
     }
 
     /// Returns from when another round may begin; `None` while the present one has to be finished first.
@@ -141,15 +180,19 @@ impl Probing {
             earlier: sent,
             answers_owed: sent[WorkKind::Activity as usize].into(),
             hold: None,
+            is_inexact: false,
         });
         self.replace_after = replaced.map_or(REPLACE_AFTER, |_| 2 * self.replace_after);
         self.number += 1;
         Some(self.number)
     }
 
-    pub(super) fn note_ends(&mut self, kind: WorkKind, ends: Ends) {
+    pub(super) fn note_ends(&mut self, kind: WorkKind, ends: Ends, now: Instant) {
         if let Some(round) = &mut self.round {
             let earlier = &mut round.earlier[kind as usize];
+            let is_settling = round.hold.as_ref().is_some_and(|it| it.until <= now);
+            round.is_inexact |=
+                is_settling && kind != WorkKind::Orchestration && ends.all().min(*earlier) > 0;
             *earlier = earlier.saturating_sub(ends.all());
             if kind == WorkKind::Activity {
                 round.answers_owed -= i64::from(ends.answered);
@@ -177,8 +220,8 @@ impl Probing {
         Some(hold.until)
     }
 
-    /// Ends a round that is over, and begins the pause. Returns how many items of each kind the worker can run at once, at least.
-    pub(super) fn finish(&mut self, now: Instant) -> Option<[u32; 3]> {
+    /// Ends a round that is over, and begins the pause.
+    pub(super) fn finish(&mut self, now: Instant) -> Option<Count> {
         let round = self
             .round
             .take_if(|it| it.end().is_some_and(|end| end <= now))?;
@@ -188,6 +231,9 @@ impl Probing {
             self.response = Response::Ignores;
         }
         let held = round.hold?.probes.count_ones();
-        Some(round.earlier.map(|earlier| earlier + held))
+        Some(Count {
+            threads: round.earlier.map(|earlier| earlier + held),
+            is_inexact: round.is_inexact,
+        })
     }
 }

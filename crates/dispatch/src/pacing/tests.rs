@@ -5,7 +5,7 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use proptest::prelude::*;
 
-use super::probing::{HOLD_MAX, PAUSE_MAX};
+use super::probing::HOLD_MAX;
 use super::*;
 
 const ACTIVITY: WorkKind = WorkKind::Activity;
@@ -258,13 +258,36 @@ fn short_work_gets_spare_items_and_keeps_the_threads_busy() {
 
 #[test]
 fn probes_are_rare_while_they_find_nothing() {
-    let busy = Model::new(PYTHON, 6, Spare::Few, &[SECOND; 3_600]).run();
-    let rounds = busy.last_begin().as_secs() / PAUSE_MAX.as_secs() + 8;
-    assert!(u64::from(busy.probes) <= 12 * rounds, "{}", busy.probes);
+    let probes_in = |seconds: usize| {
+        let backlog = vec![SECOND; 6 * seconds];
+        Model::new(PYTHON, 6, Spare::Few, &backlog).run().probes
+    };
+    assert_eq!([10, 240, 1_200].map(probes_in), [36, 36, 60]);
+    let short = Model::new(PYTHON, 6, Spare::Few, &vec![20 * MILLISECOND; 30_000]).run();
+    assert_eq!(short.probes, 36);
+    let few = Model::new(PYTHON, 2, Spare::None, &[SECOND; 7_200]).run();
+    assert!(few.probes <= 12 * 30, "{}", few.probes);
     let blocked = Model::new(PYTHON, 6, Spare::Few, &[24 * HOUR; 7]).run();
     assert!(blocked.probes <= 12 * 13, "{}", blocked.probes);
     let with_room = Model::new(PYTHON, 6, Spare::Few, &[HOUR; 5]).run();
     assert_eq!(with_room.probes, 0);
+}
+
+#[test]
+fn threads_that_were_occupied_when_the_stream_opened_are_found_later() {
+    for (free, occupied, within) in [(2, 4, 20 * SECOND), (10, 40, 270 * SECOND)] {
+        let mut model = Model::new(PYTHON, free, Spare::None, &[SECOND; 5_000]);
+        for _ in 0..occupied {
+            model.after(60 * SECOND, Event::ThreadIsFree);
+        }
+        let begun = model.run().begun;
+        let period = 50 * SECOND + within..60 * SECOND + within;
+        let recent = begun.iter().filter(|(at, _)| period.contains(at)).count();
+        assert!(
+            recent > 10 * free as usize + 10,
+            "{recent} with {free} threads"
+        );
+    }
 }
 
 #[test]
