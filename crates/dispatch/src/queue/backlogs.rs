@@ -1,7 +1,7 @@
 //! Finds backlogs: the first work of many new instances with one name. It gives way to running instances, so that these end.
 //!
 //! *First work* is the first turn of an instance without a parent, and the activities of any first turn. The partitions that a node
-//! leads count it together, and the node scales the threshold by its share of all instances. So a backlog begins at the same size with
+//! leads count it together, and the node scales the threshold by its share of all instances. So a backlog begins at a similar size with
 //! any number of partitions and nodes, without a message.
 //!
 //! A backlog lasts until the node has handed out all of it. Otherwise new instances in a partition with little of it would overtake
@@ -19,6 +19,9 @@ use crate::{Class, ReadyCounts, WorkKind};
 
 /// The first work of up to this many instances of the cluster is no backlog. It waits in order with all other work.
 const BACKLOG_MIN: u64 = 64;
+
+/// Instances hash unevenly, so a node's threshold exceeds its expected part of [`BACKLOG_MIN`] by this many standard deviations.
+const DEVIATIONS: u64 = 5;
 
 /// The share of a node that leads all partitions.
 const WHOLE: u64 = 1 << 32;
@@ -98,8 +101,11 @@ impl LedPartition {
 
     /// Returns the number of instances on this node above which their first work is a backlog.
     fn backlog_min(&self) -> usize {
-        let scaled = BACKLOG_MIN * self.node.share.load(Ordering::Relaxed) / WHOLE;
-        usize::try_from(scaled).unwrap_or(usize::MAX)
+        let share = self.node.share.load(Ordering::Relaxed).min(WHOLE);
+        let variance = BACKLOG_MIN * (share * (WHOLE - share) / WHOLE);
+        let margin = (DEVIATIONS.pow(2) * variance / WHOLE).isqrt();
+        let threshold = (BACKLOG_MIN * share).div_ceil(WHOLE) + margin;
+        usize::try_from(threshold.min(BACKLOG_MIN)).unwrap_or(usize::MAX)
     }
 }
 

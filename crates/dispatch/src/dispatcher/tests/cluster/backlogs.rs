@@ -84,10 +84,7 @@ async fn a_backlog_gets_one_item_in_ten_and_the_slots_that_are_left() {
 #[tokio::test(start_paused = true)]
 async fn a_small_burst_keeps_its_place() {
     for (nodes, partitions) in SIZES {
-        let (mut cluster, burst) = (
-            with_a_fan_out(nodes, partitions).await,
-            if nodes == 1 { 64 } else { 40 },
-        );
+        let (mut cluster, burst) = (with_a_fan_out(nodes, partitions).await, 64);
         start_orders(&mut cluster, 0..burst, &[1]);
         cluster.run_turns().await;
         let mut worker = cluster.worker([0, 1, 0]);
