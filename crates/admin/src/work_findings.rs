@@ -1,12 +1,15 @@
 //! Finds problems of the applications on the cluster: work that waits for workers, work that workers give back,
 //! activities that fail, signals that were dropped, and instances that need attention.
 
+mod blocked;
 mod idle_workers;
+mod prefetch;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use longhaul_dispatch::Blocked;
 use longhaul_http_types::{AttentionGroup, AttentionReason, Phrase, phrase};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::WorkKind;
@@ -85,7 +88,7 @@ pub(super) fn findings(
         .filter_map(|(id, hub)| Some((names.get(id)?, hub)));
     let found = named.flat_map(|(name, hub)| {
         [
-            waiting(name, hub, now_ms),
+            waiting(work, name, hub, now_ms),
             parked(name, hub),
             repeated(name, hub),
             unresponsive(name, hub),
@@ -94,9 +97,10 @@ pub(super) fn findings(
         .flatten()
         .chain(unaccepted(name, hub, now_ms))
     });
-    let beside_idle = names
-        .iter()
-        .flat_map(|(id, name)| idle_workers::findings(work, *id, name));
+    let beside_idle = names.iter().flat_map(|(id, name)| {
+        let found = idle_workers::findings(work, *id, name);
+        found.into_iter().chain(prefetch::finding(work, *id, name))
+    });
     found.chain(beside_idle).collect()
 }
 
@@ -268,13 +272,29 @@ fn dropped_signals(
     found.collect()
 }
 
-fn waiting(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding> {
+fn waiting(
+    all: &wire::Work,
+    hub_name: &str,
+    hub: &OfHub<'_>,
+    now_ms: u64,
+) -> Option<wire::Finding> {
     let name = Phrase::name(hub_name);
     let oldest = hub.oldest?;
     let age = age(oldest, now_ms);
     let shown = Phrase::value(humantime::format_duration(age));
+    let blocked = blocked::reason(all, oldest);
     if hub.workers.is_empty() && age > UNATTENDED_MAX {
         let items = items(hub.queued);
+        if blocked == Some(Blocked::CredentialExpired) {
+            let what = phrase!(
+                "{items} waiting in task hub {name}, the oldest for {shown}, and the credential of its worker has expired",
+                items,
+                name,
+                shown
+            );
+            let advice = "restart the worker with a valid credential";
+            return Some(warning(hub_name, "work-without-worker", what, advice));
+        }
         return Some(warning(
             hub_name,
             "work-without-worker",
@@ -298,7 +318,7 @@ fn waiting(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Option<wire::Finding
                 instance,
                 name,
                 shown,
-            ),
+            ) + blocked.map_or("", blocked::clause),
             why(&oldest.oldest_instance, hub_name) + " explains what it is waiting for",
         )
     })

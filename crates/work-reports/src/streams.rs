@@ -1,7 +1,7 @@
 //! Decides which work a reported worker stream accepts.
 
-use longhaul_dispatch::{Filters, NameFilter};
-use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, WorkerStream};
+use longhaul_dispatch::{Capacity, Filters, NameFilter};
+use longhaul_proto::admin::v1::{StreamFilter, StreamFilters, Work, WorkerStream};
 use longhaul_types::WorkKind;
 
 /// Returns whether a worker accepts work of this name and version.
@@ -29,6 +29,23 @@ pub fn has_name(stream: &WorkerStream, kind: WorkKind, name: &str) -> bool {
 #[must_use]
 pub fn has_slots(stream: &WorkerStream, kind: WorkKind) -> bool {
     stream.slots.get(kind as usize) != Some(&0)
+}
+
+/// Returns the state of a stream's connection, and its use of the slots for one kind of work.
+#[must_use]
+pub fn capacity(work: &Work, stream: &WorkerStream, kind: WorkKind) -> Capacity {
+    let of_kind = |numbers: &[u32]| numbers.get(kind as usize).copied();
+    let slots = of_kind(&stream.slots).unwrap_or(u32::MAX);
+    let mut stalled = work.stalled.iter();
+    Capacity {
+        is_draining: stream.draining,
+        is_expired: stream.credential_expired,
+        is_unresponsive: stream.unresponsive,
+        is_stalled: stalled.any(|it| (it.node, it.number) == (stream.node, stream.number)),
+        used: of_kind(&stream.used).unwrap_or(0),
+        window: of_kind(&stream.windows).unwrap_or(slots),
+        slots,
+    }
 }
 
 /// Returns the id under which a worker is listed: its own name, or the number of its stream.

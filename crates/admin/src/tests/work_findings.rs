@@ -304,3 +304,67 @@ fn entities_are_not_accepted_by_a_worker_without_slots_for_them() {
         check(vec![entity.clone()], vec![worker], kinds);
     }
 }
+
+#[test]
+fn delayed_work_names_the_reason_only_if_no_worker_is_free() {
+    let using = |used: u32, window: u32| wire::WorkerStream {
+        slots: vec![10; 3],
+        used: vec![used; 3],
+        windows: vec![window; 3],
+        ..worker(false)
+    };
+    for (workers, ending) in [
+        (vec![using(10, 10)], "no free slot"),
+        (vec![using(10, 10), using(6, 6)], "no free thread"),
+        (vec![using(10, 10), using(5, 6)], "for 12m"),
+    ] {
+        let text = check(vec![waiting(12)], workers, &["work-delayed"]);
+        assert!(text.contains(&format!("{ending}; `longhaul")), "{text}");
+    }
+}
+
+#[test]
+fn a_worker_whose_credential_has_expired_is_not_reported_as_absent() {
+    let expired = wire::WorkerStream {
+        credential_expired: true,
+        ..worker(true)
+    };
+    let text = check(vec![waiting(2)], vec![expired], &["work-without-worker"]);
+    assert!(
+        text.contains("credential of its worker has expired"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_worker_that_buffers_activities_beside_an_idle_one_is_noted() {
+    for (sdk, used, [window, slots], of_other, is_noted) in [
+        ("durabletask-python/1.13.0", 120, [200, 200], 0, true),
+        ("grpc-java-netty/1.59.0", 100, [200, 200], 0, true),
+        ("durabletask-dotnet/1.28.0", 120, [200, 200], 0, false),
+        ("durabletask-python/1.13.0", 6, [200, 200], 0, false),
+        ("durabletask-python/1.13.0", 50, [50, 200], 0, false),
+        ("durabletask-python/1.13.0", 40, [50, 50], 0, false),
+        ("durabletask-python/1.13.0", 120, [200, 200], 1, false),
+    ] {
+        let streams = [used, of_other].map(|used| wire::WorkerStream {
+            sdk: sdk.to_owned(),
+            slots: vec![200, slots, 200],
+            used: vec![0, used, 0],
+            windows: vec![200, window, 200],
+            ..worker(false)
+        });
+        let work = wire::Work {
+            streams: streams.to_vec(),
+            ..wire::Work::default()
+        };
+        let found = findings(&work, &BTreeMap::from([(1, "orders".to_owned())]), NOW_MS);
+        let found = Vec::from_iter(found.iter().map(|it| (&*it.kind, it.severity())));
+        let note = ("worker-prefetching", wire::Severity::Note);
+        assert_eq!(
+            found,
+            Vec::from_iter(is_noted.then_some(note)),
+            "{sdk} {used}"
+        );
+    }
+}

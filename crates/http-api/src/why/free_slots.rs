@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_dispatch::{Blocked, Capacity};
+use longhaul_dispatch::Blocked;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
 use longhaul_limiter::Hold;
 use longhaul_proto::admin::v1::{MissedWork, WaitingWork, WorkerStream};
@@ -88,14 +88,7 @@ impl Facts<'_> {
     /// Combines the reports of the worker's node, of the item's leader, and of other leaders.
     fn obstacle(&self, wait: &Wait<'_>, worker: &WorkerStream) -> Option<Obstacle> {
         let address = (worker.node, worker.number);
-        let mut stalled = self.queues.work.stalled.iter();
-        let capacity = Capacity {
-            is_draining: worker.draining,
-            is_expired: worker.credential_expired,
-            is_unresponsive: worker.unresponsive,
-            is_stalled: stalled.any(|it| (it.node, it.number) == address),
-            ..Capacity::default()
-        };
+        let capacity = streams::capacity(self.queues.work, worker, wait.kind);
         let at_leader = self.inspection.blocked.iter().find(|it| {
             (it.stream.node.0, it.stream.stream) == address
                 && (it.kind, &*it.name, it.version.as_deref())

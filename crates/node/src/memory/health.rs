@@ -10,7 +10,8 @@ use crate::findings::finding;
 const WARNING_PERCENT: usize = 80;
 
 const ADVICE: &str = "start workers for the waiting work, or terminate or purge instances. If workers hold thousands \
-                      of items, these take the memory, and from 90% on a worker holds at most 16 of a kind. Otherwise \
+                      of items, these take the memory, and from 90% on a worker holds at most 16 of a kind. Running \
+                      instances also use it if their task queue has --instances or --tenant-instances. Otherwise \
                       give the node more memory, raise memory.waiting, or add nodes";
 
 const UPGRADE_ADVICE: &str = "finalize the upgrade from 0.3, which moves the backlog to disk: upgrade all nodes and \
