@@ -2,12 +2,12 @@
 //!
 //! An evicted item is not tracked at all. So items with a history of leases and failures are evicted only if they were set aside.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use foldhash::HashSet;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
-use longhaul_limiter::{Need, QueueName, Vacancy};
+use longhaul_limiter::{Account, Need, QueueName, Vacancy};
 use longhaul_types::{HubId, WorkKind};
 use longhaul_waiting::{ClassId, Index, ItemId, Presence, Queues, Report, RowClass, Windows};
 
@@ -15,16 +15,15 @@ use crate::queue::tracker::ItemState;
 use crate::report::on_disk::unread_work;
 use crate::{Activities, Dispatcher, Item, ItemTracker};
 
-/// Number of items with one setback, and with several, that a leader keeps at least, however small its windows are.
-const DELAYED_MIN: usize = 64;
-
 /// The part of the index of waiting work that is in memory.
 #[derive(Debug, Default)]
 pub struct Paging {
     /// `None` while all waiting work has to stay in memory.
     index: Option<Arc<dyn Index>>,
     windows: Windows,
-    /// The classes in which the work of some tenants waits only on disk, with their needs, by task queue, as of the last tick.
+    /// The lower bound of [`Paging::delayed_max`].
+    delayed_min: usize,
+    /// The classes with tenant limits and unread rows, with their needs, by task queue, as of the last checkpoint or tick.
     crowded: BTreeMap<(HubId, QueueName), Vec<(ClassId, Need)>>,
 }
 
@@ -39,8 +38,15 @@ pub struct Pager<'a> {
 }
 
 impl Paging {
-    /// Begins to keep only about `size` of the items of an index in memory. Reads its classes, but no row yet.
-    pub fn open(&mut self, index: Arc<dyn Index>, size: usize) -> Result<(), TableFault> {
+    /// Begins to keep only about `size` of the items of an index in memory. Reads its classes, but no row yet. Up to `delayed_min`
+    /// items that workers have given back are never set aside.
+    pub fn open(
+        &mut self,
+        index: Arc<dyn Index>,
+        size: usize,
+        delayed_min: usize,
+    ) -> Result<(), TableFault> {
+        self.delayed_min = delayed_min;
         self.windows = Windows::open(index.classes()?, size);
         self.index = Some(index);
         Ok(())
@@ -75,21 +81,6 @@ impl Paging {
         self.windows.has_set_aside() || !self.crowded.is_empty()
     }
 
-    /// Lets the windows read the work of tenants that are no longer at their limits.
-    pub fn note_vacancies(&mut self, hub: HubId, vacancies: &[Vacancy]) {
-        for Vacancy {
-            account,
-            need,
-            room,
-        } in vacancies
-        {
-            let classes = self.crowded.get(&(hub, account.queue.clone()));
-            for (class, _) in classes.into_iter().flatten().filter(|(_, it)| it == need) {
-                self.windows.note_vacancy(*class, &account.tenant, *room);
-            }
-        }
-    }
-
     /// Returns whether a class of written work ends with this item.
     pub fn is_last_of_class(&self, item: &Item) -> bool {
         self.windows.is_last_of_class(&item.id())
@@ -112,7 +103,7 @@ impl Paging {
 
     /// Returns the maximum number of items with one setback, and with several.
     fn delayed_max(&self) -> usize {
-        (self.windows.size() / 2).max(DELAYED_MIN)
+        (self.windows.size() / 2).max(self.delayed_min)
     }
 }
 
@@ -129,13 +120,46 @@ impl<'a> Pager<'a> {
     }
 
     /// Follows a checkpoint, and evicts the written items beyond `size`.
-    pub fn follow_checkpoint(self, report: &Report, size: usize) {
+    pub fn follow_checkpoint(mut self, report: &Report, size: usize) {
         self.with_windows(|windows, queues| windows.follow(report, size, queues));
+        self.publish_crowded();
+    }
+
+    /// Lets the windows read the work of tenants that are no longer at their limits, and loads the items that the limiter looks up.
+    /// Leaves the vacancies for which the read budget does not suffice.
+    pub fn follow_vacancies(
+        mut self,
+        hub: HubId,
+        vacancies: &mut VecDeque<Vacancy>,
+    ) -> Result<(), TableFault> {
+        let Some(index) = self.dispatcher.paging.index.clone() else {
+            vacancies.clear();
+            return Ok(());
+        };
+        self.with_windows(|windows, queues| {
+            while let Some(vacancy) = vacancies.pop_front() {
+                let Account { queue, tenant } = &vacancy.account;
+                let classes = queues.dispatcher.paging.crowded.get(&(hub, queue.clone()));
+                let classes = classes.into_iter().flatten();
+                let classes =
+                    classes.filter_map(|(id, need)| (*need == vacancy.need).then_some(*id));
+                for class in Vec::from_iter(classes) {
+                    match vacancy.is_lookup() {
+                        true => windows.load_oldest(&*index, (class, tenant), queues)?,
+                        false => windows.note_vacancy(class, tenant, vacancy.room),
+                    }
+                }
+                if queues.is_budget_spent() {
+                    break;
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Reads up to `limit` rows for which the windows have room, and queues their items. Leaves withheld activities on disk until the
     /// next [`Paging::wake`].
-    pub fn read(self, limit: usize, activities: Activities) -> Result<(), TableFault> {
+    pub fn read(mut self, limit: usize, activities: Activities) -> Result<(), TableFault> {
         let Dispatcher {
             paging, tracker, ..
         } = &mut *self.dispatcher;
@@ -154,34 +178,38 @@ impl<'a> Pager<'a> {
     }
 
     /// Must be called about once a second while there are [unread items](Paging::has_unread), or [`Paging::needs_ticks`] says so: see
-    /// [`Windows::tick`]. Also tells the limiters in which task queues this leader wants to learn of vacancies.
-    pub fn tick(self) {
+    /// [`Windows::tick`].
+    pub fn tick(mut self) {
         let flow_control = &self.dispatcher.flow_control;
-        let (mut limited, mut crowded) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-        for work in
-            unread_work(self.dispatcher).filter(|it| it.waits_for_tenant_limits(flow_control))
-        {
-            limited.push(work.id);
-            if work.hides_tenants
-                && let (Some(queue), Some(need)) = (&work.queue, work.need)
-            {
+        let limited =
+            unread_work(self.dispatcher).filter(|it| it.waits_for_tenant_limits(flow_control));
+        let limited = Vec::from_iter(limited.map(|it| it.id));
+        let is_limited = |class: &RowClass| limited.binary_search(&class.id()).is_ok();
+        self.with_windows(|windows, queues| windows.tick(is_limited, queues));
+        self.publish_crowded();
+    }
+
+    /// Tells the limiters in which task queues they do not see all work. They must learn that when a session opens, and together with evictions.
+    pub fn publish_crowded(&mut self) {
+        let flow_control = &self.dispatcher.flow_control;
+        let mut crowded = BTreeMap::<_, Vec<_>>::new();
+        for work in unread_work(self.dispatcher).filter(|it| it.has_tenant_limits(flow_control)) {
+            if let (Some(queue), Some(need)) = (&work.queue, work.need) {
                 let classes = crowded.entry((work.hub(), queue.name.clone()));
                 classes.or_default().push((work.id, need));
             }
         }
         self.dispatcher.flow_control.set_crowded(crowded.keys());
         self.dispatcher.paging.crowded = crowded;
-        let is_limited = |class: &RowClass| limited.binary_search(&class.id()).is_ok();
-        self.with_windows(|windows, queues| windows.tick(is_limited, queues));
     }
 
-    fn with_windows<R>(mut self, act: impl FnOnce(&mut Windows, &mut Self) -> R) -> R {
+    fn with_windows<R>(&mut self, act: impl FnOnce(&mut Windows, &mut Self) -> R) -> R {
         let Dispatcher {
             paging, tracker, ..
         } = &mut *self.dispatcher;
         paging.vacate(tracker);
         let mut windows = std::mem::take(&mut paging.windows);
-        let result = act(&mut windows, &mut self);
+        let result = act(&mut windows, self);
         self.dispatcher.paging.windows = windows;
         result
     }

@@ -9,8 +9,10 @@
 //! A lane has room for permits only after a stream with free slots has asked for its items. So work that no worker accepts holds
 //! nothing, and the order is decided shortly before the items are handed out.
 
+mod holders;
 mod lane;
 mod ledger;
+mod packed_set;
 mod session;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -19,6 +21,9 @@ use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use longhaul_types::InstanceId;
+
+pub use self::holders::Holders;
 use self::lane::{Lane, Permit};
 use self::ledger::Ledger;
 use self::session::Session;
@@ -433,6 +438,23 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         self.ledger.subtract(account, usage);
     }
 
+    /// Returns the instances that hold a place.
+    #[must_use]
+    pub fn holders(&self) -> &Holders {
+        self.ledger.holders()
+    }
+
+    /// Sets the account in which an instance holds a place, and counts it there. Returns the previous account.
+    pub fn set_place(&mut self, id: &InstanceId, account: Option<&Account>) -> Option<Account> {
+        self.ledger.set_place(id, account)
+    }
+
+    /// Forgets all holders of places, and ends the session.
+    pub fn clear_places(&mut self) {
+        self.close();
+        self.ledger.clear_places();
+    }
+
     /// Removes the lanes that have had no item since the last call.
     pub fn sweep(&mut self) {
         self.lanes.retain(|_, lane| {
@@ -468,10 +490,10 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         (self.lanes.len(), self.index.len())
     }
 
-    /// Returns the number of accounts that use a part of a limit.
+    /// Returns the estimated size of the holders of places and of the accounts, here and at the limiter.
     #[must_use]
-    pub fn account_count(&self) -> usize {
-        self.ledger.len()
+    pub fn account_bytes(&self) -> usize {
+        self.ledger.memory_bytes()
     }
 
     /// Returns the numbers of all lanes.

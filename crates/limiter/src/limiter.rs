@@ -5,8 +5,10 @@
 
 mod busy_pools;
 mod lane;
+mod lookups;
 mod meter;
 mod passing;
+mod place_counts;
 mod queue;
 mod ranking;
 mod start_order;
@@ -18,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use longhaul_types::HashRange;
 
+use self::place_counts::SessionNumber;
 use self::queue::{Granted, QueueState};
 use crate::hub_queues::HubQueues;
 use crate::protocol::{Account, Answer, Grant, Need, Report, SessionId, Usage, Vacancy};
@@ -32,7 +35,7 @@ const FETCH_MAX: Duration = Duration::from_secs(1);
 /// How often these two times are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often tenants that use nothing are forgotten.
+/// How often inactive tenants are forgotten.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Maximum number of vacancies that a session has not fetched.
@@ -95,6 +98,7 @@ pub struct Limiter {
     states: BTreeMap<QueueName, QueueState>,
     /// The last session for each range. That of a partition that was split stays until both halves have one.
     sessions: BTreeMap<HashRange, Session>,
+    last_session: SessionNumber,
     /// Since when it has waited for the sessions of all partitions; `None` once it grants permits.
     waits_since: Option<Instant>,
     /// When it first granted permits. All buckets were empty then.
@@ -108,10 +112,14 @@ pub struct Limiter {
 #[derive(Debug)]
 struct Session {
     id: SessionId,
+    number: SessionNumber,
     /// The sequence number of its next report; `None` after its end.
     next: Option<u64>,
     heard: Instant,
+    /// Its usage without the instances, which each task queue counts itself.
     usage: BTreeMap<Account, Usage>,
+    /// Whether it has ever had instances.
+    has_had_instances: bool,
     /// The permits that it has not fetched, each with its task queue and its usage.
     unfetched: Vec<(Grant, QueueName, Usage)>,
     unfetched_since: Instant,
@@ -121,6 +129,21 @@ struct Session {
     crowded: Vec<QueueName>,
     /// The vacancies in these task queues that it has not fetched.
     vacancies: Vec<Vacancy>,
+    /// The [lookups] that it has fetched, and that its next report responds to.
+    lookups: Vec<Account>,
+}
+
+impl Session {
+    /// Records the usage of an account, and returns the previous one without its instances.
+    fn set_usage(&mut self, account: &Account, usage: Usage) -> Usage {
+        self.has_had_instances |= usage.instances > 0;
+        let rest = usage.minus(Usage::of_instances(usage.instances));
+        let old = match rest.is_zero() {
+            true => self.usage.remove(account),
+            false => self.usage.insert(account.clone(), rest),
+        };
+        old.unwrap_or_default()
+    }
 }
 
 impl Limiter {
@@ -132,6 +155,7 @@ impl Limiter {
             queues,
             states: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            last_session: 0,
             waits_since: Some(now),
             origin: None,
             contended: BTreeSet::new(),
@@ -181,9 +205,14 @@ impl Limiter {
             return reopen;
         };
         (session.next, session.heard) = (Some(report.sequence + 1), now);
-        session.crowded.clone_from(&report.crowded);
+        let was_crowded = std::mem::replace(&mut session.crowded, report.crowded.clone());
+        let lookups = match report.is_truncated() {
+            true => Vec::new(),
+            false => std::mem::take(&mut session.lookups),
+        };
         let were_full = self.full_tenants(&report);
         let mut changed = self.count(report, now);
+        changed.extend(self.follow_disk(range, was_crowded, lookups, now));
         if opens {
             self.remove_split(now);
             if self.waits_since.is_some() && self.unheard().is_empty() {
@@ -196,9 +225,41 @@ impl Limiter {
         self.hand_out(range).unwrap_or(reopen)
     }
 
-    /// Returns the accounts in a report that are at a limit of their tenant, each with the need to which that limit applies.
+    /// Records in which task queues a session is crowded, and that it has responded to its lookups. Returns the task queues whose
+    /// starts may no longer have to wait.
+    fn follow_disk(
+        &mut self,
+        range: HashRange,
+        mut was_crowded: Vec<QueueName>,
+        lookups: Vec<Account>,
+        now: Instant,
+    ) -> Vec<QueueName> {
+        let crowded = self.sessions[&range].crowded.clone();
+        was_crowded.retain(|it| !crowded.contains(it));
+        for (queues, is_crowded) in [(&was_crowded, false), (&crowded, true)] {
+            for queue in queues {
+                if let Some(state) = self.state(queue, now) {
+                    state.set_crowded(range, is_crowded);
+                }
+            }
+        }
+        let mut changed = was_crowded;
+        for Account { queue, tenant } in lookups {
+            if let Some(state) = self.states.get_mut(&queue) {
+                state.note_lookup(range, &tenant);
+                changed.push(queue);
+            }
+        }
+        changed
+    }
+
+    /// Returns the accounts in a report that are at a limit of their tenant, each with the need to which that limit applies. Skips
+    /// this if no vacancy would be announced.
     fn full_tenants(&self, report: &Report) -> Vec<(Account, Need)> {
         let mut full = Vec::new();
+        if report.sequence == 0 || self.sessions.values().all(|it| it.crowded.is_empty()) {
+            return full;
+        }
         for (account, ..) in &report.usage {
             if let Some(state) = self.states.get(&account.queue) {
                 let needs = [Need::Start, Need::Run].into_iter();
@@ -247,16 +308,20 @@ impl Limiter {
         ) {
             self.end(whole, now);
         }
+        self.last_session = self.last_session.wrapping_add(1);
         let session = Session {
             id,
+            number: self.last_session,
             next: Some(0),
             heard: now,
             usage: BTreeMap::new(),
+            has_had_instances: false,
             unfetched: Vec::new(),
             unfetched_since: now,
             knows_contention: false,
             crowded: Vec::new(),
             vacancies: Vec::new(),
+            lookups: Vec::new(),
         };
         self.sessions.insert(id.range, session);
         true
@@ -266,18 +331,10 @@ impl Limiter {
     fn count(&mut self, report: Report, now: Instant) -> BTreeSet<QueueName> {
         let (range, mut changed) = (report.session.range, BTreeSet::new());
         for (account, usage, returned) in report.usage {
-            let known = self.sessions.get_mut(&range).map(|it| &mut it.usage);
-            let old = known.and_then(|known| match usage.is_zero() {
-                true => known.remove(&account),
-                false => known.insert(account.clone(), usage),
-            });
+            let session = self.sessions.get_mut(&range).expect("it has reported");
+            let (old, number) = (session.set_usage(&account, usage), session.number);
             if let Some(state) = self.state(&account.queue, now) {
-                state.replace(
-                    &account.tenant,
-                    [old.unwrap_or_default(), usage],
-                    returned,
-                    now,
-                );
+                state.count((&account.tenant, number), [old, usage], returned, now);
                 changed.insert(account.queue);
             }
         }
@@ -299,7 +356,8 @@ impl Limiter {
 
     fn state(&mut self, name: &QueueName, now: Instant) -> Option<&mut QueueState> {
         if !self.states.contains_key(name) {
-            let state = QueueState::new(self.queues.get(name)?.clone(), self.origin.unwrap_or(now));
+            let queue = self.queues.get(name)?.clone();
+            let state = QueueState::new(queue, self.origin.unwrap_or(now), self.id);
             self.states.insert(name.clone(), state);
         }
         self.states.get_mut(name)
@@ -339,6 +397,12 @@ impl Limiter {
                 }
                 session.unfetched.push((grant, queue.clone(), usage));
             }
+            for (range, tenant) in state.take_lookups() {
+                let queue = queue.clone();
+                let session = self.sessions.get_mut(&range).expect("it is crowded");
+                let lookup = Vacancy::lookup(Account { queue, tenant });
+                session.vacancies.push(lookup);
+            }
             match state.is_contended() {
                 true => self.contended.insert(queue),
                 false => self.contended.remove(&queue),
@@ -349,14 +413,21 @@ impl Limiter {
     fn hand_out(&mut self, range: HashRange) -> Option<Answer> {
         let session = self.sessions.get_mut(&range)?;
         session.knows_contention = !self.contended.is_empty();
-        let grants = session.unfetched.drain(..).map(|(grant, queue, permit)| {
+        let mut grants = Vec::new();
+        for (grant, queue, permit) in std::mem::take(&mut session.unfetched) {
+            if let Some(state) = self.states.get_mut(&queue).filter(|_| permit.instances > 0) {
+                state.note_fetched_place(&grant.tenant, session.number);
+            }
             let tenant = grant.tenant.clone();
-            let usage = session.usage.entry(Account { queue, tenant }).or_default();
-            *usage = usage.plus(permit);
-            grant
-        });
+            let account = Account { queue, tenant };
+            let usage = session.usage.get(&account).copied().unwrap_or_default();
+            session.set_usage(&account, usage.plus(permit));
+            grants.push(grant);
+        }
+        let lookups = session.vacancies.iter().filter(|it| it.is_lookup());
+        session.lookups.extend(lookups.map(|it| it.account.clone()));
         Some(Answer::Permits {
-            grants: grants.collect(),
+            grants,
             is_contended: session.knows_contention,
             vacancies: std::mem::take(&mut session.vacancies),
         })
@@ -379,12 +450,14 @@ impl Limiter {
     /// Ends a session, and stops counting its usage.
     fn remove(&mut self, range: HashRange, now: Instant) {
         self.end(range, now);
-        for (account, usage) in self
-            .sessions
-            .remove(&range)
-            .into_iter()
-            .flat_map(|it| it.usage)
-        {
+        let Some(session) = self.sessions.remove(&range) else {
+            return;
+        };
+        if session.has_had_instances {
+            let states = self.states.values_mut();
+            states.for_each(|it| it.release_places(session.number));
+        }
+        for (account, usage) in session.usage {
             if let Some(state) = self.states.get_mut(&account.queue) {
                 state.replace(&account.tenant, [usage, Usage::default()], 0, now);
             }
@@ -434,7 +507,8 @@ impl Limiter {
         self.waits_since.is_none()
     }
 
-    /// Returns whether a session should send a report now: to fetch permits or vacancies, to return those that are free, or to learn of its end.
+    /// Returns whether a session should send a report now: to fetch permits or vacancies, to respond to lookups, to return free
+    /// permits, or to learn of its end.
     #[must_use]
     pub fn has_news(&self, id: SessionId) -> bool {
         let session = self
@@ -442,9 +516,9 @@ impl Limiter {
             .get(&id.range)
             .filter(|it| it.id == id && it.next.is_some());
         session.is_none_or(|it| {
-            let may_hoard = !it.knows_contention && !it.usage.is_empty();
+            let may_hoard = !it.knows_contention && (it.has_had_instances || !it.usage.is_empty());
             let has_answer = !it.unfetched.is_empty() || !it.vacancies.is_empty();
-            has_answer || (may_hoard && !self.contended.is_empty())
+            has_answer || !it.lookups.is_empty() || (may_hoard && !self.contended.is_empty())
         })
     }
 
@@ -478,6 +552,9 @@ impl Limiter {
         {
             self.begin(now);
         }
+        self.states
+            .values_mut()
+            .for_each(|it| it.expire_lookups(now));
         if now >= self.swept + SWEEP_INTERVAL {
             self.swept = now;
             self.states.values_mut().for_each(|it| it.sweep(now));

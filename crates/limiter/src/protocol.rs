@@ -56,6 +56,18 @@ impl Usage {
         unused: 0,
     };
 
+    pub(crate) fn of_instances(instances: u32) -> Self {
+        Self {
+            instances,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether it has neither running work nor unused permits.
+    pub(crate) fn is_only_instances(self) -> bool {
+        self.running == 0 && self.unused == 0
+    }
+
     pub(crate) fn of_permit(need: Need) -> Self {
         Self {
             running: (need == Need::Run).into(),
@@ -119,8 +131,18 @@ pub struct Report {
     pub usage: Vec<(Account, Usage, u32)>,
     /// The lanes that have changed.
     pub demands: Vec<Demand>,
-    /// The task queues in which the work of some tenants waits only on disk. The partition is told of their [vacancies](Vacancy).
+    /// The task queues with tenant limits in which some work waits only on disk. The partition is told of their [vacancies](Vacancy).
     pub crowded: Vec<QueueName>,
+}
+
+impl Report {
+    /// Maximum number of tenants whose items one report counts.
+    pub(crate) const WANTS_MAX: usize = 2_000;
+
+    /// Returns whether further changes may have had to wait for the next report.
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.demands.iter().map(|it| it.wants.len()).sum::<usize>() >= Self::WANTS_MAX
+    }
 }
 
 /// The items that wait in one lane: in one task queue, and for the same workers.
@@ -191,8 +213,24 @@ pub struct Vacancy {
     pub account: Account,
     /// The need to which the limit applies.
     pub need: Need,
-    /// Number of further items that it allows.
+    /// Number of further items that it allows, or zero for a [lookup](Vacancy::is_lookup).
     pub room: u32,
+}
+
+impl Vacancy {
+    pub(crate) fn lookup(account: Account) -> Self {
+        Self {
+            account,
+            need: Need::Start,
+            room: 0,
+        }
+    }
+
+    /// Returns whether the partition has to load the tenant's oldest item before its next report. The limiter waits for that.
+    #[must_use]
+    pub fn is_lookup(&self) -> bool {
+        self.room == 0
+    }
 }
 
 /// The limiter's answer to a report.

@@ -27,6 +27,8 @@ pub struct Config {
     /// Maximum number of ready items that a leader keeps in memory once they are written. It keeps fewer if its part of
     /// [`crate::Memory::waiting`] is too small.
     pub window_items_max: usize,
+    /// Number of items with one setback, and with several, that a leader keeps in memory however small its windows are.
+    pub given_back_items_min: usize,
     /// Number of unchanged rows for which one checkpoint builds or regroups the index of waiting work.
     pub index_slice_rows: usize,
     /// Maximum number of active instances that a new leader reads at a time; it reads fewer if they are large.
@@ -116,6 +118,7 @@ impl Default for Config {
             node_waiting_bytes_max: 512 << 20,
             node_waiting_upgrade_bytes: 0,
             window_items_max: 32_768,
+            given_back_items_min: 64,
             index_slice_rows: longhaul_storage::INDEX_SLICE_ROWS,
             rebuild_page: 512,
             unwritten_bytes_max: 16 << 20,

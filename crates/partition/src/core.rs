@@ -183,10 +183,7 @@ impl Shared {
     }
 
     pub(crate) fn waiting_limits(&self) -> WaitingLimits {
-        WaitingLimits::new(
-            self.waiting_bytes_max.load(Ordering::Relaxed),
-            self.config.window_items_max,
-        )
+        WaitingLimits::new(self.waiting_bytes_max.load(Ordering::Relaxed), &self.config)
     }
 
     /// Uses other rows from now on. Returns the earlier tables, which should be dropped without the lock.

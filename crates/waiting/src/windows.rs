@@ -36,6 +36,9 @@ pub const CLASS_BYTES: usize = 2_500;
 /// Estimated size of a known row, in bytes.
 const ROW_BYTES: usize = 350;
 
+/// The search for a group's oldest waiting item ends after a page of this many rows, because very many may be set aside.
+const LOOKUP_PAGE_MAX: usize = 2_048;
+
 /// The queues of a leader, as far as windows use them.
 pub trait Queues {
     /// Returns the state of an item.
@@ -90,8 +93,6 @@ pub struct Unread<'a> {
     pub class: &'a RowClass,
     /// Number of these items, as of the last checkpoint.
     pub items: u64,
-    /// Whether some groups may have all their items among them.
-    pub hides_groups: bool,
 }
 
 /// The windows of one leader on the classes of its ready work.
@@ -296,6 +297,38 @@ impl Windows {
         }
     }
 
+    /// Makes sure that the oldest waiting item of a group is queued, however many lines are open.
+    ///
+    /// # Errors
+    /// [`TableFault`] if the store is broken.
+    pub fn load_oldest(
+        &mut self,
+        index: &dyn Index,
+        (id, group): (ClassId, &Group),
+        queues: &mut dyn Queues,
+    ) -> Result<(), TableFault> {
+        let Some(window) = self.classes.get_mut(&id) else {
+            return Ok(());
+        };
+        let (mut from, mut page) = (Position::before(group.clone()), LINE_SIZE_MIN);
+        let oldest = loop {
+            let rows = index.rows(id, &from, Some(group), page)?;
+            let mut waiting = rows.iter().filter(|it| !window.set_aside.contains(it));
+            let oldest = waiting.find(|it| window.is_queued(it) || !window.is_known(it));
+            if oldest.is_some() || rows.len() < page || page >= LOOKUP_PAGE_MAX {
+                break oldest.cloned();
+            }
+            (from, page) = (rows[page - 1].next(), 4 * page);
+        };
+        if let Some(row) = oldest.as_ref().filter(|it| !window.is_known(it)) {
+            window.open_for_one(group);
+            queues.load(&row.item(id.hub))?;
+            self.note_known(id, row, queues);
+            self.to_read.push_back(id);
+        }
+        Ok(())
+    }
+
     /// Returns whether [`Windows::read`] may have something to do.
     #[must_use]
     pub fn wants_to_read(&self) -> bool {
@@ -432,11 +465,13 @@ impl Windows {
     pub fn tick(&mut self, is_limited: impl Fn(&RowClass) -> bool, queues: &mut dyn Queues) {
         let (mut evicted, has_room) = (Vec::new(), queues.has_room_for_given_back());
         for (id, window) in &mut self.classes {
-            let closed = window.close_idle_lines(window.is_crowded() && is_limited(&window.class));
+            let needs_turns = window.is_crowded() || !window.set_aside.is_empty();
+            let is_limited = needs_turns && is_limited(&window.class);
+            let closed = window.close_idle_lines(window.is_crowded() && is_limited);
             evicted.extend(closed.iter().map(|row| row.item(id.hub)));
             window.open_extra_lines(self.class_size);
             window.set_aside.tick(has_room);
-            if !window.set_aside.is_empty() && is_limited(&window.class) {
+            if is_limited {
                 for row in window.set_aside.rotate() {
                     if queues.evict_given_back(&row.item(id.hub)) {
                         self.rows.remove(&row.item(id.hub));
@@ -460,7 +495,6 @@ impl Windows {
             id: *id,
             class: &window.class,
             items: window.unread_rows(),
-            hides_groups: window.hides_groups(),
         });
         all.filter(|it| it.items > 0)
     }

@@ -156,18 +156,18 @@ impl LimitedHub {
         due.into_iter().flatten().min()
     }
 
-    pub(super) fn add_usage(&mut self, account: &Account, usage: Usage) {
-        self.gate.add_usage(account, usage);
-        let totals = self.totals.entry(account.queue.clone()).or_default();
-        totals.running += u64::from(usage.running);
-        totals.instances += u64::from(usage.instances);
+    pub(super) fn add_running(&mut self, account: &Account) {
+        self.gate.add_usage(account, Usage::RUNNING);
+        self.totals
+            .entry(account.queue.clone())
+            .or_default()
+            .running += 1;
     }
 
-    pub(super) fn subtract_usage(&mut self, account: &Account, usage: Usage) {
-        self.gate.subtract_usage(account, usage);
+    pub(super) fn subtract_running(&mut self, account: &Account) {
+        self.gate.subtract_usage(account, Usage::RUNNING);
         if let Some(totals) = self.totals.get_mut(&account.queue) {
-            totals.running = totals.running.saturating_sub(usage.running.into());
-            totals.instances = totals.instances.saturating_sub(usage.instances.into());
+            totals.running = totals.running.saturating_sub(1);
         }
     }
 }

@@ -17,17 +17,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use longhaul_engine::history::read::parent_name;
 use longhaul_engine::outstanding::read_active;
 use longhaul_engine::{Instance, InstanceKey, ReadBudget, Status, TableFault, Tables};
-use longhaul_limiter::{Account, HubQueues, Need, Queue, Usage, Work};
+use longhaul_limiter::{Account, HubQueues, Need, Queue, Work};
 use longhaul_types::{HubId, InstanceId};
 use longhaul_waiting::{ClassKind, Index, Position, Stage};
 
 use super::sorting::work;
 use super::waiting_children::WaitingChildren;
 use super::{FlowControl, LimitedHub};
-use crate::deadlocks::Scope;
 use crate::lease::Body;
 use crate::queue::tracker::ItemState;
 use crate::{Class, Item, ItemTracker, LeaseTable};
+
+/// Number of index rows that are read at a time.
+const INDEX_PAGE_ROWS: usize = 4_096;
 
 /// The reason why an instance holds a place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,13 +42,11 @@ enum Holding {
     Reserved,
 }
 
-/// The instances of a hub that count against a limit.
+/// The progress of counting a hub's instances against their limits. Its gate stores the holders.
 #[derive(Debug, Default)]
 pub(crate) struct Places {
     /// Whether any task queue of the hub has a limit for instances.
     are_limited: bool,
-    accounts: BTreeMap<InstanceId, Account>,
-    by_account: BTreeSet<(Account, InstanceId)>,
     /// The holders that are still pending.
     starting: BTreeMap<InstanceId, Holding>,
     uncounted: Option<Uncounted>,
@@ -59,14 +59,29 @@ enum Uncounted {
     /// All active ones after this key.
     After(InstanceKey),
     /// These.
-    Among(Vec<InstanceKey>),
+    Among(IdStack),
+}
+
+/// Instance IDs in one buffer, because there may be millions of them.
+#[derive(Debug, Default)]
+struct IdStack {
+    text: String,
+    starts: Vec<usize>,
+}
+
+impl IdStack {
+    fn push(&mut self, id: &InstanceId) {
+        self.starts.push(self.text.len());
+        self.text.push_str(id.as_str());
+    }
+
+    fn pop(&mut self) -> Option<InstanceId> {
+        let id = self.text.drain(self.starts.pop()?..);
+        Some(InstanceId::trusted(id.as_str()))
+    }
 }
 
 impl Places {
-    pub(crate) fn len(&self) -> usize {
-        self.accounts.len()
-    }
-
     /// Returns whether a pending instance holds a place.
     pub(super) fn is_starting(&self, id: &InstanceId) -> bool {
         self.starting.contains_key(id)
@@ -74,16 +89,6 @@ impl Places {
 
     pub(super) fn are_counted(&self) -> bool {
         self.uncounted.is_none()
-    }
-
-    /// Returns the holders in a task queue or one of its tenants.
-    pub(crate) fn holders(&self, scope: &Scope) -> impl Iterator<Item = &(Account, InstanceId)> {
-        let first = Account {
-            queue: scope.queue.clone(),
-            tenant: scope.tenant.clone().unwrap_or_default(),
-        };
-        let rest = self.by_account.range((first, InstanceId::trusted(""))..);
-        rest.take_while(move |(account, _)| scope.covers(account))
     }
 
     /// Returns why an instance that counts holds a place; `None` if it does not.
@@ -138,26 +143,20 @@ impl LimitedHub {
             }
             Some(Holding::Begun) | None => self.places.starting.remove(id),
         };
-        if self.places.accounts.get(id) == account.as_ref() {
-            return;
-        }
-        if let Some(before) = self.places.accounts.remove(id) {
-            self.subtract_usage(&before, Usage::INSTANCE);
-            self.places.by_account.remove(&(before, id.clone()));
+        let before = self.gate.set_place(id, account.as_ref());
+        if let Some(totals) = before.and_then(|it| self.totals.get_mut(&it.queue)) {
+            totals.instances = totals.instances.saturating_sub(1);
         }
         if let Some(account) = account {
-            self.add_usage(&account, Usage::INSTANCE);
-            self.places.by_account.insert((account.clone(), id.clone()));
-            self.places.accounts.insert(id.clone(), account);
+            self.totals.entry(account.queue).or_default().instances += 1;
         }
     }
 
     /// Forgets the instances, to count them in slices. Returns the pending holders, which have to be counted at once.
     pub(super) fn begin_counting(&mut self, hub: HubId) -> Vec<InstanceKey> {
         let before = std::mem::take(&mut self.places);
-        for account in before.accounts.into_values() {
-            self.subtract_usage(&account, Usage::INSTANCE);
-        }
+        self.gate.clear_places();
+        self.totals.values_mut().for_each(|it| it.instances = 0);
         let key = |id: &InstanceId| InstanceKey::new(hub, id.clone());
         if self.gate.queues().all().any(|it| it.counts_instances) {
             self.places = Places {
@@ -281,11 +280,12 @@ impl FlowControl {
                 let (_, next) = read_active(tables, Some(&after), limit, load)?;
                 next.filter(|it| it.hub == hub).map(Uncounted::After)
             }
-            Some(Uncounted::Among(mut keys)) => {
-                let mut last = keys.split_off(keys.len().saturating_sub(limit));
-                let count = ReadBudget::read_some(tables, &last, load)?;
-                keys.extend(last.drain(count..));
-                (!keys.is_empty()).then_some(Uncounted::Among(keys))
+            Some(Uncounted::Among(mut ids)) => {
+                let next = std::iter::from_fn(|| ids.pop()).take(limit);
+                let keys = Vec::from_iter(next.map(|id| InstanceKey::new(hub, id)));
+                let count = ReadBudget::read_some(tables, &keys, load)?;
+                keys[count..].iter().for_each(|it| ids.push(&it.id));
+                (!ids.starts.is_empty()).then_some(Uncounted::Among(ids))
             }
         };
         Ok(page)
@@ -302,8 +302,9 @@ impl FlowControl {
             if !matches!(limited.places.uncounted, Some(Uncounted::After(_))) {
                 continue;
             }
-            let mut keys = unwritten();
-            keys.retain(|it| it.hub == *hub && !it.id.is_entity());
+            let mut ids = IdStack::default();
+            let keys = unwritten().into_iter().filter(|it| it.hub == *hub);
+            keys.for_each(|it| ids.push(&it.id));
             for (class, _) in index.classes()? {
                 let has_begun =
                     (class.hub, class.kind, class.stage) == (*hub, ClassKind::Open, Stage::Begun);
@@ -312,11 +313,15 @@ impl FlowControl {
                         .select(limited.gate.queues())
                         .is_some_and(|(_, need)| need == Need::Start)
                 {
-                    let rows = index.rows(class.id(), &Position::first(), None, usize::MAX)?;
-                    keys.extend(rows.into_iter().map(|it| InstanceKey::new(*hub, it.id)));
+                    let mut from = Some(Position::first());
+                    while let Some(position) = from {
+                        let rows = index.rows(class.id(), &position, None, INDEX_PAGE_ROWS)?;
+                        rows.iter().for_each(|it| ids.push(&it.id));
+                        from = rows.last().map(Position::next);
+                    }
                 }
             }
-            limited.places.uncounted = Some(Uncounted::Among(Vec::from_iter(keys)));
+            limited.places.uncounted = Some(Uncounted::Among(ids));
         }
         Ok(())
     }

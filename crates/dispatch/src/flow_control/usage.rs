@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use longhaul_engine::{InstanceKey, TableFault, Tables};
-use longhaul_limiter::{Account, QueueName, Usage};
+use longhaul_limiter::{Account, QueueName};
 use longhaul_types::{HubId, NodeId, Timestamp};
 
 use super::sorting::with_work;
@@ -62,7 +62,7 @@ impl FlowControl {
             self.deadlines.remove(&(deadline, number));
         }
         self.hub_mut(counted.hub)?
-            .subtract_usage(&counted.account, Usage::RUNNING);
+            .subtract_running(&counted.account);
         Some(counted)
     }
 
@@ -139,7 +139,7 @@ impl FlowControl {
             selection.account(),
             before.map_or_else(instant, |it| it.since),
         );
-        limited.add_usage(&account, Usage::RUNNING);
+        limited.add_running(&account);
         let timeout = selection
             .queue
             .definition

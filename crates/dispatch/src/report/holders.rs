@@ -70,10 +70,14 @@ pub fn holders(
     let mut all = Holders::default();
     match need {
         Need::Start => {
-            let limited = dispatcher.flow_control.hubs().get(&hub).into_iter();
-            let holders = limited.flat_map(|it| it.places.holders(scope)).take(limit);
-            all.instances
-                .extend(holders.map(|(account, id)| (id.clone(), account.tenant.clone())));
+            let gate = dispatcher.flow_control.gate(hub).into_iter();
+            let holders =
+                gate.flat_map(|it| it.holders().of(&scope.queue, scope.tenant.as_deref()));
+            all.instances.extend(
+                holders
+                    .take(limit)
+                    .map(|(account, id)| (id, account.tenant)),
+            );
         }
         Need::Run => {
             let leases = dispatcher.flow_control.counted_leases().iter();

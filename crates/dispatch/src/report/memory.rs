@@ -17,10 +17,6 @@ const CLASS_BYTES: usize = 2_000;
 const GATED_BYTES: usize = 200;
 const DELAYED_BYTES: usize = 600;
 const LEASED_BYTES: usize = 500;
-/// An instance that counts against the limit of a task queue.
-const PLACE_BYTES: usize = 250;
-/// A tenant that uses a part of a limit, here and at the limiter. The limiter may be on another node, where it is not counted.
-const ACCOUNT_BYTES: usize = 450;
 
 /// A lease together with its item and its row in a window.
 const WHOLE_LEASE_BYTES: usize = 1_600;
@@ -44,15 +40,14 @@ pub fn lease_bytes(dispatcher: &Dispatcher) -> usize {
 
 /// Returns the estimated size of the places of instances and the accounts of their tenants in bytes. No checkpoint evicts them.
 pub fn place_bytes(dispatcher: &Dispatcher) -> usize {
-    let hubs = dispatcher.flow_control.hubs().values();
-    hubs.map(|it| it.places.len() * PLACE_BYTES + it.gate.account_count() * ACCOUNT_BYTES)
-        .sum()
+    let gates = dispatcher.flow_control.gates();
+    gates.map(|(_, it)| it.account_bytes()).sum()
 }
 
 /// Returns the number of a task hub's instances that hold a place.
 pub fn places_in(dispatcher: &Dispatcher, hub: HubId) -> usize {
-    let limited = dispatcher.flow_control.hubs().get(&hub);
-    limited.map_or(0, |it| it.places.len())
+    let gate = dispatcher.flow_control.gate(hub);
+    gate.map_or(0, |it| it.holders().count())
 }
 
 /// Counts the classes of a task hub's written work.

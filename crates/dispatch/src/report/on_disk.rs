@@ -1,6 +1,5 @@
 //! Describes the items that wait only on disk, for the figures of backlogs, task queues and tenants.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,17 +11,12 @@ use longhaul_waiting::{ClassId, Group, Index, Presence, RowClass};
 use crate::paging::presence;
 use crate::{Class, Dispatcher, FlowControl, Item, TenantFigures};
 
-/// Number of tenants that [`UnreadTenants::add_to`] keeps at least: those with the most waiting items.
-const TENANTS_MAX: usize = 4_096;
-
 /// The items of one class that wait only on disk.
 pub(crate) struct UnreadWork<'a> {
     pub(crate) id: ClassId,
     pub(crate) rows: &'a RowClass,
     pub(crate) kind: WorkKind,
     pub(crate) items: u64,
-    /// Whether some tenants may have all their work of this class among them.
-    pub(crate) hides_tenants: bool,
     /// Their task queue.
     pub(crate) queue: Option<Arc<Queue>>,
     /// Their need, if they will wait at the gate.
@@ -49,19 +43,23 @@ impl UnreadWork<'_> {
             .is_some_and(|it| it.definition.pause.is_some())
     }
 
-    /// Returns whether streams ask for the items of a class, so that only limits hold them back, and tenants have limits of their own.
-    pub(crate) fn waits_for_tenant_limits(&self, flow_control: &FlowControl) -> bool {
-        let has_tenant_limits = self.queue.as_ref().is_some_and(|queue| {
+    /// Returns whether the items will wait at a gate at which tenants have limits of their own, and that is not paused.
+    pub(crate) fn has_tenant_limits(&self, flow_control: &FlowControl) -> bool {
+        let has_limits = self.queue.as_ref().is_some_and(|queue| {
             let of_named = queue.definition.tenants.values().map(|it| &it.limits);
             let mut all = of_named.chain([&queue.definition.tenant_limits]);
             all.any(|it| *it != Limits::default())
         });
-        let gate = flow_control.gate(self.hub()).filter(|_| {
-            has_tenant_limits
-                && self.need.is_some()
-                && !self.is_in_paused_queue()
-                && !flow_control.is_paused(self.hub())
-        });
+        has_limits
+            && self.need.is_some()
+            && !self.is_in_paused_queue()
+            && !flow_control.is_paused(self.hub())
+    }
+
+    /// Returns whether streams also ask for the items, so that only the limits hold them back.
+    pub(crate) fn waits_for_tenant_limits(&self, flow_control: &FlowControl) -> bool {
+        let gate = flow_control.gate(self.hub());
+        let gate = gate.filter(|_| self.has_tenant_limits(flow_control));
         gate.into_iter().flat_map(|it| it.lanes()).any(|lane| {
             let (kind, class) = &lane.key.class;
             lane.is_asked_for && (*kind, &class.name) == (self.kind, &self.rows.name)
@@ -115,11 +113,7 @@ impl UnreadTenants {
             if items > 0 && only.is_none_or(|it| *it == tenant) {
                 all.entry(tenant).or_default().waiting += items;
             }
-            if all.len() > 2 * TENANTS_MAX {
-                let mut sorted = Vec::from_iter(std::mem::take(all));
-                sorted.sort_by_key(|(_, it)| Reverse((it.waiting, it.running, it.instances)));
-                all.extend(sorted.into_iter().take(TENANTS_MAX));
-            }
+            TenantFigures::drop_smallest(all);
         };
         add(Tenant::default(), self.without_tenant);
         for (class, known) in &self.classes {
@@ -145,7 +139,6 @@ pub(crate) fn unread_work(dispatcher: &Dispatcher) -> impl Iterator<Item = Unrea
             rows: unread.class,
             kind: unread.class.work_kind()?,
             items: unread.items,
-            hides_tenants: unread.hides_groups,
             need: gated.map(|(_, need)| *need),
             queue: selected.map(|(queue, _)| queue),
         })

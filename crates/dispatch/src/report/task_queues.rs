@@ -1,5 +1,6 @@
 //! The numbers of task queues and tenants in one partition, for people and autoscalers.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -8,13 +9,16 @@ use longhaul_types::{HubId, InstanceId, Timestamp};
 
 use super::on_disk::unread_work;
 use crate::Dispatcher;
-use crate::deadlocks::{Deadlock, Scope};
+use crate::deadlocks::Deadlock;
 
 /// Maximum number of instances that are named as holding places.
 const HOLDERS_MAX: usize = 3;
 
 /// Maximum number of deadlocks that are listed for a task hub.
 const DEADLOCKS_MAX: usize = 100;
+
+/// Number of tenants that [`UnreadTenants::add_to`] keeps at least: those with the most waiting items.
+const TENANTS_MAX: usize = 4_096;
 
 /// For how long a tag that names no task queue is reported.
 const UNKNOWN_TAG_AGE_MAX: Duration = Duration::from_secs(600);
@@ -60,6 +64,15 @@ impl TenantFigures {
             sum.instances += part.instances;
         }
         all
+    }
+
+    /// Drops the smallest tenants if there are many thousands.
+    pub(super) fn drop_smallest(all: &mut BTreeMap<Tenant, Self>) {
+        if all.len() > 2 * TENANTS_MAX {
+            let mut sorted = Vec::from_iter(std::mem::take(all));
+            sorted.sort_by_key(|(_, it)| Reverse((it.waiting, it.running, it.instances)));
+            all.extend(sorted.into_iter().take(TENANTS_MAX));
+        }
     }
 }
 
@@ -108,12 +121,8 @@ pub fn queue_figures(
             let figures = all.entry((*hub, queue.clone())).or_default();
             (figures.running, figures.instances) = (totals.running, totals.instances);
             figures.per_second = totals.per_second(dispatcher.now);
-            let scope = Scope {
-                queue: queue.clone(),
-                tenant: None,
-            };
-            let holders = limited.places.holders(&scope).take(HOLDERS_MAX);
-            figures.holders = holders.map(|(_, id)| id.clone()).collect();
+            let holders = limited.gate.holders().of(queue, None).take(HOLDERS_MAX);
+            figures.holders = holders.map(|(_, id)| id).collect();
         }
         for (deadlock, id) in limited.places.waiting.deadlocks().take(DEADLOCKS_MAX) {
             let figures = all.entry((*hub, deadlock.scope.queue.clone())).or_default();
@@ -150,12 +159,10 @@ pub fn tenant_figures(
     {
         count(&lease.account.tenant, |it| &mut it.running);
     }
-    let scope = Scope {
-        queue: queue.into(),
-        tenant: only.map(Tenant::from),
-    };
-    for (account, _) in limited.places.holders(&scope) {
-        count(&account.tenant, |it| &mut it.instances);
+    let holders = limited.gate.holders();
+    for (account, instances) in holders.accounts_in(queue, only) {
+        all.entry(account.tenant).or_default().instances += u64::from(instances);
+        TenantFigures::drop_smallest(&mut all);
     }
     all
 }

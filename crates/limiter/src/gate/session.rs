@@ -8,9 +8,6 @@ use super::{Gate, PERMIT_LIFETIME, Waiter};
 use crate::protocol::{Grant, Report, SessionId, Usage};
 use crate::values::QueueName;
 
-/// Maximum number of tenants whose items one report counts.
-const WANTS_MAX: usize = 2_000;
-
 /// An open session.
 #[derive(Debug)]
 pub(super) struct Session {
@@ -92,7 +89,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     /// Returns the next report; `None` if the session has ended. The last one must have been answered.
     pub fn report(&mut self, id: SessionId) -> Option<Report> {
         let session = self.session.as_mut().filter(|it| it.id == id)?;
-        let (mut demands, mut budget) = (Vec::new(), WANTS_MAX);
+        let (mut demands, mut budget) = (Vec::new(), Report::WANTS_MAX);
         self.changed.retain(|number| {
             let Some(lane) = self.lanes.get_mut(number) else {
                 return false;
@@ -107,7 +104,11 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             sorted_at: self.queues.sorted_at(),
             session: id,
             sequence: session.next - 1,
-            usage: self.ledger.report(),
+            // Such a report only asks for the limiter's id, and all usage can be large.
+            usage: match session.limiter {
+                0 => Vec::new(),
+                _ => self.ledger.report(),
+            },
             demands,
             crowded: self.crowded.clone(),
         })

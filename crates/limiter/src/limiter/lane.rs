@@ -39,11 +39,15 @@ pub(super) struct Wanted {
     pub(super) count: u32,
     pub(super) since: VecDeque<i64>,
     pub(super) tokens: VecDeque<u32>,
-    /// `None` while the tenant is blocked, or waits for an older start in another lane.
+    /// `None` while the tenant is blocked, or waits for an older start in another lane or for a lookup.
     pub(super) turn: Option<u64>,
 }
 
 impl Lane {
+    pub(super) fn has_start_of(&self, tenant: &str) -> bool {
+        self.need == Need::Start && self.wants.contains_key(tenant)
+    }
+
     pub(super) fn remove(&mut self, tenant: &Tenant) -> Option<Wanted> {
         let wanted = self.wants.remove(tenant)?;
         if let Some(turn) = wanted.turn {

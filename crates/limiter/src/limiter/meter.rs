@@ -45,9 +45,9 @@ impl Allowance {
 
 impl Meter {
     /// Creates a meter whose bucket was empty at this time.
-    pub(super) fn new(empty_at: Instant) -> Self {
+    pub(super) fn new(empty_at: Instant, instances: u32) -> Self {
         Self {
-            usage: Usage::default(),
+            usage: Usage::of_instances(instances),
             tokens: 0.0,
             refilled: empty_at,
         }
@@ -125,14 +125,9 @@ impl Meter {
         Some(self.refilled + Duration::from_secs_f64(missing / pace.0) + Duration::from_micros(1))
     }
 
-    /// Returns whether it has instances, but neither running work nor unused permits.
-    pub(super) fn holds_only_places(&self) -> bool {
-        self.usage.instances > 0 && self.usage.running == 0 && self.usage.unused == 0
-    }
-
-    /// Returns whether a new meter would be in the same state.
+    /// Returns whether a new meter with the same instances would be in the same state.
     pub(super) fn is_idle(&self, allowance: Allowance) -> bool {
-        self.usage.is_zero()
+        self.usage.is_only_instances()
             && allowance
                 .pace()
                 .is_none_or(|(_, burst)| self.tokens >= burst)

@@ -8,8 +8,10 @@ use longhaul_types::HashRange;
 
 use super::busy_pools::{BusyPools, Contender};
 use super::lane::{Lane, LaneId, Wanted};
+use super::lookups::Lookups;
 use super::meter::{Allowance, Meter};
 use super::passing::Passing;
+use super::place_counts::SessionNumber;
 use super::ranking::{LeftoverReason, Ranking};
 use super::start_order::StartOrder;
 use super::tenants::{ROUNDS, Round, Tenants};
@@ -39,6 +41,7 @@ pub(super) struct QueueState {
     ranking: Ranking,
     busy_pools: BusyPools,
     start_order: StartOrder,
+    lookups: Lookups,
     /// The lanes in which items wait.
     lanes: BTreeMap<LaneId, Lane>,
     /// Number of permits so far.
@@ -50,16 +53,17 @@ pub(super) struct QueueState {
 }
 
 impl QueueState {
-    /// Creates the state of a task queue whose buckets were empty at `origin`.
-    pub(super) fn new(queue: Arc<Queue>, origin: Instant) -> Self {
+    /// Creates the state of a task queue whose buckets were empty at `origin`. `seed` is a random number.
+    pub(super) fn new(queue: Arc<Queue>, origin: Instant, seed: u64) -> Self {
         Self {
             queue,
-            total: Meter::new(origin),
-            tenants: Tenants::new(origin),
+            total: Meter::new(origin, 0),
+            tenants: Tenants::new(origin, seed),
             passing: Passing::default(),
             ranking: Ranking::default(),
             busy_pools: BusyPools::default(),
             start_order: StartOrder::default(),
+            lookups: Lookups::default(),
             lanes: BTreeMap::new(),
             granted: 0,
             last_served: [0; ROUNDS],
@@ -95,7 +99,35 @@ impl QueueState {
         self.tenants.empty_buckets(now);
     }
 
-    /// Replaces a partition's part of a tenant's usage.
+    /// Records a tenant's `new` usage in a session. The session remembers its `old` usage, except for the instances.
+    pub(super) fn count(
+        &mut self,
+        (tenant, session): (&Tenant, SessionNumber),
+        [old, new]: [Usage; 2],
+        returned: u32,
+        now: Instant,
+    ) {
+        let instances = self.tenants.place_counts.get(tenant, session);
+        self.replace(tenant, [Usage { instances, ..old }, new], returned, now);
+        let counts = &mut self.tenants.place_counts;
+        counts.set(tenant, session, new.instances);
+    }
+
+    /// Records that a session has fetched a permit for a new instance.
+    pub(super) fn note_fetched_place(&mut self, tenant: &str, session: SessionNumber) {
+        let counts = &mut self.tenants.place_counts;
+        counts.set(tenant, session, counts.get(tenant, session) + 1);
+    }
+
+    /// Stops counting the instances of a session.
+    pub(super) fn release_places(&mut self, session: SessionNumber) {
+        let (instances, blocked) = self.tenants.release_places(session);
+        self.total
+            .replace(Usage::of_instances(instances), Usage::default(), 0);
+        blocked.iter().for_each(|it| self.unblock(it));
+    }
+
+    /// Replaces a part of a tenant's usage.
     pub(super) fn replace(
         &mut self,
         tenant: &Tenant,
@@ -159,6 +191,9 @@ impl QueueState {
             }
             for want in &demand.wants {
                 self.resume_starts(&want.tenant);
+                if want.count == 0 {
+                    self.lookups.reset(&mut self.lanes, &want.tenant);
+                }
             }
         }
         self.ranking.note_demand(id, &demand, now);
@@ -222,6 +257,27 @@ impl QueueState {
     pub(super) fn forget(&mut self, range: HashRange) {
         self.lanes.retain(|(of, _), _| *of != range);
         self.resume_all_starts();
+        self.lookups.forget(&mut self.lanes, range);
+    }
+
+    /// Records whether some of a partition's work waits only on disk.
+    pub(super) fn set_crowded(&mut self, range: HashRange, is_crowded: bool) {
+        self.lookups.set_crowded(&mut self.lanes, range, is_crowded);
+    }
+
+    /// Returns the partitions that have to load a tenant's oldest start.
+    pub(super) fn take_lookups(&mut self) -> Vec<(HashRange, Tenant)> {
+        self.lookups.take_unsent()
+    }
+
+    /// Records that a partition has done so.
+    pub(super) fn note_lookup(&mut self, range: HashRange, tenant: &Tenant) {
+        self.lookups.note_response(&mut self.lanes, range, tenant);
+    }
+
+    /// Stops waiting for lookups that take too long.
+    pub(super) fn expire_lookups(&mut self, now: Instant) {
+        self.lookups.expire(&mut self.lanes, now);
     }
 
     /// Grants the next permit, if the limits allow one, and a lane has room for it or it passes.
@@ -234,13 +290,12 @@ impl QueueState {
         let (chosen, id, turn, tenant) = loop {
             let (chosen, turn, tenant) = self.choose(now)?;
             let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
-            let is_ordered = self
-                .queue
-                .effective()
-                .limits_of(&tenant)
-                .instances
-                .is_some();
-            if !(is_ordered && self.start_order.defer(&mut self.lanes, id, &tenant)) {
+            let limit = self.queue.effective().limits_of(&tenant).instances;
+            let limit = limit.filter(|_| self.lanes[&id].need == Need::Start);
+            let lanes = &mut self.lanes;
+            let waits = (limit.is_some() && self.start_order.defer(lanes, id, &tenant))
+                || (limit == Some(1) && self.lookups.defer(lanes, (chosen, turn), &tenant, now));
+            if !waits {
                 break (chosen, id, turn, tenant);
             }
         };
@@ -266,6 +321,7 @@ impl QueueState {
             .grant(definition, &tenant, (usage, round, turn), now);
         if usage.instances > 0 {
             self.resume_starts(&tenant);
+            self.lookups.reset(&mut self.lanes, &tenant);
         }
         let (range, lane) = id;
         let grant = Grant {
@@ -307,10 +363,18 @@ impl QueueState {
     fn choose(&mut self, now: Instant) -> Option<(LaneId, u64, Tenant)> {
         let definition = self.queue.effective();
         self.reached = None;
+        // Otherwise less urgent starts would take the places of those that wait for a lookup.
+        let pending = self.lookups.by_priority(&self.lanes);
+        let room = self.total.room(definition.limits, Need::Start);
+        let is_reserved =
+            |lane: &Lane| room > 0 && pending[..lane.priority.index()].iter().sum::<u32>() >= room;
         let candidates = self
             .lanes
             .iter_mut()
             .filter(|(_, lane)| lane.room > 0 || (lane.has_workers && definition.tenant.is_some()))
+            .filter(|(id, lane)| {
+                lane.need != Need::Start || !(self.lookups.fill(**id, lane) || is_reserved(lane))
+            })
             .filter_map(|(id, lane)| {
                 if let Some(limit) = self.total.reached(definition.limits, lane.need) {
                     self.reached = self.reached.max((lane.room > 0).then_some(limit));
@@ -375,8 +439,7 @@ impl QueueState {
         of_queue.into_iter().chain(self.tenants.next_token()).min()
     }
 
-    /// Forgets the tenants that use nothing, and the turns of those that only hold places. Lanes in which they wait learn their next
-    /// turns first.
+    /// Forgets the tenants that have nothing but instances. Lanes in which they wait learn their next turns first.
     pub(super) fn sweep(&mut self, now: Instant) {
         let definition = self.queue.effective();
         let resting = self.tenants.resting(definition, now);
@@ -394,7 +457,7 @@ impl QueueState {
                 }
             }
         }
-        self.tenants.forget(definition, &resting);
+        self.tenants.forget(&resting);
         self.passing.sweep();
     }
 

@@ -10,6 +10,7 @@ use std::time::Instant;
 use super::Limit;
 use super::lane::LaneId;
 use super::meter::{Allowance, Meter};
+use super::place_counts::{PlaceCounts, SessionNumber};
 use crate::definition::Definition;
 use crate::protocol::{Need, Usage};
 use crate::values::{Priority, Tenant};
@@ -38,7 +39,10 @@ impl Round {
 
 #[derive(Debug)]
 pub(super) struct Tenants {
+    /// The tenants that were active recently. All others have only their `place_counts`.
     states: BTreeMap<Tenant, State>,
+    /// The instances that the partitions know about. A meter also counts the permits that they have not fetched yet.
+    pub(super) place_counts: PlaceCounts,
     /// The last turn of any tenant, by round.
     clocks: [u64; ROUNDS],
     /// The tenants that have reached a limit, with the lanes in which they wait.
@@ -52,7 +56,7 @@ pub(super) struct Tenants {
 #[derive(Debug)]
 struct State {
     meter: Meter,
-    /// `None` while it rests. That is most of the time for a tenant whose instances sleep, and there may be very many of those.
+    /// `None` until it gets a permit.
     last_turns: Option<Box<[u64; ROUNDS]>>,
 }
 
@@ -68,9 +72,10 @@ fn stride(definition: &Definition, tenant: &str) -> u64 {
 }
 
 impl Tenants {
-    pub(super) fn new(origin: Instant) -> Self {
+    pub(super) fn new(origin: Instant, seed: u64) -> Self {
         Self {
             states: BTreeMap::new(),
+            place_counts: PlaceCounts::new(seed),
             clocks: [0; ROUNDS],
             blocked: BTreeMap::new(),
             next_tokens: BTreeSet::new(),
@@ -85,7 +90,7 @@ impl Tenants {
 
     fn state(&mut self, definition: &Definition, tenant: &Tenant, now: Instant) -> &mut State {
         let new = || State {
-            meter: Meter::new(self.origin),
+            meter: Meter::new(self.origin, self.place_counts.total(tenant)),
             last_turns: None,
         };
         let state = self.states.entry(tenant.clone()).or_insert_with(new);
@@ -160,6 +165,7 @@ impl Tenants {
         state.last_turns.get_or_insert_default()[round.0] = clock;
     }
 
+    /// Replaces a part of a tenant's usage. The caller updates the `place_counts` afterward.
     pub(super) fn replace(
         &mut self,
         definition: &Definition,
@@ -168,9 +174,24 @@ impl Tenants {
         returned: u32,
         now: Instant,
     ) {
-        self.state(definition, tenant, now)
-            .meter
-            .replace(old, new, returned);
+        let is_active = !old.plus(new).is_only_instances() || returned > 0;
+        if is_active || self.states.contains_key(tenant) {
+            self.state(definition, tenant, now)
+                .meter
+                .replace(old, new, returned);
+        }
+    }
+
+    /// Stops counting the instances of a session. Returns their number, and the blocked tenants that had some.
+    pub(super) fn release_places(&mut self, session: SessionNumber) -> (u32, Vec<Tenant>) {
+        let held = |tenant: &str| self.place_counts.get(tenant, session);
+        for (tenant, state) in &mut self.states {
+            let usage = Usage::of_instances(held(tenant));
+            state.meter.replace(usage, Usage::default(), 0);
+        }
+        let blocked = self.blocked.keys().filter(|it| held(it) > 0);
+        let blocked = Vec::from_iter(blocked.cloned());
+        (self.place_counts.remove(session), blocked)
     }
 
     /// See [`Meter::room`].
@@ -216,31 +237,22 @@ impl Tenants {
         let limits = definition.limits_of(tenant);
         match self.states.get(tenant) {
             Some(state) => state.meter.places(limits, need),
-            None => Meter::new(self.origin).places(limits, need),
+            None => Meter::new(self.origin, self.place_counts.total(tenant)).places(limits, need),
         }
     }
 
-    /// Returns the tenants that use nothing, and those that only hold places and still have their last turns.
+    /// Returns the tenants that have nothing but instances.
     pub(super) fn resting(&mut self, definition: &Definition, now: Instant) -> BTreeSet<Tenant> {
         let resting = self.states.iter_mut().filter_map(|(tenant, state)| {
             let allowance = allowance(definition, tenant);
             state.meter.refill(allowance, now);
-            let has_turns_to_forget = state.last_turns.is_some() && state.meter.holds_only_places();
-            (has_turns_to_forget || state.meter.is_idle(allowance)).then(|| tenant.clone())
+            state.meter.is_idle(allowance).then(|| tenant.clone())
         });
         resting.collect()
     }
 
-    /// Forgets the last turns of resting tenants, and all about those that use nothing.
-    pub(super) fn forget(&mut self, definition: &Definition, resting: &BTreeSet<Tenant>) {
-        for tenant in resting {
-            let Some(state) = self.states.get_mut(tenant) else {
-                continue;
-            };
-            state.last_turns = None;
-            if state.meter.is_idle(allowance(definition, tenant)) {
-                self.states.remove(tenant);
-            }
-        }
+    /// Forgets all about resting tenants except for their instances.
+    pub(super) fn forget(&mut self, resting: &BTreeSet<Tenant>) {
+        self.states.retain(|tenant, _| !resting.contains(tenant));
     }
 }

@@ -3,6 +3,7 @@
 mod batches;
 mod leftovers;
 mod passing;
+mod sleeping;
 mod start_order;
 mod vacancies;
 

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::alarms::AlarmCursors;
 use super::{Leader, Notifications};
 use crate::attention::pause_after;
+use crate::config::Config;
 
 /// Maximum number of rows that the windows read while the partition is locked once.
 const PAGE_ROWS: usize = 256;
@@ -25,6 +26,8 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct WaitingLimits {
     /// Number of ready items.
     pub(crate) items: usize,
+    /// See [`Config::given_back_items_min`].
+    pub(crate) given_back_items_min: usize,
     /// Bytes for the signs that instances need attention, and as many for timers that cannot wait on disk.
     pub(crate) spare_bytes: usize,
 }
@@ -32,9 +35,12 @@ pub(crate) struct WaitingLimits {
 impl WaitingLimits {
     /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with setbacks at most as much. The
     /// rest is for that which cannot leave memory: classes, leases and places.
-    pub(crate) fn new(bytes: usize, items_max: usize) -> Self {
+    pub(crate) fn new(bytes: usize, config: &Config) -> Self {
         Self {
-            items: (bytes / 4 / WINDOW_ITEM_BYTES).min(items_max).max(1),
+            items: (bytes / 4 / WINDOW_ITEM_BYTES)
+                .min(config.window_items_max)
+                .max(1),
+            given_back_items_min: config.given_back_items_min,
             spare_bytes: bytes / 8,
         }
     }
@@ -70,7 +76,9 @@ impl Leader {
         let Some((index, state)) = tables.index().filter(|_| self.indexed.is_none()) else {
             return Ok(());
         };
-        self.dispatcher.paging.open(index.clone(), limits.items)?;
+        self.dispatcher
+            .paging
+            .open(index.clone(), limits.items, limits.given_back_items_min)?;
         self.signs.limit(limits.spare_bytes);
         self.indexed = Some(Indexed {
             index,

@@ -1,11 +1,12 @@
 //! Keeps a leader's session with the limiter of one task hub. Any failed call ends the session, and the next one begins with all
 //! usage.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_dispatch::{HubGate, instant};
-use longhaul_limiter::{Answer, Report, SessionId};
+use longhaul_dispatch::{HubGate, Pager, instant};
+use longhaul_limiter::{Answer, Report, SessionId, Vacancy};
 use longhaul_types::HubId;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -54,7 +55,7 @@ impl SessionJob {
                 Some(transport) => self.keep_session(&**transport, limiter).await,
                 None => limiter,
             };
-            if std::mem::replace(&mut limiter, next) == next {
+            if std::mem::replace(&mut limiter, next) == next || next == 0 {
                 sleep(RETRY_PAUSE).await;
             }
         }
@@ -104,7 +105,8 @@ impl SessionJob {
                         vacancies,
                     })) => (grants, is_contended, vacancies),
                     Ok(Some(Answer::Reopen { limiter })) => return limiter,
-                    Ok(None) | Err(_) => break,
+                    // Asking for the id is cheap, unlike opening a session, while the limiter cannot be reached.
+                    Ok(None) | Err(_) => return 0,
                 };
             let interval = if is_empty && grants.is_empty() {
                 IDLE_INTERVAL
@@ -113,15 +115,9 @@ impl SessionJob {
             };
             let wants_permits = self.with_gate(|gate| {
                 gate.receive(id, grants, is_contended, instant());
-                Some(gate.wants_permits())
+                Some(gate.wants_permits() || !vacancies.is_empty())
             });
-            if !vacancies.is_empty() {
-                self.partition.shared.with_leader(|leader, _, _| {
-                    let paging = &mut leader.dispatcher.paging;
-                    paging.note_vacancies(self.hub, &vacancies);
-                    Ok(())
-                });
-            }
+            self.follow_vacancies(vacancies).await;
             let limiter_has_news = async {
                 sleep(if wants_permits == Some(true) {
                     WANTING_DELAY
@@ -142,9 +138,25 @@ impl SessionJob {
         limiter
     }
 
+    /// Follows the vacancies of an answer. The next report tells the limiter that the items of its lookups are loaded.
+    async fn follow_vacancies(&self, vacancies: Vec<Vacancy>) -> Option<()> {
+        let (shared, mut left) = (&self.partition.shared, VecDeque::from(vacancies));
+        while !left.is_empty() {
+            let now = shared.now();
+            shared.with_leader(|leader, tables, _| {
+                leader.dispatcher.time_is(now.at);
+                Pager::new(&mut leader.dispatcher, tables, now)
+                    .follow_vacancies(self.hub, &mut left)
+            })?;
+            tokio::task::yield_now().await;
+        }
+        Some(())
+    }
+
     fn open(&self, limiter: u64) -> Option<Report> {
-        let range = self.partition.range();
-        self.partition.shared.with_leader(|leader, _, _| {
+        let (range, now) = (self.partition.range(), self.partition.shared.now());
+        self.partition.shared.with_leader(|leader, tables, _| {
+            Pager::new(&mut leader.dispatcher, tables, now).publish_crowded();
             leader.last_session += 1;
             let id = SessionId {
                 range,

@@ -159,7 +159,7 @@ impl SetAside {
     }
 
     /// Returns whether groups wait for a sweep.
-    pub(super) fn is_crowded(&self) -> bool {
+    fn is_crowded(&self) -> bool {
         !self.waiting.groups.is_empty()
     }
 

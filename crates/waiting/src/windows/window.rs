@@ -139,11 +139,6 @@ impl Window {
         self.lap.is_some() || self.needs_lap
     }
 
-    /// Returns whether some groups have no item in memory, although they may have work.
-    pub(super) fn hides_groups(&self) -> bool {
-        (self.has_closed_lines() && self.has_rows_for_lines()) || self.set_aside.is_crowded()
-    }
-
     /// Returns the number of open lines, without the extra ones.
     fn ordinary_lines(&self) -> usize {
         self.lines.len() - self.extra_lines
@@ -187,6 +182,13 @@ impl Window {
             self.vacancies.push_back((group.clone(), allowance));
         }
         self.open_extra_lines(class_size);
+    }
+
+    /// Gives a group an extra line for one item, unless it has a line.
+    pub(super) fn open_for_one(&mut self, group: &Group) {
+        if !self.lines.contains_key(group) {
+            self.insert_line(group, Some(1));
+        }
     }
 
     pub(super) fn open_extra_lines(&mut self, class_size: usize) {

@@ -110,3 +110,51 @@ fn a_partition_that_workers_cannot_reach_stops_no_starts_unless_tenants_have_ins
     cluster.settle();
     assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
 }
+
+/// Returns a cluster whose partition 1 has work on disk, and has been asked for the oldest start of the tenant `a`.
+fn with_a_lookup() -> Cluster {
+    let mut cluster = with_starts([start("a", 2, 0)]);
+    cluster.leaders[1].gate.set_crowded(vec![QUEUE.into()]);
+    let id = cluster.leaders[1].id;
+    let report = cluster.leaders[1].gate.report(id).expect("it is open");
+    cluster.limiter.report(report, cluster.now);
+    while cluster.leaders[1].vacancies.is_empty() {
+        assert!(cluster.exchange());
+    }
+    assert!(cluster.leaders[1].vacancies[0].is_lookup());
+    cluster
+}
+
+#[test]
+fn a_start_waits_for_an_older_one_on_disk() {
+    let mut cluster = with_a_lookup();
+    cluster.add(1, start("a", 1, 1));
+    cluster.end(1);
+    assert_eq!(started(&cluster, "a"), [1, 2].map(Place::Since));
+}
+
+#[test]
+fn a_partition_that_does_not_respond_to_a_lookup_delays_starts_only_once() {
+    let mut cluster = with_a_lookup();
+    cluster.leaders[1].is_silent = true;
+    cluster.pass(ms(900), ms(10));
+    assert_eq!(started(&cluster, "a"), []);
+    cluster.pass(ms(700), ms(10));
+    cluster.add(1, start("b", 3, 0));
+    cluster.settle();
+    assert_eq!(cluster.handed_out.len(), 2);
+}
+
+#[test]
+fn an_urgent_start_keeps_the_next_place_during_its_lookup() {
+    let mut cluster = Cluster::new(limit(Need::Start, 1), limit(Need::Start, 1));
+    cluster.leaders[1].gate.set_crowded(vec![QUEUE.into()]);
+    cluster.settle();
+    for (since, tenant) in (0..).zip(["a", "b", "c"]) {
+        cluster.add(1, start(tenant, since, 0));
+    }
+    cluster.settle();
+    cluster.add(1, start("d", 3, 0).with(Priority::FIRST));
+    cluster.end(1);
+    assert_eq!(cluster.handed_out[1].tenant, "d");
+}

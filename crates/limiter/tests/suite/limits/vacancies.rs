@@ -8,6 +8,7 @@ fn with_work(need: Need, tenant_limit: u32, items: usize) -> Cluster {
     assert!(cluster.leaders[1].gate.set_crowded(vec![QUEUE.into()]));
     cluster.add(items, RUN.needing(need).of("a"));
     cluster.settle();
+    cluster.leaders[1].vacancies.retain(|it| !it.is_lookup());
     cluster
 }
 
