@@ -27,6 +27,7 @@ mod queue_settings;
 mod quiescence;
 mod simulation;
 mod task_queues;
+mod tenants;
 mod waiting_work;
 
 pub use backups::{loses_objects, run_with_backup, sets_clocks_often};
@@ -36,3 +37,4 @@ pub use long_plan::{LongFault, is_single_node};
 pub use plan::Trouble;
 pub use simulation::{has_trouble, run, run_without_tokens};
 pub use task_queues::{Counted, run_limited};
+pub use tenants::run_with_tenants;

@@ -188,6 +188,9 @@ fn components(world: &World, process: ProcessId, config: &Config, machine: &Mach
             entry_commands_max: plan.entry_commands_max,
             rebuild_page: plan.rebuild_page,
             window_items_max: plan.window_items,
+            given_back_items_min: plan
+                .given_back_items
+                .unwrap_or(usual.partition.given_back_items_min),
             index_slice_rows: plan.index_slice_rows,
             queue_bytes_max: plan.queue_bytes_max,
             durable_checkpoint_bytes: plan.durable_checkpoint_bytes,

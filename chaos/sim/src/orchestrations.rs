@@ -8,6 +8,9 @@
 //!   pay:N               as fan, with activities of up to 20 s                      their results
 //!   mail:N              as fan, with large inputs                                  their results
 //!   timers:N:MS         N timers of MS milliseconds one after another              N
+//!   race:A:B            two timers at once, of A and B milliseconds                A
+//!   stay:N              as seq, with activities that last until the faults end     their results
+//!   scheduled:N         as seq, but only for workers that support schedules        their results
 //!   mix:N               N activities, a timer and a child at once                  all their results
 //!   family:N            N children of two activities each, in any partition        their outputs
 //!   tell:ID:N           N events for ID with an activity between, then a last one  N
@@ -44,6 +47,8 @@ pub(crate) const SIMULATED: &str = "simulated";
 /// The name of the orchestration `job:N`.
 pub(crate) const JOB: &str = "job";
 pub(crate) const ORCHESTRATIONS: [&str; 2] = [SIMULATED, JOB];
+/// The name of the orchestration `scheduled:N`, which the SDKs register only if they support schedules.
+pub(crate) const SCHEDULED: &str = "ExecuteScheduledTaskOrchestrator";
 
 /// The name of most activities.
 pub(crate) const WORK: &str = "work";
@@ -54,6 +59,8 @@ pub(crate) const CHARGE: &str = "charge";
 /// The activity of `mail:N`.
 pub(crate) const MAIL: &str = "mail";
 pub(crate) const ACTIVITIES: [&str; 4] = [WORK, STEP, CHARGE, MAIL];
+/// The activity of `stay:N`.
+pub(crate) const STAY: &str = "stay";
 
 /// The number of a sender's last event.
 pub const LAST: &str = "last";
@@ -147,10 +154,10 @@ pub(crate) fn failure(message: &str) -> TaskFailureDetails {
 
 /// Returns the name of the orchestration that takes this input.
 pub(crate) fn name(input: &str) -> &'static str {
-    if input.starts_with("job:") {
-        JOB
-    } else {
-        SIMULATED
+    match input.split_once(':') {
+        Some(("job", _)) => JOB,
+        Some(("scheduled", _)) => SCHEDULED,
+        _ => SIMULATED,
     }
 }
 
@@ -163,8 +170,10 @@ pub fn expected(instance: &str, input: &str) -> Option<String> {
     let (kind, rest) = input.split_once(':')?;
     let number = |text: &str| text.parse::<u64>().ok();
     Some(match kind {
-        "seq" | "fan" | "job" | "pay" | "mail" => results(instance, number(rest)?).join(","),
-        "timers" => rest.split_once(':')?.0.to_owned(),
+        "seq" | "fan" | "job" | "pay" | "mail" | "stay" | "scheduled" => {
+            results(instance, number(rest)?).join(",")
+        }
+        "timers" | "race" => rest.split_once(':')?.0.to_owned(),
         "mix" => {
             let mut all = results(instance, number(rest)?);
             all.push(results(&child_id(instance, 0), 2).join(","));
@@ -213,10 +222,11 @@ fn run(replay: &mut Replay, instance: &str, input: &str) -> Option<End> {
         "job" => STEP,
         "pay" => CHARGE,
         "mail" => MAIL,
+        "stay" => STAY,
         _ => WORK,
     };
     let output = match parts[0] {
-        "seq" | "job" => {
+        "seq" | "job" | "stay" | "scheduled" => {
             let mut results = Vec::new();
             for step in 0..number(1) {
                 results.push(replay.activity_until_it_succeeds(&format!("{instance}/{step}"))?);
@@ -233,6 +243,11 @@ fn run(replay: &mut Replay, instance: &str, input: &str) -> Option<End> {
             for _ in 0..number(1) {
                 replay.timer(Duration::from_millis(number(2)))?;
             }
+            parts[1].to_owned()
+        }
+        "race" => {
+            let [first, second] = [1, 2].map(|at| replay.timer(Duration::from_millis(number(at))));
+            first.and(second)?;
             parts[1].to_owned()
         }
         "mix" => {

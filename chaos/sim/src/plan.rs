@@ -59,6 +59,8 @@ pub struct Plan {
     pub retention: Duration,
     /// Whether the promises about task queues and waiting work are checked. Workers must then lose no streams.
     pub watches_workers: bool,
+    /// Whether the work is divided among tenants with limits, whose promises replace those about idle streams.
+    pub has_tenants: bool,
     /// The instances that workers or clients treat in a special way.
     pub quirks: BTreeMap<String, Quirk>,
     /// By how much the time of an arrival in the trace may differ from that at which its leader has handed it out.
@@ -73,6 +75,8 @@ pub struct Plan {
     pub rebuild_page: usize,
     /// Number of ready items that a leader keeps in memory once they are written.
     pub window_items: usize,
+    /// Number of items that a leader keeps in memory after workers have given them back; `None` for the server's default.
+    pub given_back_items: Option<usize>,
     /// Number of rows for which a checkpoint builds or regroups the index of waiting work.
     pub index_slice_rows: usize,
     /// Whether most workers echo no tokens, are slow, and run their items one after the other.
@@ -298,6 +302,7 @@ impl Plan {
             entities,
             retention: rng.millis(0, 20_000),
             watches_workers: false,
+            has_tenants: false,
             quirks: BTreeMap::new(),
             time_error: Duration::ZERO,
             hosted_interval: Duration::from_millis(5),
@@ -306,6 +311,7 @@ impl Plan {
             rebuild_page: rng.pick(&[1, 2, 512]),
             // Not drawn, so that the seeds of earlier bugs keep their plans.
             window_items: [1, 2, 4, 16, 32_768][(seed % 5) as usize],
+            given_back_items: None,
             index_slice_rows: [1, 3, 2_048][(seed % 3) as usize],
             without_tokens: false,
         }

@@ -104,6 +104,12 @@ pub enum Sabotage {
     PermitsTwice,
     /// The permits that the limiter grants never reach a leader.
     LostPermits,
+    /// Leaders do not learn that a tenant is no longer at its limit.
+    LostVacancies,
+    /// The limiter does not learn which starts of different partitions go to the same workers.
+    UnrelatedStarts,
+    /// Nodes do not learn that a worker supports schedules.
+    HiddenCapability,
     /// Notices of work never reach the other node.
     LostNotices,
     /// A stream ignores its wake-ups for some seconds after each item.

@@ -12,7 +12,7 @@ use crate::world::ProcessId;
 /// An action of a worker, by its own account.
 #[derive(Clone, Debug)]
 pub enum AtWorker {
-    /// It opens a stream, which lasts as long as the process of its node.
+    /// It opens a stream, which lasts until the worker stops or the process of its node ends.
     Opens {
         /// Number of the stream.
         stream: u64,
@@ -20,6 +20,15 @@ pub enum AtWorker {
         host: u64,
         /// The orchestrations and activities in its filters; `None` if it has none.
         names: Option<Vec<&'static str>>,
+        /// Whether it gives back the items of [`Quirk::Refused`](crate::plan::Quirk::Refused).
+        refuses: bool,
+        /// Whether it supports schedules.
+        has_schedules: bool,
+    },
+    /// It closes its stream for good.
+    Stops {
+        /// Number of the stream.
+        stream: u64,
     },
     /// It gets a work item, and begins to run it.
     Gets(Arrival),
@@ -393,6 +402,10 @@ pub enum InjectedFault {
     Wiped(u64),
     /// A client connects to another node.
     ClientMoved(u64),
+    /// All partitions are sealed.
+    Sealed,
+    /// They are unsealed.
+    Unsealed,
 }
 
 /// Mistake or mishap of a worker.

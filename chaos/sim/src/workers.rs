@@ -15,6 +15,7 @@ use longhaul_frontend::ConnectionClosed;
 use longhaul_proto::sidecar::work_item::Request as Work;
 use longhaul_proto::sidecar::{
     ActivityFilter, GetWorkItemsRequest, OrchestrationFilter, WorkItem, WorkItemFilters,
+    WorkerCapability,
 };
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -51,6 +52,10 @@ pub(crate) struct WorkerPlan {
     pub(crate) freezes_for: Option<Duration>,
     /// How long after its node it starts.
     pub(crate) starts_after: Duration,
+    /// For how long its only stream is open; `None` if it runs as long as its node.
+    pub(crate) stops_after: Option<Duration>,
+    /// Whether it announces that it supports schedules.
+    pub(crate) has_schedules: bool,
     /// Its slots for each kind of work; `None` if each stream draws them.
     pub(crate) slots: Option<u8>,
 }
@@ -88,6 +93,9 @@ impl Worker {
             } else {
                 self.serve(USER_AGENT, Handler::spawn).await;
             }
+            if self.plan.stops_after.is_some() {
+                return;
+            }
             sleep(self.rng.millis(0, 500)).await;
         }
     }
@@ -120,6 +128,10 @@ impl Worker {
             }
         }
         drop(stream);
+        if self.plan.stops_after.is_some() {
+            self.world
+                .note_at_worker(|| AtWorker::Stops { stream: number });
+        }
         self.world.note(TraceEvent::Setback(Setback::StreamLost));
         // While the connection is open, the items that have effects stay leased.
         if self.rng.percent(30) {
@@ -134,6 +146,8 @@ impl Worker {
         agent: &'static str,
         connection: &CancellationToken,
     ) -> (u64, Streaming<WorkItem>) {
+        let announces =
+            self.plan.has_schedules && self.world.sabotage() != Sabotage::HiddenCapability;
         let mut limit = || {
             let draw = || u8::try_from(self.rng.between(1, 8)).expect("small");
             i32::from(self.plan.slots.unwrap_or_else(draw))
@@ -143,6 +157,9 @@ impl Worker {
             max_concurrent_activity_work_items: limit(),
             max_concurrent_entity_work_items: limit(),
             work_item_filters: self.plan.names.as_deref().map(filters),
+            capabilities: Vec::from_iter(
+                announces.then_some(WorkerCapability::ScheduledTasks.into()),
+            ),
             ..Default::default()
         });
         let agent = MetadataValue::from_static(agent);
@@ -155,13 +172,17 @@ impl Worker {
             stream,
             host: self.frontend.recorder.process.node,
             names: self.plan.names.clone(),
+            refuses: self.plan.refuses,
+            has_schedules: self.plan.has_schedules,
         });
         (stream, opened.expect("a valid request").into_inner())
     }
 
     fn lifetime(&mut self) -> Duration {
         let plan = self.world.plan();
-        if self.world.healed() || plan.trouble == 0 {
+        if let Some(lifetime) = self.plan.stops_after {
+            lifetime
+        } else if self.world.healed() || plan.trouble == 0 {
             Duration::from_secs(1 << 30)
         } else if plan.without_tokens {
             self.rng.millis(20, 12_000)

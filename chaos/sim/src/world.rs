@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::clock::SimClock;
 use crate::disk::{Disk, STALLED_MILLIS};
 use crate::invariants::{self, Invariant};
-use crate::orchestrations::MAIL;
+use crate::orchestrations::{MAIL, SCHEDULED};
 use crate::plan::Plan;
 use crate::sabotage::Sabotage;
 use crate::trace_event::{AtWorker, Ending, InjectedFault, TraceEvent};
@@ -410,6 +410,8 @@ fn coverage_of_mishap(mishap: &InjectedFault) -> &'static str {
         InjectedFault::MoveDropped(_) => "move dropped",
         InjectedFault::Wiped(_) => "node wiped",
         InjectedFault::ClientMoved(_) => "client moved",
+        InjectedFault::Sealed => "sealed",
+        InjectedFault::Unsealed => "unsealed",
     }
 }
 
@@ -434,6 +436,8 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
             _ => return None,
         },
         TraceEvent::AtWorker(AtWorker::Opens { names: Some(_), .. }) => "worker with filters",
+        TraceEvent::AtWorker(AtWorker::Stops { .. }) => "worker stopped",
+        TraceEvent::AtWorker(AtWorker::Gets(it)) if it.name == SCHEDULED => "schedule run",
         TraceEvent::AtWorker(AtWorker::Gets(it)) if it.name == MAIL => "large item",
         TraceEvent::Setback(Setback::Forgotten) => "item forgotten",
         TraceEvent::Setback(Setback::Repeated) => "answer repeated",

@@ -34,7 +34,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Prerequisite, "ci-chaos", Compiles, "compiles the chaos tool with light optimization", Call(work::ci_chaos)).after(&["sources"]),
     Phase::new(Prerequisite, "ci-simulation", Compiles, "compiles the simulation with light optimization", Call(work::ci_simulation)).after(&["sources"]),
     Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2590),
-    Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(7),
+    Phase::new(Quick, "seeds", Waits, "a few seeds of the simulations", Call(work::seeds)).after(&["build"]).checks(8),
     Phase::new(Quick, "readme", Waits, "the README's program", Call(work::readme)).after(&[SERVER]).needs(PYTHON),
     Phase::new(Quick, "failover", Waits, "three real nodes, of which one is killed", Call(work::failover)).after(&["build", SERVER]),
 
@@ -80,8 +80,8 @@ pub(super) const PHASES: &[Phase] = &[
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["ci-chaos", SERVER]).needs(PYTHON),
     Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["ci-chaos", SERVER]).checks(4),
-    Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["ci-simulation"]).checks(16),
-    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["ci-simulation"]).checks(57)
+    Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["ci-simulation"]).checks(18),
+    Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["ci-simulation"]).checks(61)
         .inputs(&["chaos/sim/"]),
     suite("contracts", Waits, "proto/ against the packages of the official SDKs", &["tests/contract/run.sh"]).after(&[]).needs(PYTHON).checks(27)
         .inputs(&["proto/", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod", "tests/sdk/dotnet/Scenarios.csproj"]),
@@ -97,6 +97,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Soak, "soak-simulation", Alone, "10,000 seeds of a node", Call(work::soak_node)).after(&["sources"]).checks(20),
     Phase::new(Soak, "soak-cluster", Alone, "2,000 seeds of a cluster, and further ones with task queues, backups and workers without tokens", Call(work::soak_cluster)).after(&["sources"]).checks(8),
     Phase::new(Soak, "soak-long-faults", Alone, "10,000 seeds with faults that last for minutes", Call(work::soak_long_faults)).after(&["sources"]).checks(10),
+    Phase::new(Soak, "soak-tenants", Alone, "2,000 seeds with tenant limits, mixed workers and seals", Call(work::soak_tenants)).after(&["sources"]).checks(2),
     Phase::new(Soak, "soak-properties", Alone, "20,000 cases of each property of the engine, the store and the log; 500 with RocksDB", Call(work::soak_properties)).after(&["sources"]).checks(470),
     Phase::new(Soak, "soak-limiter", Alone, "2,000 seeds of the limiter's model", Call(work::soak_limiter)).after(&["sources"]),
     Phase::new(Soak, "soak-chaos", Alone, "every fault on real nodes, for an hour", Call(|run, log| work::faults(run, log, "all --minutes 60"))).after(&["ci-chaos", SERVER]).checks(22),

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use longhaul_cluster::catalog::MemberState;
+use longhaul_engine::Command;
+use longhaul_engine::seal::Seal;
 use longhaul_limiter::Pause;
 
-use super::long_plan::{self, LongFault, LongPlan};
+use super::long_plan::{self, LongFault, LongPlan, Step};
 use super::network::{HostId, LostNotices};
 use super::placement;
 use super::simulation::{Simulation, run_plan};
@@ -27,6 +29,15 @@ pub fn run_long(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
     run_plan(plan, work, sabotage, echo)
 }
 
+/// Time after which a seal that a partition does not have yet is proposed again.
+const REPEAT_AFTER: Duration = Duration::from_millis(500);
+
+/// A change of the seal that not all partitions have yet.
+struct Sealing {
+    seal: Seal,
+    proposes: Duration,
+}
+
 impl Simulation {
     /// Lets the scripts begin, and runs until the fault and the quiet after it are over.
     pub(super) fn inject_long_fault(&mut self, long: &LongPlan) {
@@ -37,7 +48,14 @@ impl Simulation {
         self.run_until(origin + long.begins, |_| {});
         let cut = self.begin_fault(long, origin, &mut rng);
         let (mut splits, mut changes) = (long.splits.iter().peekable(), self.now);
+        let (mut steps, mut seal) = (long.steps.iter().peekable(), None);
         self.run_until(origin + long.ends, |it| {
+            match steps.next_if(|(at, _)| origin + *at <= it.now) {
+                Some((_, Step::Employ(host, plan))) => it.employ(host.index(), plan.clone()),
+                Some((_, Step::Seal(wanted))) => seal = Some(it.begin_sealing(*wanted)),
+                None => {}
+            }
+            seal.take_if(|sealing| it.continue_sealing(sealing));
             if splits.next_if(|at| origin + **at <= it.now).is_some() {
                 it.split_at(long.host, &mut rng);
             }
@@ -133,6 +151,36 @@ impl Simulation {
             }
             LongFault::FrozenWorker | LongFault::Refusals | LongFault::Outage => {}
         }
+    }
+
+    fn begin_sealing(&self, seal: Seal) -> Sealing {
+        self.world.note(TraceEvent::InjectedFault(match seal {
+            Seal::Open => InjectedFault::Unsealed,
+            _ => InjectedFault::Sealed,
+        }));
+        Sealing {
+            seal,
+            proposes: self.now,
+        }
+    }
+
+    /// Proposes the seal at the replicas that lack it; only leaders accept that. Returns whether all replicas have it.
+    fn continue_sealing(&self, Sealing { seal, proposes }: &mut Sealing) -> bool {
+        if self.now < *proposes {
+            return false;
+        }
+        *proposes = self.now + REPEAT_AFTER;
+        let mut is_done = true;
+        for (number, process) in self.processes() {
+            let running = self.hosts[number].running.as_ref().expect("it is up");
+            let replicas = process.partitions().all_hosted().into_iter();
+            for replica in replicas.filter(|it| it.seal() != *seal) {
+                let command = Command::Seal(*seal);
+                drop(running.spawn(async move { drop(replica.propose(command).await) }));
+                is_done = false;
+            }
+        }
+        is_done
     }
 
     fn slow_disk(&self, host: HostId, millis: u64) {

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use longhaul_dispatch::WorkKind;
+use longhaul_engine::seal::Seal;
 use longhaul_limiter::{Definition, Limits, Rate};
 
 use super::network::HostId;
@@ -94,6 +95,17 @@ pub(crate) struct LongPlan {
     pub(super) splits: Vec<Duration>,
     /// The task queues that change while the fault lasts. One that is listed twice changes twice as often.
     pub(super) changed: Vec<&'static str>,
+    /// The operator's other actions while the fault lasts, in order.
+    pub(super) steps: Vec<(Duration, Step)>,
+}
+
+/// An action of the operator.
+#[derive(Clone, Debug)]
+pub(super) enum Step {
+    /// Starts a worker at a node.
+    Employ(HostId, WorkerPlan),
+    /// Seals or unseals all partitions.
+    Seal(Seal),
 }
 
 /// Returns the plan of a seed's long run, and the plan of its work.
@@ -192,6 +204,7 @@ impl LongPlan {
                 _ if rng.percent(15) => all_queues,
                 _ => vec![],
             },
+            steps: vec![],
         }
     }
 }
@@ -224,10 +237,9 @@ fn workers(long: &LongPlan, nodes: u64, rng: &mut Rng) -> Vec<(HostId, WorkerPla
         let plan = WorkerPlan {
             names: (!names.is_empty()).then_some(names),
             refuses: rng.percent(60),
-            freezes_for: None,
             // So the first one gets the turn at which it freezes.
             starts_after: Duration::from_secs(if freezes { 12 } else { 0 }),
-            slots: None,
+            ..WorkerPlan::default()
         };
         workers.push((HostId(rng.between(1, nodes)), plan));
     }

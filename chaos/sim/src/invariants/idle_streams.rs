@@ -27,7 +27,7 @@ const SLOW_TURN: Duration = Duration::from_millis(9_500);
 const STALL: Duration = Duration::from_secs(45);
 
 /// Time in which a new leader asks for leases, twice, and opens its session with the limiter.
-const TAKEOVER: Duration = Duration::from_secs(3);
+pub(super) const TAKEOVER: Duration = Duration::from_secs(3);
 
 /// With syncs of this many milliseconds, the sessions with a limiter may take seconds to open.
 const SLOW_MILLIS: u64 = 500;
@@ -158,6 +158,7 @@ impl Rule for IdleStreams {
                 stream,
                 host,
                 names,
+                ..
             }) => {
                 let opened = Stream {
                     host: *host,

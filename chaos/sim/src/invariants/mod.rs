@@ -20,6 +20,8 @@ mod replicas;
 mod retention;
 mod sections;
 mod situation;
+mod tenants;
+mod timer_order;
 mod timers;
 mod turn_messages;
 mod turns;
@@ -29,6 +31,7 @@ use std::time::Duration;
 use longhaul_types::Timestamp;
 
 pub(crate) use self::situation::{JOBS, MAILS, PAYMENTS};
+pub(crate) use self::tenants::TENANT_SEPARATOR;
 use crate::plan::Plan;
 use crate::trace_event::TraceEvent;
 
@@ -80,7 +83,12 @@ pub fn all(plan: &Plan) -> Vec<Box<dyn Invariant>> {
     if plan.watches_workers {
         all.push(situation::checked(leaders::Elections::default()));
         all.extend(limits::all(plan));
-        all.extend(idle_streams::all());
+        if plan.has_tenants {
+            all.extend(tenants::all(plan));
+            all.push(Box::new(timer_order::TimerOrder));
+        } else {
+            all.extend(idle_streams::all());
+        }
     }
     all
 }

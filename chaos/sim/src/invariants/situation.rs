@@ -143,6 +143,13 @@ impl Situation {
             TraceEvent::AtWorker(AtWorker::Releases { delivery, .. }) => {
                 self.in_hand.remove(delivery);
             }
+            TraceEvent::AtWorker(AtWorker::Stops { stream }) => {
+                let of_stream = self
+                    .in_hand
+                    .values_mut()
+                    .filter(|it| it.item.stream == *stream);
+                of_stream.for_each(|it| it.is_counted = false);
+            }
             TraceEvent::TaskQueue { name, definitions } => {
                 self.definitions.insert(name, definitions.clone());
             }

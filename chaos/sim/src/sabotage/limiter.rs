@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_limiter::{Answer, Report, SessionId};
+use longhaul_limiter::{Answer, Report, SessionId, Vacancy};
 use longhaul_partition::LimiterTransport;
 use longhaul_types::HubId;
 
@@ -29,13 +29,20 @@ impl LimiterTransport for SabotagedTransport {
         if sabotage == Sabotage::SessionOpensEmpty && report.sequence == 0 {
             report.usage.clear();
         }
+        if sabotage == Sabotage::UnrelatedStarts {
+            report.demands.iter_mut().for_each(|it| it.class = None);
+        }
         let answered = self.inner.report(hub, report);
         async move {
             let mut answer = answered.await?;
-            if let Answer::Permits { grants, .. } = &mut answer {
+            if let Answer::Permits {
+                grants, vacancies, ..
+            } = &mut answer
+            {
                 match sabotage {
                     Sabotage::PermitsTwice => grants.extend_from_within(..),
                     Sabotage::LostPermits => grants.clear(),
+                    Sabotage::LostVacancies => vacancies.retain(Vacancy::is_lookup),
                     _ => {}
                 }
             }

@@ -6,7 +6,7 @@ use longhaul_proto::sidecar::ActivityResponse;
 
 use super::deliveries::Activity;
 use super::handler::Handler;
-use crate::orchestrations::{self, CHARGE, STEP};
+use crate::orchestrations::{self, CHARGE, STAY, STEP};
 use crate::rng::Rng;
 use crate::trace_event::TraceEvent;
 
@@ -15,6 +15,7 @@ pub(super) fn duration(activity: &Activity, rng: &mut Rng) -> Duration {
     match activity.name.as_str() {
         STEP => rng.millis(300, 3_000),
         CHARGE => rng.millis(3_000, 20_000),
+        STAY => Duration::MAX,
         _ => Duration::ZERO,
     }
 }

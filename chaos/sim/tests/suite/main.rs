@@ -1,4 +1,4 @@
-//! Runs the simulations of a node, of a cluster, and of faults that last for minutes.
+//! Runs the simulations of a node, of a cluster, of faults that last for minutes, and of tenants.
 //!
 //! `cargo xtask test` selects these tests by their names:
 //!
@@ -14,3 +14,4 @@ mod costs;
 mod long;
 mod node;
 mod sabotage;
+mod tenants;

@@ -3,3 +3,4 @@
 mod cluster;
 mod long;
 mod node;
+mod tenants;
