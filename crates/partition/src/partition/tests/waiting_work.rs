@@ -682,7 +682,7 @@ async fn starts_are_rejected_when_the_places_of_sleeping_instances_fill_the_memo
     })
     .await;
     let mut stream = node.stream(1);
-    for tenant in 0..BYTES / 500 {
+    for tenant in 0..BYTES / 40 {
         match node
             .partition()
             .propose(creation(&format!("{tenant}:1")))
@@ -690,7 +690,7 @@ async fn starts_are_rejected_when_the_places_of_sleeping_instances_fill_the_memo
         {
             Ok(_) => drop(answer(&node, &mut stream, Vec::new()).await),
             Err(ProposeError::MemoryFull(crate::FullBudget::Places(BYTES))) => {
-                assert!(tenant >= BYTES / 1_000, "after only {tenant} instances");
+                assert!(tenant >= BYTES / 200, "after only {tenant} instances");
                 return;
             }
             Err(other) => panic!("{other}"),
