@@ -44,11 +44,11 @@ pub(super) fn finding(work: &wire::Work, hub_id: u32, hub: &str) -> Option<wire:
 fn advice(sdk: &str) -> Option<&'static str> {
     if sdk.contains("python/") {
         Some(
-            "set maximum_concurrent_activity_work_items to the value of maximum_thread_pool_workers in the worker's ConcurrencyOptions",
+            "in the ConcurrencyOptions of every worker, set maximum_concurrent_activity_work_items to the value of maximum_thread_pool_workers",
         )
     } else if sdk.contains("java/") || sdk.contains("java-") {
         Some(
-            "create any task queue in this task hub, so that workers get only as many activities as they have threads",
+            "create any task queue in this task hub, so that from then on workers get only as many activities as they have threads",
         )
     } else {
         None
