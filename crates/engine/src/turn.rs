@@ -5,6 +5,7 @@
 mod answer;
 mod computed;
 mod entities;
+mod mismatch;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,10 +31,11 @@ use crate::now::Now;
 #[must_use]
 pub fn decide(
     context: &TurnContext,
-    answer: Answer,
+    mut answer: Answer,
     now: impl Into<Now>,
     fresh: &mut dyn FnMut() -> ExecutionId,
 ) -> CompleteTurn {
+    answer.drop_mismatched_actions();
     // The first turn of a generation always consumes ExecutionStarted, even if the worker counts no processed event.
     let fewest = u32::from(context.history_bytes == 0).min(context.dispatched);
     let consumed = answer.events_processed.map_or(context.dispatched, |count| {

@@ -24,6 +24,7 @@ mod core;
 mod deletion;
 mod entities;
 mod errors;
+mod failed_turns;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
 mod hosted_partition;

@@ -380,6 +380,7 @@ impl Partition {
         }
         crate::entities::warn_of_invalid_targets(&lease.context.key, &answer);
         let randomness = self.shared.randomness.clone();
+        let answer = self.without_replayed_actions(&lease.context, answer);
         let now = self.shared.now();
         let turn = decide(&lease.context, answer, now, &mut || {
             fresh_execution(&*randomness)

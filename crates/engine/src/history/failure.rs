@@ -23,6 +23,11 @@ pub fn is(encoded: &[u8], error_type: &str, message: &str) -> bool {
     content(encoded, 1) == error_type.as_bytes() && content(encoded, 2) == message.as_bytes()
 }
 
+/// Returns whether a failure itself, and not one of its causes, has this type and a message that starts with `start`.
+pub(crate) fn starts_with(encoded: &[u8], error_type: &str, start: &str) -> bool {
+    content(encoded, 1) == error_type.as_bytes() && content(encoded, 2).starts_with(start.as_bytes())
+}
+
 /// Returns a copy of failure details without a cause, with this cause added.
 #[must_use]
 pub fn with_cause(encoded: &[u8], cause: &[u8]) -> Bytes {

@@ -120,6 +120,11 @@ pub struct ChildCreated {
     pub tags: Vec<(String, String)>,
 }
 
+/// Returns the ID of an event. For a step, that is the ID of its action.
+pub(crate) fn id_of(event: &[u8]) -> i32 {
+    int32(event, 1)
+}
+
 /// Returns when an event happened.
 #[must_use]
 pub fn time_of(event: &[u8]) -> Option<Timestamp> {

@@ -106,10 +106,11 @@ pub struct NoBeginning;
 /// [`NoBeginning`] if a first turn has no ExecutionStarted.
 pub fn from_computed(
     context: &TurnContext,
-    turn: ComputedTurn,
+    mut turn: ComputedTurn,
     now: impl Into<Now>,
     fresh: &mut dyn FnMut() -> ExecutionId,
 ) -> Result<CompleteTurn, NoBeginning> {
+    turn.drop_mismatched_steps();
     let is_first = context.history_bytes == 0;
     if is_first && turn.generation.is_none() {
         return Err(NoBeginning);

@@ -26,6 +26,7 @@ mod event_bytes;
 mod event_reading;
 mod framing;
 mod history_rules;
+mod mismatches;
 mod model;
 mod opaque_values;
 mod programs;

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DurableTask.Core.History;
 using Microsoft.Extensions.Logging;
 
 namespace Longhaul.Scenarios;
@@ -51,5 +52,23 @@ public class Replays(Server server) : HubScenarios(server)
             .AddActivityFunc("left", _ => { })
             .AddActivityFunc("right", _ => { }));
         Assert.Contains("NonDeterministic", (await Hub.Failure(await Hub.Start("waver"))).ErrorType);
+    }
+
+    [Fact]
+    public async Task Swapped_steps_fail_without_scheduling_an_activity_again()
+    {
+        var swapped = false;
+        await Hub.Worker(tasks => tasks
+            .AddOrchestratorFunc("swap", async context =>
+            {
+                await context.CallActivityAsync(swapped ? "charge" : "reserve");
+                await context.CallActivityAsync(swapped ? "reserve" : "charge");
+            })
+            .AddActivityFunc("reserve", _ => { })
+            .AddActivityFunc("charge", _ => { swapped = true; }));
+        var id = await Hub.Start("swap");
+        Assert.Contains("NonDeterministic", (await Hub.Failure(id)).ErrorType);
+        var history = await Hub.Client.GetOrchestrationHistoryAsync(id);
+        Assert.Equal(["reserve", "charge"], history.OfType<TaskScheduledEvent>().Select(it => it.Name));
     }
 }

@@ -67,3 +67,20 @@ def test_an_orchestrator_that_decides_differently_in_a_replay_fails(hub: Hub):
     hub.worker(orchestrators=[fickle], activities=[step])
     state = hub.ended(hub.client.schedule_new_orchestration(fickle))
     assert state.failure_details is not None and state.failure_details.is_caused_by(task.NonDeterminismError)
+
+
+def test_code_that_throws_during_a_replay_does_not_repeat_recorded_steps(hub: Hub):
+    turns: list[int] = []
+
+    def fan_out(ctx: task.OrchestrationContext, _):
+        turns.append(1)
+        first = ctx.call_activity(step, input=1)
+        if len(turns) > 1:
+            raise KeyError("a field that old inputs lack")
+        yield task.when_all([first, ctx.call_activity(step, input=2)])
+
+    hub.worker(orchestrators=[fan_out], activities=[step])
+    instance_id = hub.client.schedule_new_orchestration(fan_out)
+    state = hub.ended(instance_id)
+    assert state.failure_details is not None and "old inputs" in state.failure_details.message
+    assert [event.eventId for event in hub.history(instance_id) if event.HasField("taskScheduled")] == [1, 2]

@@ -1,0 +1,37 @@
+package scenarios
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/microsoft/durabletask-go/api"
+	"github.com/microsoft/durabletask-go/task"
+
+	"longhaul.dev/tests/sdk/go/support"
+)
+
+// The SDK sends the early result first, and then the failure that it finds in the rest of the history.
+func TestCodeThatReturnsBeforeARecordedStepFails(t *testing.T) {
+	for _, ending := range []string{"returns", "continues as new"} {
+		hub := support.NewHub(t)
+		var turns atomic.Int32
+		hub.Worker(support.Tasks{
+			Orchestrators: orchestrators{"changed": func(ctx *task.OrchestrationContext) (any, error) {
+				turn := turns.Add(1)
+				if turn == 1 {
+					return nil, ctx.CallActivity("step").Await(nil)
+				}
+				if turn == 2 && ending == "continues as new" {
+					ctx.ContinueAsNew(nil)
+				}
+				return "early", nil
+			}},
+			Activities: activities{"step": func(task.ActivityContext) (any, error) { return nil, nil }},
+		})
+		state := hub.Ended(hub.Start("changed"))
+		hub.Equal("status of code that "+ending, state.RuntimeStatus, api.RUNTIME_STATUS_FAILED)
+		hub.Equal("the failure names the mismatch",
+			strings.HasPrefix(state.FailureDetails.GetErrorMessage(), "a previous execution called"), true)
+	}
+}
