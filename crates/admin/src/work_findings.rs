@@ -173,6 +173,7 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
             AttentionReason::Hanging => (Severity::Note, "instances-hanging"),
             AttentionReason::IgnoredEvent => (Severity::Note, "events-ignored"),
             AttentionReason::Suspended
+            | AttentionReason::Held
             | AttentionReason::Parked
             | AttentionReason::Refused
             | AttentionReason::NoWorker

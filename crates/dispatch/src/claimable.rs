@@ -84,7 +84,8 @@ impl<'a> Claimable<'a> {
     pub(crate) fn has_refused(self, kind: WorkKind, stream: &StreamState) -> bool {
         self.offered(stream.spec.hub, kind).any(|(class, _)| {
             let work = Work::for_any_fit(kind, class);
-            work.refusal(stream, || self.is_full_of_leases()).is_some()
+            // The stream may have used up its trials of held items.
+            class.is_held() || work.refusal(stream, || self.is_full_of_leases()).is_some()
         })
     }
 

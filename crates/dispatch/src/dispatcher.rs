@@ -12,7 +12,8 @@
 //! also one that opens later. So two versions of an application can run side by side, each refusing the other's
 //! instances.
 //!
-//! An item is in one of these states, or the dispatcher does not know it. Items beyond the [windows](crate::paging) wait only on disk.
+//! An item is in one of these states, or the dispatcher does not know it. Items beyond the [windows](crate::paging) wait only on disk,
+//! and most [held](crate::holds) items only have a small record.
 //!
 //! The dispatcher has only the operations that change several components. Callers use a component directly for the others, and
 //! [`report`](crate::report) to read.
@@ -20,6 +21,7 @@
 mod claim;
 mod completion;
 mod extended_sessions;
+mod held_items;
 mod ready_work;
 mod redelivery;
 mod slow_workers;
@@ -32,14 +34,16 @@ use longhaul_types::{HashRange, PartitionId, Timestamp};
 pub use self::claim::{ClaimRequest, Served};
 pub use self::completion::Settled;
 pub use self::extended_sessions::Continued;
+pub use self::held_items::{HeldItems, NextMismatch};
 pub use self::ready_work::Activities;
 pub use self::takeover::{RECONNECT_MAX, Takeover};
 use crate::lease::{Lease, Stalls};
 use crate::queue::tracker::ItemState;
 use crate::queue::{End, Entry, ReadyQueue};
 use crate::{
-    Backlogs, BatchLimits, Class, EarlyTurns, Effects, FlowControl, Item, ItemTracker, LeaseTable,
-    LedPartition, Paging, ReadyCounts, Recorder, RedeliveryPolicy, Tokenless, Tokens, WorkKind,
+    Backlogs, BatchLimits, Class, EarlyTurns, Effects, FlowControl, Holds, Item, ItemTracker,
+    LeaseTable, LedPartition, Paging, ReadyCounts, Recorder, RedeliveryPolicy, Tokenless, Tokens,
+    WorkKind,
 };
 
 /// The work items of one partition, at its leader.
@@ -53,6 +57,8 @@ pub struct Dispatcher {
     /// The items that are at workers.
     pub leases: LeaseTable,
     pub(crate) stalls: Stalls,
+    /// The items that are held because of a code mismatch.
+    pub holds: Holds,
     /// The limits of task queues.
     pub flow_control: FlowControl,
     /// Sizes of the next batches of entities whose batches were lost.
@@ -90,6 +96,8 @@ pub struct Tenure {
     pub partition: PartitionId,
     /// The partition that had the instances before any split. Tokens name it, so that they stay valid.
     pub first_partition: PartitionId,
+    /// The instances of the partition.
+    pub range: HashRange,
     /// Counts its first work together with that of the other partitions that its node leads.
     pub led: LedPartition,
     /// The numbers of waiting items that streams read.
@@ -106,6 +114,7 @@ impl Tenure {
             inherited_clock: Timestamp::EPOCH,
             partition: PartitionId(0),
             first_partition: PartitionId(0),
+            range: HashRange::around(0, 0),
             led: Backlogs::default().lead(HashRange::around(0, 0)),
             ready: ReadyCounts::default(),
         }
@@ -130,6 +139,7 @@ impl Dispatcher {
             paging: Paging::default(),
             leases: LeaseTable::new(tenure.number),
             stalls: Stalls::default(),
+            holds: Holds::new(tenure.range),
             flow_control: FlowControl::default(),
             batch_limits: BatchLimits::default(),
             early: EarlyTurns::default(),
@@ -158,10 +168,11 @@ impl Dispatcher {
 
     fn offer_at(&mut self, item: Item, mut class: Class, position: Position) {
         match self.tracker.place(&item) {
+            None if self.holds.contains(&item) => {}
             None => self.queue(item, class, None, position),
             Some(ItemState::Leased { lease }) => self.leases.wake_keeper(lease),
             // The new message may terminate the instance, which needs no worker. The next claim finds out: see
-            // [`Dispatcher::hold`].
+            // [`Dispatcher::park_overlong`].
             Some(ItemState::Delayed { ticket, lost }) if self.tracker.overlong(&item).is_some() => {
                 if let Some(delay) = self.tracker.end_delay(ticket) {
                     class.suspicion = delay.class.suspicion;
@@ -219,6 +230,7 @@ impl Dispatcher {
         self.recorder.status_changed(key, instance);
         self.flow_control.note_instance(key);
         self.tracker.set_ended(key, instance.status.is_terminal());
+        self.holds.set_ended(key, instance.status.is_terminal());
     }
 
     /// Removes the instance's turn or the entity's batch, which is no longer wanted, and ends its lease.
@@ -230,6 +242,7 @@ impl Dispatcher {
 
     /// Removes the instance's activities, which are no longer wanted, and ends their leases.
     pub fn void_activities(&mut self, key: &InstanceKey) {
+        self.holds.remove_activities(key);
         let states = self.tracker.remove_activities(key);
         if states
             .iter()
@@ -246,6 +259,7 @@ impl Dispatcher {
 
     /// Removes an item. Returns its lease if it had one, which ends with it.
     fn remove(&mut self, item: &Item) -> Option<Lease> {
+        self.holds.remove(item);
         let state = self.tracker.remove(item)?;
         if let ItemState::Queued { ticket, .. } | ItemState::Delayed { ticket, .. } = state {
             self.purge(item.key(), item.kind(), |it| it == ticket);
@@ -270,6 +284,11 @@ impl Dispatcher {
             lease: lease.id.number,
         };
         self.tracker.put(&lease.item, state, self.now);
+        self.holds.begin_trial(&lease.item);
+        if let Some(stream) = lease.stream().filter(|_| lease.class.is_held()) {
+            let work = (lease.item.kind(), &lease.class.name);
+            self.holds.trials.begin(stream.id, work, self.now);
+        }
         self.flow_control.note_lease(&lease);
         self.leases.add(lease);
     }

@@ -9,7 +9,7 @@
 //! | [`check_leases`] | the stream's leases in the leader's memory | the leader, under its lock |
 //! | [`Capacity::free_slots`] | the state of the connection, and its slots | the stream's node |
 //!
-//! None of them allocates.
+//! None of them allocates. A stream that may take a [held](crate::holds) item also has to wait for its next trial.
 
 use std::sync::Arc;
 

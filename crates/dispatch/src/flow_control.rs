@@ -128,19 +128,21 @@ impl FlowControl {
             .map(|(lane, items)| (&lane.class.1, items))
     }
 
-    /// Takes the next item that has a permit, unless one from the ordinary queue goes first. Also returns the tokens of the permit.
+    /// Takes the next item that has a permit and whose class the stream `takes`, unless one from the ordinary queue goes first. Also
+    /// returns the tokens of the permit.
     pub(crate) fn take_permitted(
         &mut self,
         request: &ClaimRequest<'_>,
+        takes: &impl Fn(&Class) -> bool,
         queue: &ReadyQueue,
     ) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
         let tier = Some(request.share.tier).filter(|it| *it != Tier::Backlog)?;
         let ordinary = || {
             let waiting = queue.get(request.hub(), request.kind)?;
-            waiting.first_priority(tier, |class| request.takes(class))
+            waiting.first_priority(tier, takes)
         };
         self.hub_mut(request.hub())?
-            .take_permitted(request, ordinary)
+            .take_permitted(request, takes, ordinary)
     }
 
     /// Gives back the tokens of an item that reaches no worker.

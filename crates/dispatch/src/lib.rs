@@ -17,6 +17,7 @@
 //! | `ReadyQueue` | the order of the items that need no permit |
 //! | [`Paging`] | which waiting items are in memory |
 //! | [`LeaseTable`] | leases, and the slots of their streams |
+//! | [`Holds`] | the items that the deployed code cannot run |
 //! | [`FlowControl`] | the gates of task queues, and what counts against their limits |
 //! | [`Tokenless`] | the answers of workers that echo no completion tokens |
 //! | [`Recorder`] | statistics |
@@ -36,6 +37,7 @@ mod extensions;
 mod fan_out;
 mod filters;
 mod flow_control;
+mod holds;
 mod idle_check;
 mod lease;
 mod load_item;
@@ -54,8 +56,8 @@ pub use claimable::Claimable;
 pub use claimed::{ActivityOut, Claimed};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
-    Activities, ClaimRequest, Continued, Dispatcher, RECONNECT_MAX, Served, Settled, Takeover,
-    Tenure,
+    Activities, ClaimRequest, Continued, Dispatcher, HeldItems, NextMismatch, RECONNECT_MAX,
+    Served, Settled, Takeover, Tenure,
 };
 pub use early::EarlyTurns;
 pub use effects::{Delayed, Effects, Offer};
@@ -63,6 +65,7 @@ pub use eligibility::{Blocked, BlockedWork, Capacity, HasWorker};
 pub use extensions::{Extensions, SCHEDULE_ENTITY};
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use flow_control::{Failure, FailureCause, FlowControl, HubGate, deadlocks, instant};
+pub use holds::Holds;
 pub use idle_check::{IdleCheck, IdleStream, IdleTransport, MissedWork, WaitingClass};
 pub use lease::batch_limits::BatchLimits;
 pub use lease::history_fetch::HistoryFetch;
@@ -89,8 +92,9 @@ pub use report::stats::{
     DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,
 };
 pub use report::{
-    Backlog, HeldWork, Holders, ItemLocation, ItemStatus, Orphans, OverdueClass, QueueFigures,
-    Recorder, RunningItem, Source, StuckWork, TenantFigures, UnreadSource, UnreadTenants,
+    Backlog, HeldWork, Holders, ItemLocation, ItemStatus, MismatchHold, Orphans, OverdueClass,
+    QueueFigures, Recorder, RunningItem, Source, StuckWork, TenantFigures, UnreadSource,
+    UnreadTenants,
 };
 pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
 use stream_state::Foreign;

@@ -101,6 +101,11 @@ impl Paging {
         tracker.would_exceed(item, self.delayed_max()) && self.windows.set_aside(&item.id())
     }
 
+    /// Records that an item has become [held](crate::holds), so that its row is never loaded or evicted.
+    pub(crate) fn note_held(&mut self, item: &Item) {
+        self.windows.note_held(&item.id());
+    }
+
     /// Returns the maximum number of items with one setback, and with several.
     fn delayed_max(&self) -> usize {
         (self.windows.size() / 2).max(self.delayed_min)
@@ -278,6 +283,9 @@ impl Queues for Pager<'_> {
 /// Returns whether an item is in memory, and whether it may be evicted.
 pub(crate) fn presence(dispatcher: &Dispatcher, item: &Item) -> Presence {
     match dispatcher.tracker.is_plainly_queued(item) {
+        _ if dispatcher.holds.contains(item) => Presence::Held,
+        // An evicted item would be read again like any other.
+        Some(_) if dispatcher.holds.is_given_up(item) => Presence::Pinned,
         None => Presence::Absent,
         Some(true) if !is_in_use(dispatcher, item) => Presence::Queued,
         Some(_) => Presence::Pinned,

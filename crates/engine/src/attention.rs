@@ -1,5 +1,6 @@
 //! Reasons why an instance that has not ended will probably not finish by itself.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -10,8 +11,8 @@ use crate::key::InstanceKey;
 /// Maximum number of names that a [`Summary`] lists for one hub and reason. Clients choose the names of events.
 const NAMES_MAX: usize = 200;
 
-/// A reason why an instance needs attention. If several hold, the first one counts. The numbers go over the wire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// A reason why an instance needs attention. If several apply, the least one counts. The numbers go over the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Reason {
     /// It is suspended, or will be before its first step.
@@ -31,11 +32,28 @@ pub enum Reason {
     /// It waits for a place in a task queue, and all holders of these places wait for instances that cannot begin. Nodes know this
     /// reason only with [`Feature::PlaceHolders`](longhaul_types::Feature::PlaceHolders).
     Deadlocked = 7,
+    /// One of its work items, or an entity that it waits for, is held because of a code mismatch. Nodes know this reason only with
+    /// [`Feature::CodeMismatchHolds`](longhaul_types::Feature::CodeMismatchHolds).
+    Held = 8,
+}
+
+/// Orders reasons by their numbers, except that a hold comes right after a suspension, because it explains the other symptoms.
+impl Ord for Reason {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let rank = |it: Self| (it != Self::Suspended, it != Self::Held, it as u8);
+        rank(*self).cmp(&rank(*other))
+    }
+}
+
+impl PartialOrd for Reason {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Reason {
     /// All reasons, by their numbers.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Suspended,
         Self::Parked,
         Self::Refused,
@@ -44,15 +62,17 @@ impl Reason {
         Self::IgnoredEvent,
         Self::NoWorker,
         Self::Deadlocked,
+        Self::Held,
     ];
 
     /// The reasons that depend on times and counts in the leader's memory. A new leader may begin these from zero.
-    const IN_MEMORY: [Self; 5] = [
+    const IN_MEMORY: [Self; 6] = [
         Self::Parked,
         Self::Refused,
         Self::Hanging,
         Self::NoWorker,
         Self::Deadlocked,
+        Self::Held,
     ];
 }
 

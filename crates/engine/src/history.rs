@@ -15,6 +15,7 @@ pub mod fields;
 mod framing;
 pub mod progress;
 pub mod read;
+pub(crate) mod steps;
 pub mod wire;
 
 use bytes::{Bytes, BytesMut};

@@ -15,6 +15,7 @@ pub mod batch;
 pub mod blobs;
 pub mod cause;
 pub mod client_messages;
+pub mod code_mismatch;
 pub mod command;
 mod commands;
 pub mod dispatch;

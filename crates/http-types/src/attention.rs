@@ -75,6 +75,8 @@ pub struct RowAttention {
 pub enum AttentionReason {
     /// It is suspended, or will be before its first step.
     Suspended,
+    /// The deployed code cannot run one of its work items, or an entity that it waits for, and its task hub holds such work.
+    Held,
     /// A work item came back from workers so often that it is offered only rarely.
     Parked,
     /// Workers give a work item back, as some do if the code has changed, or are lost with it.
@@ -92,8 +94,8 @@ pub enum AttentionReason {
 }
 
 impl AttentionReason {
-    /// All reasons, in their order.
-    pub const ALL: [Self; 8] = [
+    /// All reasons, in the order in which they were introduced.
+    pub const ALL: [Self; 9] = [
         Self::Suspended,
         Self::Parked,
         Self::Refused,
@@ -102,6 +104,7 @@ impl AttentionReason {
         Self::IgnoredEvent,
         Self::NoWorker,
         Self::Deadlocked,
+        Self::Held,
     ];
 
     /// Returns the name in JSON and in filters.
@@ -109,6 +112,7 @@ impl AttentionReason {
     pub fn name(self) -> &'static str {
         match self {
             Self::Suspended => "suspended",
+            Self::Held => "held",
             Self::Parked => "parked",
             Self::Refused => "refused",
             Self::Retrying => "retrying",
@@ -125,6 +129,7 @@ impl AttentionReason {
         let name = Phrase::name(name);
         match self {
             Self::Suspended => phrase!("{name} is suspended", name),
+            Self::Held => phrase!("{name} is held because of a code mismatch", name),
             Self::Parked => phrase!("{name} is parked", name),
             Self::Refused => phrase!("workers abandon or lose {name}", name),
             Self::Retrying => phrase!("{name} keeps failing", name),
@@ -141,6 +146,10 @@ impl AttentionReason {
         let name = Phrase::name(name);
         match self {
             Self::Suspended => "resume them".into(),
+            Self::Held => phrase!(
+                "roll back the deployment or start a worker whose code matches {name}, and the instances continue",
+                name,
+            ),
             Self::Parked => phrase!(
                 "fix {name}, and the instances continue within work_items.park_retry; if a history is too long, start \
                  a worker that streams it; or terminate them",

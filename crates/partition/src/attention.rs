@@ -3,7 +3,7 @@
 //! ```text
 //!   turn committed ─► marked, if it shows a setback ─► history examined ─► signs ─┐
 //!   status changed ───────────────────────────────────────────────────────► signs ─┼─► flag of an instance ─► survey
-//!   dispatcher: refused items, long leases, classes without a worker ──────────────┘
+//!   dispatcher: held and refused items, long leases, classes without a worker ─────┘
 //! ```
 //!
 //! All work that grows with the number of instances is done in pages, between which commands get the partition's lock.
@@ -175,11 +175,12 @@ impl Shared {
             Some(_) => Duration::ZERO,
             None => patience.waiting,
         };
+        let held = self.code_mismatches.held_entities.read();
         let unaccepted =
             leader
                 .signs
                 .entity_waits
-                .unaccepted(now.real(), waiting, |(hub, name)| {
+                .unaccepted(&held, now.real(), waiting, |(hub, name)| {
                     // The work of a paused hub waits on purpose.
                     let is_paused = leader
                         .definitions

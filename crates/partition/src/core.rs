@@ -17,6 +17,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use crate::backup::Shipping;
 use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
+use crate::code_mismatches::CodeMismatches;
 use crate::config::Config;
 use crate::errors::ProposeError;
 use crate::leader::{EarlierLeases, Leader, Notifications, WaitingLimits};
@@ -105,6 +106,7 @@ pub(crate) struct Shared {
     pub(crate) timers_changed: Notify,
     pub(crate) outbox_changed: Notify,
     pub(crate) task_queues: TaskQueues,
+    pub(crate) code_mismatches: Arc<CodeMismatches>,
     /// Wakes the job for task queues.
     pub(crate) task_queues_changed: Notify,
     /// See [`Config::unwritten_bytes_max`].
@@ -155,6 +157,7 @@ impl Shared {
             inherited_clock: state.clock,
             partition: self.id,
             first_partition: state.map.with_only(0).at(state.range()),
+            range: state.range(),
             led: backlogs.lead(state.range()),
             ready: self.ready.clone(),
         };

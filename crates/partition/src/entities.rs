@@ -5,6 +5,7 @@ use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind};
 use longhaul_engine::batch::{
     BatchAnswer, BatchContext, Verdict, decide, give_up, unexplained_failure,
 };
+use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteBatch;
 use longhaul_engine::turn::{Action, Answer};
 use longhaul_engine::{Command, InstanceKey};
@@ -41,6 +42,10 @@ impl Partition {
         lease: BatchLease,
         answer: BatchAnswer,
     ) -> Result<(), ProposeError> {
+        let classify = || CodeMismatch::of_batch(&lease.context, &answer);
+        if self.hold_on_mismatch((lease.context.key.hub, lease.id), classify)? {
+            return Ok(());
+        }
         let at = self.shared.now().real();
         let randomness = self.shared.randomness.clone();
         let verdict = decide(&lease.context, answer, at, &mut || {

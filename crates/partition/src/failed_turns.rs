@@ -1,22 +1,37 @@
-//! Checks a failed turn against its history, so that it does not repeat steps that have already run.
+//! Checks a failed turn against its history, to find out whether the code failed during its replay.
 
-use longhaul_engine::dispatch::TurnContext;
+use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::turn::Answer;
 
+use crate::errors::ProposeError;
+use crate::leases::TurnLease;
 use crate::partition::Partition;
 
 impl Partition {
-    /// Returns only the failure of a turn whose code failed during its replay, and any other answer unchanged.
-    pub(crate) fn without_replayed_actions(
+    /// Returns the part of an answer that has to be applied; `None` if its turn is held instead. Of a turn that failed during its
+    /// replay, only the failure remains, so that no step runs twice.
+    pub(crate) fn check_failure(
         &self,
-        context: &TurnContext,
+        lease: &TurnLease,
         mut answer: Answer,
-    ) -> Answer {
-        if answer.fails_with_actions() {
-            // A replica that no longer leads cannot commit the answer anyway.
-            self.shared
-                .with_leader(|_, tables, _| answer.drop_replayed_actions(tables, context));
+    ) -> Result<Option<Answer>, ProposeError> {
+        let (context, hub) = (&lease.context, lease.context.key.hub);
+        let needs_history = answer.fails_with_actions()
+            || (CodeMismatch::may_be_in_replay(&answer) && self.holds_mismatches(hub));
+        let history = match needs_history {
+            true => self.read_history(&context.key)?,
+            false => None,
+        };
+        let history = history.filter(|it| it.execution == context.execution);
+        let history = history.map(|it| it.runs).unwrap_or_default();
+        let classify = || {
+            CodeMismatch::of_turn(&context.name, &answer)
+                .or_else(|| CodeMismatch::of_replay(&answer, &history))
+        };
+        if self.hold_on_mismatch((hub, lease.id), classify)? {
+            return Ok(None);
         }
-        answer
+        answer.drop_replayed_actions(&history);
+        Ok(Some(answer))
     }
 }

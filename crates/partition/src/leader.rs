@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use longhaul_dispatch::{Class, CommandTarget, Dispatcher, Item, Offer, WorkKind};
+use longhaul_dispatch::{Class, CommandTarget, Dispatcher, HeldItems, Item, Offer, WorkKind};
 use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
 use longhaul_engine::read_budget::load_record;
 use longhaul_engine::{
@@ -287,7 +287,11 @@ impl Leader {
                 return self.arm_timer(tables, timer, fire_at, notifications);
             }
             Effect::StartArmed { key, at } => (at, Alarm::Start(key)),
-            Effect::TerminationArmed { key, at } => (at, Alarm::Terminate(key)),
+            Effect::TerminationArmed { key, at } => {
+                let now = self.now();
+                HeldItems(&mut self.dispatcher).terminate(tables, &key, now)?;
+                (at, Alarm::Terminate(key))
+            }
             Effect::OperationArmed { key, seq, due } => {
                 (due, Alarm::Release(DueOperation { key, seq }))
             }
@@ -415,6 +419,7 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
         self.reconsider_released(tables, now, notifications)?;
+        HeldItems(&mut self.dispatcher).refill();
         self.sort(tables, notifications)?;
         let effects = &mut self.dispatcher.effects;
         for (offer, delay) in effects.delayed.drain(..) {

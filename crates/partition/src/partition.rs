@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, LeaseId, PartialTooLarge, WorkKind, report,
+    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, HeldItems, LeaseId, PartialTooLarge,
+    WorkKind, report,
 };
+use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event::{self, Executed};
@@ -218,6 +220,14 @@ impl Partition {
     /// [`ReadError`].
     pub async fn history(&self, key: &InstanceKey) -> Result<Option<CommittedHistory>, ReadError> {
         self.barrier().await?;
+        self.read_history(key)
+    }
+
+    /// Returns the history of an instance as far as this replica has applied it.
+    pub(crate) fn read_history(
+        &self,
+        key: &InstanceKey,
+    ) -> Result<Option<CommittedHistory>, ReadError> {
         // Repeated if another generation has begun meanwhile.
         loop {
             let (execution, sealed, tail) = {
@@ -378,9 +388,11 @@ impl Partition {
             self.abandon(lease.id, AbandonDelay::Backoff);
             return Ok(false);
         }
+        let Some(answer) = self.check_failure(&lease, answer)? else {
+            return Ok(true);
+        };
         crate::entities::warn_of_invalid_targets(&lease.context.key, &answer);
         let randomness = self.shared.randomness.clone();
-        let answer = self.without_replayed_actions(&lease.context, answer);
         let now = self.shared.now();
         let turn = decide(&lease.context, answer, now, &mut || {
             fresh_execution(&*randomness)
@@ -444,6 +456,13 @@ impl Partition {
         lease: ActivityLease,
         result: ActivityResult,
     ) -> Result<(), ProposeError> {
+        if let ActivityResult::Failed(details) = &result {
+            let ActivityOut { key, name, .. } = &lease.activity;
+            let classify = || CodeMismatch::of_activity(name, details);
+            if self.hold_on_mismatch((key.hub, lease.guard.lease()), classify)? {
+                return Ok(());
+            }
+        }
         let now = self.shared.now();
         let ActivityOut {
             leased_at,
@@ -540,6 +559,7 @@ impl Partition {
             let overdue = dispatcher.take_back_overdue(|kind| config.lease_max(kind));
             dispatcher.check_leases(config.turn_patience);
             dispatcher.take_back_reconnecting();
+            HeldItems(dispatcher).tick();
             overdue
         });
         for item in overdue.unwrap_or_default() {
@@ -601,6 +621,7 @@ impl Partition {
             resident_bytes: stats.resident_bytes as u64,
             queued: leader.map_or(0, |it| report::queued(&it.dispatcher) as u64),
             parked: leader.map_or([0; 3], |it| it.dispatcher.tracker.parked()),
+            held: leader.map_or([0; 3], |it| it.dispatcher.holds.counts()),
             timers: leader.map_or(0, Leader::timer_count),
             waiters: leader.map_or(0, |it| it.waiters.len() as u64),
             outboxes: leader.map_or(0, |it| {
@@ -645,6 +666,8 @@ pub struct Figures {
     pub queued: u64,
     /// Numbers of parked work items, by [`WorkKind`].
     pub parked: [u64; 3],
+    /// Numbers of the work items that are held because of a code mismatch, by [`WorkKind`].
+    pub held: [u64; 3],
     /// Number of alarms and delayed work items.
     pub timers: u64,
     /// Number of parked callers.

@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use crate::backup::Shipping;
 use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
+use crate::code_mismatches::CodeMismatches;
 use crate::config::Config;
 use crate::core::{Core, OnFault, Shared};
 use crate::jobs::{Jobs, LastCheckpoint};
@@ -117,6 +118,7 @@ struct Directory {
     allowed_level: Arc<Mutex<FeatureLevel>>,
     worker_streams: WorkerStreams,
     task_queues: TaskQueues,
+    code_mismatches: Arc<CodeMismatches>,
     hosted: RwLock<BTreeMap<PartitionId, Hosted>>,
     /// Held while replicas are started or stopped.
     changing: tokio::sync::Mutex<()>,
@@ -141,6 +143,7 @@ impl Partitions {
             allowed_level: Arc::new(Mutex::new(setup.config.level)),
             worker_streams,
             task_queues: TaskQueues::default(),
+            code_mismatches: Arc::default(),
             hosted: RwLock::default(),
             changing: tokio::sync::Mutex::default(),
             _repeating: repeating,
@@ -315,6 +318,10 @@ impl Partitions {
         &self.0.task_queues
     }
 
+    pub(crate) fn code_mismatches(&self) -> &CodeMismatches {
+        &self.0.code_mismatches
+    }
+
     /// Returns the lease of a completion token, or `None` if the token was not created for this hub
     /// and kind of work. The partition need not be hosted here.
     #[must_use]
@@ -434,6 +441,7 @@ impl Directory {
             timers_changed: Notify::new(),
             outbox_changed: Notify::new(),
             task_queues: self.task_queues.clone(),
+            code_mismatches: self.code_mismatches.clone(),
             task_queues_changed: Notify::new(),
             unwritten_bytes_max: setup.config.unwritten_bytes_max.into(),
             durable_checkpoint_bytes: setup.config.durable_checkpoint_bytes.into(),

@@ -164,6 +164,9 @@ features! {
         "Snapshots are sent uncompressed, so replacing a node takes longer.";
     SearchIndex: 8, Catalog, "index instances by name and tag",
         "Searches by name or tag scan all instances.";
+    CodeMismatchHolds: 8, Catalog, "hold work on a code mismatch",
+        "A code mismatch fails its work, even with `hubs.on_code_mismatch = \"hold\"`. `hub set --on-code-mismatch` and `retry \
+         --no-hold` are unavailable.";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.

@@ -82,6 +82,8 @@ pub enum Presence {
     Queued,
     /// It has to stay in memory, for example because it is leased.
     Pinned,
+    /// The leader keeps a compact record of it, and offers it again by itself.
+    Held,
 }
 
 /// A class with items that wait only on disk.
@@ -212,7 +214,7 @@ impl Windows {
         let stays = match presence {
             Presence::Absent => false,
             Presence::Queued => window.is_next(row, class_size),
-            Presence::Pinned => true,
+            Presence::Pinned | Presence::Held => true,
         };
         if stays {
             return self.note_known(id, row, queues);
@@ -227,10 +229,13 @@ impl Windows {
     fn note_known(&mut self, id: ClassId, row: &Position, queues: &mut dyn Queues) {
         let item = row.item(id.hub);
         self.detach(&item);
-        let is_queued = queues.presence(&item) == Presence::Queued;
+        let presence = queues.presence(&item);
         if let Some(window) = self.classes.get_mut(&id) {
+            if presence == Presence::Held {
+                return window.note_held(row);
+            }
             window.note_known(row);
-            if is_queued {
+            if presence == Presence::Queued {
                 window.note_queued(row);
                 queues.watch(&item);
             }
@@ -277,6 +282,16 @@ impl Windows {
         window.set_aside.insert(&row);
         self.set_aside_bytes += window.set_aside.memory_bytes() - before;
         true
+    }
+
+    /// Keeps only a hash of the row of an item that has become [held](Presence::Held). The row stays known.
+    pub fn note_held(&mut self, item: &ItemId) {
+        self.vacate(item);
+        if let Some((id, row)) = self.rows.remove(item)
+            && let Some(window) = self.classes.get_mut(&id)
+        {
+            window.note_held(&row);
+        }
     }
 
     /// Returns whether rows are set aside, or were until a moment ago.

@@ -12,6 +12,7 @@ use super::{Dispatcher, Position};
 use crate::claimable::Claimable;
 use crate::eligibility::{Work, check_leases};
 use crate::fan_out::{FAN_OUT_MIN, FAN_OUT_PAUSE};
+use crate::holds::TrialTurn;
 use crate::lease::{Charge, Delivery, Holder, Lease};
 use crate::load_item::{overlong, take, unreceivable};
 use crate::queue::fair_queue::Taken;
@@ -141,7 +142,8 @@ impl Dispatcher {
             let Some((taken, charge)) = claim.select() else {
                 return Ok(claim.served);
             };
-            let waited = taken.waited;
+            // The wait of a held item says nothing about where the oldest work is.
+            let waited = Some(taken.waited).filter(|_| !taken.class.is_held());
             let Some((mut lease, mut claimed)) = claim.load(taken, charge.as_deref())? else {
                 claim.dispatcher.flow_control.refund(hub, charge.as_deref());
                 continue;
@@ -149,7 +151,7 @@ impl Dispatcher {
             lease.delivery = claim.record(&lease, &mut claimed, charge);
             claim.dispatcher.add_lease(lease);
             out.push_back(claimed);
-            claim.served.waited = waited;
+            claim.served.waited = waited.unwrap_or(claim.served.waited);
             left -= 1;
         }
         let mut served = claim.served;
@@ -183,11 +185,26 @@ impl Dispatcher {
 impl Claim<'_> {
     /// Takes the next entry from the gate or from the ordinary queue. Also returns the tokens that its permit has used.
     fn select(&mut self) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
+        let selected = self.select_up_to(TrialTurn::Now);
+        if selected.is_some() || self.served.left_to_others || self.dispatcher.holds.is_empty() {
+            return selected;
+        }
+        self.select_up_to(TrialTurn::AfterFreshWork)
+    }
+
+    /// Does the same, and passes over the held items whose turn is later than `last`.
+    fn select_up_to(&mut self, last: TrialTurn) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
         let (dispatcher, request) = (&mut *self.dispatcher, self.request);
-        let (hub, kind) = (request.hub(), request.kind);
+        let (hub, kind, now) = (request.hub(), request.kind, dispatcher.now);
+        let trials = &dispatcher.holds.trials;
+        let takes = |class: &Class| {
+            request.takes(class)
+                && (!class.is_held()
+                    || trials.turn(request.stream.id, (kind, &class.name), now) <= last)
+        };
         let permitted = dispatcher
             .flow_control
-            .take_permitted(request, &dispatcher.queue);
+            .take_permitted(request, &takes, &dispatcher.queue);
         if permitted.is_some() {
             return permitted;
         }
@@ -197,9 +214,7 @@ impl Claim<'_> {
             let abandoned_by = entry.and_then(|it| it.take_abandoned_by());
             abandoned_by == Some(request.stream.id) && request.share.streams > 1
         };
-        let (at, takes) = ((request.share.tier, dispatcher.now), |it: &Class| {
-            request.takes(it)
-        });
+        let at = (request.share.tier, now);
         match dispatcher.queue.pop((hub, kind), at, takes, leaves)? {
             Popped::Item(taken, backlog_waited) => {
                 self.served.backlog_waited = backlog_waited.unwrap_or(self.served.backlog_waited);
@@ -221,6 +236,7 @@ impl Claim<'_> {
                 ItemState::Queued { ticket: it, lost } | ItemState::Delayed { ticket: it, lost },
             ) if it == ticket => {
                 dispatcher.tracker.end_delay(ticket);
+                dispatcher.holds.begin_trial(item);
                 let lost = lost.and_then(|it| dispatcher.leases.end(it, &mut dispatcher.effects));
                 if let Some(lost) = lost {
                     dispatcher.tokenless.expect_answer(&lost);
@@ -247,7 +263,7 @@ impl Claim<'_> {
         let (dispatcher, request) = (&mut *self.dispatcher, self.request);
         let (stream, worker) = (request.stream, request.stream.spec.capabilities);
         if let Some((bytes, context)) = overlong(self.tables, &item, request.now, worker)? {
-            dispatcher.hold(item, class, stream.id, bytes, Some(&context));
+            dispatcher.park_overlong(item, class, stream.id, bytes, Some(&context));
             return Ok(None);
         }
         let mut id = LeaseId {
@@ -275,6 +291,7 @@ impl Claim<'_> {
         )?;
         let Some((mut body, mut claimed)) = work else {
             dispatcher.tracker.remove(&item);
+            dispatcher.holds.remove(&item);
             // The clock was set back after this item was queued, so it is not due any longer.
             if let Item::Turn(key) = item {
                 dispatcher.effects.released.push(key);
@@ -286,7 +303,7 @@ impl Claim<'_> {
                 Claimed::Turn { turn, .. } => Some(&turn.context),
                 _ => None,
             };
-            dispatcher.hold(item, class, stream.id, bytes, turn);
+            dispatcher.park_overlong(item, class, stream.id, bytes, turn);
             return Ok(None);
         }
         if request.is_for_payload_store(&class, &claimed) {

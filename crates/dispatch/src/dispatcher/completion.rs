@@ -109,9 +109,14 @@ impl Dispatcher {
             && let Some(ItemState::Leased { lease }) = self.tracker.place(&item)
             && let Some((lease, since)) = self.leases.keep(lease, self.now)
         {
+            self.holds.remove(&item);
             self.recorder.count_answer(lease, since, self.now);
         } else if let Some(lease) = self.remove(&item) {
             lease.note_answer(self.now);
+            if let Some(stream) = lease.stream().filter(|_| lease.class.is_held()) {
+                let work = (item.kind(), &lease.class.name);
+                self.holds.trials.succeed(stream.id, work, self.now);
+            }
             self.recorder.count_answer(&lease, lease.since, self.now);
         }
     }
@@ -160,6 +165,7 @@ impl Dispatcher {
             && self.tracker.is_leased_as(&lease.item, number)
         {
             self.tracker.remove(&lease.item);
+            self.holds.remove(&lease.item);
             if let Item::Turn(key) | Item::Batch(key) = lease.item {
                 self.effects.released.push(key);
             }

@@ -62,7 +62,10 @@ impl Dispatcher {
         };
         let (name, version) = (instance.name.clone(), instance.version.clone());
         let class = Class::new(name, version, instance.history_dialect());
-        if self.flow_control.is_limited(tables, &item, &class.name)? {
+        // A held turn has no answer to commit, so the message would wait for it in vain.
+        if self.holds.has_name(key.hub, item.kind(), &class.name)
+            || self.flow_control.is_limited(tables, &item, &class.name)?
+        {
             return Ok(false);
         }
         let class = self
@@ -82,6 +85,9 @@ impl Dispatcher {
         now: Now,
         activities: Activities,
     ) -> Result<Option<Offer>, TableFault> {
+        if self.holds.contains(&item) {
+            return Ok(None);
+        }
         let Some((class, since)) = self.read_stored(tables, &item, now)? else {
             return Ok(None);
         };
@@ -116,7 +122,8 @@ impl Dispatcher {
         now: Now,
     ) -> Result<bool, TableFault> {
         let stored = self.read_stored(tables, &item, now)?;
-        let Some((class, _)) = stored.filter(|_| self.tracker.place(&item).is_none()) else {
+        let is_known = self.tracker.place(&item).is_some() || self.holds.contains(&item);
+        let Some((class, _)) = stored.filter(|_| !is_known) else {
             return Ok(false);
         };
         if let Item::Batch(key) = &item {

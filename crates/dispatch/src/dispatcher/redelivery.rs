@@ -86,6 +86,10 @@ impl Dispatcher {
         let lease = self.end_lease(id.number).expect("just seen");
         let stream = lease.stream().cloned();
         let (item, class, by) = (lease.item, lease.class, stream.as_ref().map(|it| it.id));
+        if backoff && class.is_held() && self.holds.rest(&item) {
+            self.untrack(&item);
+            return true;
+        }
         if backoff {
             self.redeliver(item, class, None, RedeliveryReason::Abandoned { by });
             return true;
@@ -148,12 +152,17 @@ impl Dispatcher {
         let work = self.recorder.stats.work(item.key().hub, item.kind());
         match reason {
             RedeliveryReason::Lost => work.lost += 1,
-            RedeliveryReason::Abandoned { .. } => work.abandoned += 1,
+            RedeliveryReason::Abandoned { .. } | RedeliveryReason::Mismatch { .. } => {
+                work.abandoned += 1;
+            }
         }
         if let Item::Batch(key) = &item {
             self.batch_limits.shrink(key);
         }
-        let deliveries_max = self.flow_control.deliveries_max(&item, &class);
+        let deliveries_max = match reason {
+            RedeliveryReason::Mismatch { .. } => None,
+            _ => self.flow_control.deliveries_max(&item, &class),
+        };
         let Some(entry) = self.tracker.get_mut(&item) else {
             return;
         };
@@ -203,7 +212,7 @@ impl Dispatcher {
             return self.flow_control.note_item(&item);
         }
         let by = match reason {
-            RedeliveryReason::Abandoned { by } => by,
+            RedeliveryReason::Abandoned { by } | RedeliveryReason::Mismatch { by } => by,
             RedeliveryReason::Lost => None,
         };
         self.put_off(item, class, lost, delay, by);
@@ -211,7 +220,7 @@ impl Dispatcher {
 
     /// Parks an item that is too large for the worker of a stream, and offers it to all other streams. If the worker
     /// received it, it would lose its connection, and all its other items with it.
-    pub(super) fn hold(
+    pub(super) fn park_overlong(
         &mut self,
         item: Item,
         class: Class,
@@ -222,7 +231,7 @@ impl Dispatcher {
         self.effects
             .ended
             .extend(turn.and_then(|it| terminate(it, self.now)));
-        if self.tracker.hold(&item, bytes) {
+        if self.tracker.park_overlong(&item, bytes) {
             tracing::warn!(
                 partition = %self.partition,
                 hub = item.key().hub.0,

@@ -20,6 +20,7 @@ mod extended_sessions;
 mod extensions;
 mod failures;
 mod fairness;
+mod holds;
 mod memory;
 mod overlong;
 mod pacing;
@@ -307,6 +308,7 @@ impl Fixture {
         self.assert_consistent();
         assert!(self.dispatcher.tracker.is_empty());
         assert!(self.dispatcher.leases.is_empty());
+        assert!(self.dispatcher.holds.is_empty());
         assert_eq!(report::queued(&self.dispatcher), 0);
     }
 

@@ -77,10 +77,11 @@ impl LimitedHub {
     pub(super) fn take_permitted(
         &mut self,
         request: &ClaimRequest<'_>,
+        takes: &impl Fn(&Class) -> bool,
         ordinary: impl FnOnce() -> Option<Priority>,
     ) -> Option<(Taken<Queued>, Option<Box<Charge>>)> {
         let (kind, share, now) = (request.kind, request.share, instant());
-        let accepts = |(of, class): &(WorkKind, Class)| *of == kind && request.takes(class);
+        let accepts = |(of, class): &(WorkKind, Class)| *of == kind && takes(class);
         let slots = share.free.saturating_mul(share.streams);
         self.gate.expire(now, |_| true);
         let priority = self

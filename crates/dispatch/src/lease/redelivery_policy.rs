@@ -24,6 +24,11 @@ pub(crate) enum RedeliveryReason {
         /// The stream that does not get it before the delay has ended. Other streams may.
         by: Option<u64>,
     },
+    /// The worker's code cannot run it, and there is no memory to [hold](crate::holds) it. This never fails the item.
+    Mismatch {
+        /// As in [`RedeliveryReason::Abandoned`].
+        by: Option<u64>,
+    },
 }
 
 /// Decides how long an item waits after it was abandoned or lost.
@@ -65,7 +70,7 @@ impl RedeliveryPolicy {
         }
         let free = match last {
             RedeliveryReason::Lost => self.losses_before_delay,
-            RedeliveryReason::Abandoned { .. } => 0,
+            RedeliveryReason::Abandoned { .. } | RedeliveryReason::Mismatch { .. } => 0,
         };
         match setbacks.checked_sub(free + 1) {
             None => Next::Now,

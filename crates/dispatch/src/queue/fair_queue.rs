@@ -38,6 +38,8 @@ pub struct Class {
     pub(crate) dialect: Option<Dialect>,
     /// Streams that have abandoned it and do not get it again for a while, in ascending order; `None` for most items.
     refused_by: Option<Arc<[u64]>>,
+    /// Whether it is [held](crate::holds), so that streams take it only at the pace of their trials.
+    is_held: bool,
     /// How strongly it is suspected of ending its workers.
     pub(crate) suspicion: Suspicion,
     /// Whether it is known to refer to payloads in an external store. Items are examined only when a worker without one claims them.
@@ -69,6 +71,7 @@ impl Class {
             version,
             dialect,
             refused_by: None,
+            is_held: false,
             suspicion: Suspicion::default(),
             has_references: false,
             is_first: false,
@@ -115,8 +118,38 @@ impl Class {
     pub(crate) fn for_all_streams(self) -> Self {
         Self {
             refused_by: None,
+            is_held: false,
             ..self
         }
+    }
+
+    /// Does the same as [`Class::also_refused_by`] if there is a stream.
+    pub(crate) fn refused_also_by(self, stream: Option<u64>) -> Self {
+        stream.into_iter().fold(self, Self::also_refused_by)
+    }
+
+    /// Returns the class that the items have while they are held. It keeps its refusals.
+    pub(crate) fn held(self) -> Self {
+        Self {
+            refused_by: Some(self.refused_by.unwrap_or_default()),
+            is_held: true,
+            is_first: false,
+            suspicion: Suspicion::default(),
+            ..self
+        }
+    }
+
+    /// Returns the class of held items that any stream may take at full speed.
+    pub(crate) fn released(self) -> Self {
+        Self {
+            refused_by: Some(Arc::default()),
+            is_held: false,
+            ..self
+        }
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held
     }
 
     /// Returns whether streams have abandoned the items of this class, while others may still take them.

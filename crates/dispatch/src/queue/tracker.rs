@@ -548,7 +548,7 @@ impl ItemTracker {
     }
 
     /// Parks an item that is too long for its worker. Returns whether it was not known to be too long.
-    pub(crate) fn hold(&mut self, item: &Item, bytes: u64) -> bool {
+    pub(crate) fn park_overlong(&mut self, item: &Item, bytes: u64) -> bool {
         self.park(item);
         let failures = self.get_mut(item).and_then(|entry| entry.failures.as_mut());
         failures.is_some_and(|failures| failures.overlong.replace(bytes).is_none())

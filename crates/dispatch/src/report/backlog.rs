@@ -38,6 +38,10 @@ pub struct Backlog {
     pub oldest: Option<(Timestamp, InstanceId)>,
     /// Items that a limit or a pause holds back. They are not included in `queued`.
     pub held: Vec<HeldWork>,
+    /// Items that are held because of a code mismatch. Only those that a worker is trying also count as `out` or `queued`.
+    pub mismatched: u64,
+    /// The instance or entity of one of them.
+    pub mismatched_in: Option<InstanceId>,
 }
 
 /// Work items that are held back.
@@ -144,6 +148,13 @@ pub fn backlog(dispatcher: &Dispatcher, hub: Option<HubId>) -> Vec<Backlog> {
             row.parked += u64::from(delay.parked);
             row.repeated += u64::from(delay.repeated_in.is_some() && !delay.parked);
             row.repeated_in = row.repeated_in.take().max(delay.repeated_in.clone());
+        }
+    }
+    for group in dispatcher.holds.groups() {
+        if let Some(row) = rows.of(group.hub, group.kind, &group.class) {
+            row.mismatched += group.len() as u64;
+            let example = group.example().map(|key| key.id.clone());
+            row.mismatched_in = row.mismatched_in.take().max(example);
         }
     }
     let mut rows: Vec<Backlog> = rows.by_name.into_values().collect();
@@ -259,6 +270,8 @@ impl Backlog {
             repeated_in: None,
             oldest: None,
             held: Vec::new(),
+            mismatched: 0,
+            mismatched_in: None,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::dispatch::turn_ready;
 use longhaul_engine::history::read::activity_tags;
 use longhaul_engine::instance::Activity;
@@ -38,6 +39,17 @@ pub struct ItemStatus {
     pub hold: Option<Hold>,
     /// The value of its tag for the priority, if that is invalid.
     pub ignored_priority: Option<String>,
+    /// Set if it is held because of a code mismatch. It is then queued, unless a worker is trying it.
+    pub mismatch: Option<Box<MismatchHold>>,
+}
+
+/// The reason why a work item is held.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MismatchHold {
+    /// When this leader first held it.
+    pub since: Timestamp,
+    /// The latest error of a worker.
+    pub error: CodeMismatch,
 }
 
 /// The location of a work item.
@@ -128,15 +140,21 @@ pub fn operations_out(dispatcher: &Dispatcher, key: &InstanceKey) -> usize {
 }
 
 fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemStatus> {
-    let since = dispatcher.tracker.since(item)?;
+    let mismatch = dispatcher.holds.get(item).map(|it| MismatchHold {
+        since: it.since,
+        error: (*it.error).clone(),
+    });
+    let held_since = mismatch.as_ref().map(|it| it.since);
+    let since = dispatcher.tracker.since(item).or(held_since)?;
     let mut is_taken_over = false;
-    let place = match dispatcher.tracker.place(item)? {
-        ItemState::Queued { .. } => ItemLocation::Queued,
-        ItemState::Delayed { ticket, .. } => {
+    let place = match dispatcher.tracker.place(item) {
+        None | Some(ItemState::Queued { .. }) => ItemLocation::Queued,
+        Some(ItemState::Delayed { .. }) if mismatch.is_some() => ItemLocation::Queued,
+        Some(ItemState::Delayed { ticket, .. }) => {
             let delay = dispatcher.tracker.delays().get(&ticket);
             ItemLocation::Delayed(delay.map_or(since, |delay| delay.until))
         }
-        ItemState::Leased { lease } => {
+        Some(ItemState::Leased { lease }) => {
             let lease = dispatcher.leases.by_number(lease);
             if lease.is_some_and(Lease::is_idle) {
                 return None;
@@ -156,6 +174,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
     Some(ItemStatus {
         hold,
         ignored_priority: None,
+        mismatch: mismatch.map(Box::new),
         is_taken_over,
         is_redelivered: dispatcher.tracker.is_redelivered(item),
         place,
@@ -186,6 +205,7 @@ fn on_disk(
             abandon_reason: None,
             hold: dispatcher.flow_control.hold_of(item, work, instance),
             ignored_priority: None,
+            mismatch: None,
         }
     })
 }
@@ -194,6 +214,9 @@ impl ItemStatus {
     /// Converts the times to the real time. The partition's time is ahead of it by `ahead`.
     fn in_real_time(mut self, ahead: Duration) -> Self {
         self.since = self.since - ahead;
+        if let Some(hold) = &mut self.mismatch {
+            hold.since = hold.since - ahead;
+        }
         if let ItemLocation::Delayed(until) = &mut self.place {
             *until = *until - ahead;
         }

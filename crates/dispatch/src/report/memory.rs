@@ -44,6 +44,11 @@ pub fn place_bytes(dispatcher: &Dispatcher) -> usize {
     gates.map(|(_, it)| it.account_bytes()).sum()
 }
 
+/// Returns the estimated size of the items that are held because of a code mismatch, in bytes. No checkpoint evicts them.
+pub fn hold_bytes(dispatcher: &Dispatcher) -> usize {
+    dispatcher.holds.memory_bytes()
+}
+
 /// Returns the number of a task hub's instances that hold a place.
 pub fn places_in(dispatcher: &Dispatcher, hub: HubId) -> usize {
     let gate = dispatcher.flow_control.gate(hub);
@@ -82,5 +87,6 @@ pub fn total_bytes(dispatcher: &Dispatcher) -> usize {
         + dispatcher.tracker.delays().len() * DELAYED_BYTES
         + dispatcher.leases.all().len() * LEASED_BYTES
         + place_bytes(dispatcher)
+        + hold_bytes(dispatcher)
         + dispatcher.paging.windows().memory_bytes()
 }

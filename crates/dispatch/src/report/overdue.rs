@@ -21,8 +21,8 @@ pub struct OverdueClass {
     pub(crate) waited: Duration,
 }
 
-/// Returns the overdue classes, in no particular order. Work that only a pause, a limit, a delay or full memory holds back is not among them.
-/// The cost depends on the number of classes, not on that of items.
+/// Returns the overdue classes, in no particular order. Work that only a pause, a limit, a delay, a code mismatch or full memory holds back
+/// is not among them. The cost depends on the number of classes, not on that of items.
 pub fn overdue_classes(dispatcher: &Dispatcher, now: Timestamp) -> Vec<OverdueClass> {
     if Claimable(dispatcher).is_full_of_leases() {
         return Vec::new();
@@ -46,7 +46,7 @@ pub fn overdue_classes(dispatcher: &Dispatcher, now: Timestamp) -> Vec<OverdueCl
             && dispatcher
                 .flow_control
                 .limits_deliveries(next.item.key().hub);
-        (waited >= OVERDUE_AFTER && !may_be_refused).then(|| OverdueClass {
+        (waited >= OVERDUE_AFTER && !may_be_refused && !class.is_held()).then(|| OverdueClass {
             kind: next.item.kind(),
             class: class.clone(),
             instance: next.item.key().clone(),

@@ -33,6 +33,7 @@ impl Patience {
             Reason::NoWorker | Reason::IgnoredEvent => flag.since + self.waiting,
             Reason::Hanging => flag.since + self.hanging,
             Reason::Suspended
+            | Reason::Held
             | Reason::Parked
             | Reason::Refused
             | Reason::Retrying

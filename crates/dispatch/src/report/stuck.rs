@@ -1,5 +1,5 @@
-//! Finds the instances whose work items do not advance: refused by workers, leased for long, accepted by no worker, or in a
-//! deadlock.
+//! Finds the instances whose work items do not advance: held, refused by workers, leased for long, accepted by no worker, or in
+//! a deadlock.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -47,6 +47,8 @@ pub(super) struct Unaccepted {
 /// Instances that may need attention because of their work items, and how far they have been listed.
 #[derive(Debug)]
 pub enum Source {
+    /// Instances with items that are held because of a code mismatch.
+    Held(Option<InstanceKey>),
     /// Instances whose items were given back again and again.
     Refused(Option<InstanceKey>),
     /// Instances whose items have been at workers for long.
@@ -141,6 +143,9 @@ impl StuckWork {
         if selector.may_admit(Reason::Parked, None) || selector.may_admit(Reason::Refused, None) {
             sources.push(Source::Refused(None));
         }
+        if selector.may_admit(Reason::Held, None) {
+            sources.push(Source::Held(None));
+        }
         if selector.may_admit(Reason::Hanging, None) {
             sources.push(Source::Hanging(self.hanging.keys().cloned().collect()));
         }
@@ -175,6 +180,13 @@ impl StuckWork {
         limit: usize,
     ) -> Vec<InstanceKey> {
         match source {
+            Source::Held(after) => {
+                let first = dispatcher.holds.key_after(after.as_ref());
+                let keys = std::iter::successors(first, |it| dispatcher.holds.key_after(Some(it)));
+                let page = Vec::from_iter(keys.take(limit).cloned());
+                *after = page.last().cloned();
+                page
+            }
             Source::Refused(after) => {
                 let range = (after.as_ref().map_or(Unbounded, Excluded), Unbounded);
                 let page = Vec::from_iter(
@@ -231,8 +243,14 @@ impl StuckWork {
 
     /// Returns the first reason for attention that the work items of an instance give. Reads no records.
     pub fn flag_of(&self, dispatcher: &Dispatcher, key: &InstanceKey) -> Option<Flag> {
-        if key.id.is_entity() || !dispatcher.tracker.is_live(key) {
+        if key.id.is_entity() {
             return None;
+        }
+        let held = dispatcher.holds.of(key).filter(|(_, it, _)| !it.has_ended);
+        let held = held.map(|(_, it, class)| self.flag(Reason::Held, it.since, &class.name));
+        let held = held.min();
+        if held.is_some() || !dispatcher.tracker.is_live(key) {
+            return held;
         }
         // A worker that has kept the item for long does not refuse it.
         let refusals = dispatcher

@@ -23,9 +23,22 @@ pub fn is(encoded: &[u8], error_type: &str, message: &str) -> bool {
     content(encoded, 1) == error_type.as_bytes() && content(encoded, 2) == message.as_bytes()
 }
 
-/// Returns whether a failure itself, and not one of its causes, has this type and a message that starts with `start`.
-pub(crate) fn starts_with(encoded: &[u8], error_type: &str, start: &str) -> bool {
-    content(encoded, 1) == error_type.as_bytes() && content(encoded, 2).starts_with(start.as_bytes())
+/// A failure without its causes. Fields that are absent or not valid UTF-8 are empty.
+pub(crate) struct Outermost<'a> {
+    pub(crate) error_type: &'a str,
+    pub(crate) message: &'a str,
+    pub(crate) stack: &'a str,
+}
+
+impl<'a> Outermost<'a> {
+    pub(crate) fn of(encoded: &'a [u8]) -> Self {
+        let text = |bytes: &'a [u8]| str::from_utf8(bytes).unwrap_or_default();
+        Self {
+            error_type: text(content(encoded, 1)),
+            message: text(content(encoded, 2)),
+            stack: text(content(content(encoded, 3), 1)),
+        }
+    }
 }
 
 /// Returns a copy of failure details without a cause, with this cause added.

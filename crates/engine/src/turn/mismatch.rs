@@ -14,43 +14,21 @@
 //! Actions that precede an ordinary failure, such as a signal from an error handler, still take effect. Dropping an unlock is safe,
 //! because an instance releases all its locks when it ends.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use super::{Action, Answer, ComputedTurn, Decided};
 use crate::client_messages::Content;
-use crate::dispatch::TurnContext;
-use crate::history::read::{Stored, id_of, read};
-use crate::history::{Frames, failure};
+use crate::code_mismatch;
+use crate::history::failure::Outermost;
+use crate::history::read::read;
+use crate::history::steps::{Recorded, find_steps, is_step};
 use crate::instance::Status;
-use crate::tables::{TableFault, Tables};
 
 /// The start of the Durable Task Framework's error message. Apps that run in process report only this text, as their output.
 const FRAMEWORK_MESSAGE: &str = "Non-Deterministic workflow detected";
 
-/// The type of each SDK's nondeterminism error, and the start of its message where application errors can have the same type.
-const ERRORS: [(&str, &str); 6] = [
-    (
-        "DurableTask.Core.Exceptions.NonDeterministicOrchestrationException",
-        "",
-    ),
-    ("durabletask.task.NonDeterminismError", ""),
-    (
-        "com.microsoft.durabletask.NonDeterministicOrchestratorException",
-        "",
-    ),
-    ("NonDeterminismError", "A previous execution called"),
-    (
-        "NonDeterminismError",
-        "Failed to restore orchestration state",
-    ),
-    ("*errors.errorString", "a previous execution called"),
-];
-
 fn is_nondeterminism(details: &Bytes) -> bool {
-    let mut errors = ERRORS.iter();
-    errors.any(|(error_type, start)| failure::starts_with(details, error_type, start))
+    code_mismatch::is_nondeterminism(&Outermost::of(details))
 }
 
 impl Decided {
@@ -64,18 +42,25 @@ impl Decided {
         )
     }
 
-    fn reports_nondeterminism(&self) -> bool {
+    fn failure_details(&self) -> Option<&Bytes> {
         match &self.action {
-            Action::Complete {
-                failure: Some(details),
-                ..
-            } => self.is_failure() && is_nondeterminism(details),
-            _ => false,
+            Action::Complete { failure, .. } if self.is_failure() => failure.as_ref(),
+            _ => None,
         }
+    }
+
+    fn reports_nondeterminism(&self) -> bool {
+        self.failure_details().is_some_and(is_nondeterminism)
     }
 }
 
 impl Answer {
+    /// Returns the details of the actions that fail the orchestration, each with its action ID.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (i32, &Bytes)> {
+        let actions = self.actions.iter();
+        actions.filter_map(|it| Some((it.id, it.failure_details()?)))
+    }
+
     /// Drops all other actions if one of them reports nondeterminism.
     pub(super) fn drop_mismatched_actions(&mut self) {
         self.keep_only_first(Decided::reports_nondeterminism);
@@ -90,43 +75,18 @@ impl Answer {
         self.actions.iter().any(Decided::is_failure) && self.actions.iter().any(has_effect)
     }
 
-    /// Drops everything but the failure if an action has the ID of a recorded step, which shows that the code failed during its
-    /// replay. Reads the whole history.
-    ///
-    /// # Errors
-    /// [`TableFault`] if the history cannot be read.
-    pub fn drop_replayed_actions(
-        &mut self,
-        tables: &mut dyn Tables,
-        context: &TurnContext,
-    ) -> Result<(), TableFault> {
+    /// Drops everything but the failure if an action has the ID of a step in `history`, which shows that the code failed during its
+    /// replay.
+    pub fn drop_replayed_actions(&mut self, history: &[Bytes]) {
         self.drop_mismatched_actions();
-        if self.fails_with_actions() && self.repeats_a_step(tables, context)? {
+        if self.fails_with_actions() && self.repeats_a_step(history) {
             self.keep_only_first(Decided::is_failure);
         }
-        Ok(())
     }
 
-    fn repeats_a_step(
-        &self,
-        tables: &mut dyn Tables,
-        context: &TurnContext,
-    ) -> Result<bool, TableFault> {
-        let instance = tables.instance(&context.key)?;
-        let Some(instance) = instance.filter(|it| it.execution == context.execution) else {
-            return Ok(false);
-        };
-        let (sealed, tail) = (instance.history.sealed, instance.history.tail.clone());
-        let ids = self.actions.iter().map(|it| (it.id, Recorded::No));
-        let mut steps = BTreeMap::from_iter(ids);
-        for number in 0..sealed {
-            let run = tables.history(&context.key, &context.execution, number)?;
-            note_steps(&mut steps, run)?;
-        }
-        for run in tail {
-            note_steps(&mut steps, run)?;
-        }
-        Ok(self.actions.iter().any(|it| match steps[&it.id] {
+    fn repeats_a_step(&self, history: &[Bytes]) -> bool {
+        let steps = find_steps(history, self.actions.iter().map(|it| it.id));
+        self.actions.iter().any(|it| match steps[&it.id] {
             Recorded::No => false,
             Recorded::Yes => true,
             // Source: Python retries an activity or a sub-orchestration under the ID of its first attempt.
@@ -134,7 +94,7 @@ impl Answer {
                 it.action,
                 Action::ScheduleTask { .. } | Action::CreateChild { .. }
             ),
-        }))
+        })
     }
 
     /// Keeps only the matching action with the lowest ID, if any action matches.
@@ -144,47 +104,6 @@ impl Answer {
             self.actions = vec![first];
         }
     }
-}
-
-/// Whether a history has a step with a certain action ID.
-#[derive(Clone, Copy)]
-enum Recorded {
-    No,
-    Yes,
-    /// Its last attempt has failed.
-    AsFailed,
-}
-
-/// Updates `steps` from a run of framed events.
-fn note_steps(steps: &mut BTreeMap<i32, Recorded>, run: Bytes) -> Result<(), TableFault> {
-    for event in Frames::new(run) {
-        let event = event.map_err(|damage| TableFault {
-            place: "history".to_owned(),
-            reason: damage.to_string(),
-        })?;
-        let (id, recorded) = match read(&event) {
-            Stored::TaskFailed(id) | Stored::ChildFailed(id) => (id, Recorded::AsFailed),
-            stored if is_step(&stored) => (id_of(&event), Recorded::Yes),
-            _ => continue,
-        };
-        steps.entry(id).and_modify(|it| *it = recorded);
-    }
-    Ok(())
-}
-
-/// Returns whether an event records an action that does not end the execution.
-fn is_step(event: &Stored) -> bool {
-    matches!(
-        event,
-        Stored::TaskScheduled { .. }
-            | Stored::ChildCreated(_)
-            | Stored::TimerCreated(..)
-            | Stored::Sent { .. }
-            | Stored::OperationCalled { .. }
-            | Stored::OperationSignaled
-            | Stored::LockRequested { .. }
-            | Stored::Unlocked { .. }
-    )
 }
 
 impl ComputedTurn {

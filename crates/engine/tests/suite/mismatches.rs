@@ -130,8 +130,7 @@ fn answer(actions: Vec<(i32, Action)>) -> Answer {
 fn decided(cluster: &mut Cluster, actions: Vec<(i32, Action)>) -> CompleteTurn {
     let context = cluster.take("x").expect("ready").context;
     let mut answer = answer(actions);
-    let checked = answer.drop_replayed_actions(&mut cluster.partitions[0], &context);
-    checked.expect("readable");
+    answer.drop_replayed_actions(&cluster.history_runs("x"));
     decide(&context, answer, START, &mut || cluster.fresh())
 }
 
@@ -208,7 +207,10 @@ fn other_failures_keep_their_new_actions() {
     for error in [
         ORDINARY,
         ("NonDeterminismError", "our model gave two answers"),
-        ("*errors.errorString", "task failed: a previous execution called"),
+        (
+            "*errors.errorString",
+            "task failed: a previous execution called",
+        ),
         ("TaskFailedException", DOTNET.1),
     ] {
         let mut actions = steps();
@@ -282,7 +284,10 @@ fn a_computed_turn_with_nondeterminism_only_fails_and_tells_its_parent() {
     ] {
         let mut cluster = having_done(vec![(0, child())]);
         cluster.turn("child", vec![(0, schedule("A"))]);
-        let (key, raised) = (Cluster::key("child"), event::event_raised(START, "Go", None));
+        let (key, raised) = (
+            Cluster::key("child"),
+            event::event_raised(START, "Go", None),
+        );
         let event = raised.clone();
         cluster.apply(0, Command::RaiseEvent { key, event });
         let context = cluster.take("child").expect("ready").context;

@@ -269,7 +269,7 @@ impl Facts<'_> {
                 "remove the instance limit from its task queue so that it can start",
             ),
             // The reasons for these need attention anyway.
-            Flagged::Suspended | Flagged::Parked | Flagged::NoWorker => return,
+            Flagged::Suspended | Flagged::Held | Flagged::Parked | Flagged::NoWorker => return,
         };
         let named = reasons
             .iter()

@@ -84,6 +84,7 @@ fn at(place: ItemLocation, setbacks: u32) -> ItemStatus {
         abandon_reason: None,
         hold: None,
         ignored_priority: None,
+        mismatch: None,
     }
 }
 

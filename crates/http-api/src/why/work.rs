@@ -87,6 +87,7 @@ impl<'a> WorkerPool<'a> {
                 setbacks: 0,
                 parked: false,
                 overlong_bytes: None,
+                mismatch: None,
                 abandon_reason: None,
                 hold: None,
                 ignored_priority: None,

@@ -1,7 +1,7 @@
-//! Finds the instances that wait for an entity which no worker accepts.
+//! Finds the instances that wait for an entity which no worker accepts, or whose work is held.
 //!
-//! The entity may be in another partition. So the leader of the instance decides this from the instance's history and from the
-//! workers, all of which it knows.
+//! The entity may be in another partition. So the leader of the instance decides this from the instance's history, from the
+//! workers, all of which it knows, and from the names of the held entities.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -11,6 +11,8 @@ use std::time::Duration;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::attention::{Flag, Reason};
 use longhaul_types::{HubId, Timestamp};
+
+use crate::code_mismatches::HeldEntities;
 
 /// A name of entities in a task hub.
 pub(super) type EntityName = (HubId, Arc<str>);
@@ -23,11 +25,13 @@ pub(super) struct EntityWaits {
     by_name: BTreeMap<EntityName, BTreeSet<InstanceKey>>,
 }
 
-/// The awaited names that no worker has accepted for long.
+/// The awaited names that are held, or that no worker has accepted for long.
 #[derive(Debug)]
 pub(super) struct UnacceptedEntities {
     /// When the last worker of each has left.
     since: BTreeMap<EntityName, Timestamp>,
+    /// Since when each of the held names has been held.
+    held: HeldEntities,
     /// A wait is long if it has begun by this time.
     long_if_by: Timestamp,
 }
@@ -73,9 +77,10 @@ impl EntityWaits {
         waiting.into_iter().flatten()
     }
 
-    /// Finds the names for which `lacks_workers_for` returns at least `waiting`.
+    /// Finds the names for which `lacks_workers_for` returns at least `waiting`, and those that are `held`.
     pub(super) fn unaccepted(
         &self,
+        held: &HeldEntities,
         now: Timestamp,
         waiting: Duration,
         lacks_workers_for: impl Fn(&EntityName) -> Option<Duration>,
@@ -84,13 +89,16 @@ impl EntityWaits {
             let time = lacks_workers_for(name).filter(|it| *it >= waiting)?;
             Some((name.clone(), now - time))
         });
+        let mut held = held.clone();
+        held.retain(|name, _| self.by_name.contains_key(name));
         UnacceptedEntities {
+            held,
             since: since.collect(),
             long_if_by: now - waiting,
         }
     }
 
-    /// Returns the flag of an instance that has long waited for one of these names.
+    /// Returns the flag of an instance that waits for a held name, or has long waited for one of the others.
     pub(super) fn flag_of(
         &self,
         unaccepted: &UnacceptedEntities,
@@ -101,6 +109,13 @@ impl EntityWaits {
             .get(key)?
             .iter()
             .filter_map(|(name, asked_at)| {
+                if let Some(held_at) = unaccepted.held.get(&(key.hub, name.clone())) {
+                    return Some(Flag {
+                        reason: Reason::Held,
+                        since: *held_at.max(asked_at),
+                        name: name.clone(),
+                    });
+                }
                 let since = *unaccepted
                     .since
                     .get(&(key.hub, name.clone()))?
@@ -116,7 +131,9 @@ impl EntityWaits {
 }
 
 impl UnacceptedEntities {
-    pub(super) fn names(&self) -> impl Iterator<Item = &EntityName> {
-        self.since.keys()
+    /// Returns the names, each with the reason for which its callers need attention.
+    pub(super) fn names(&self) -> impl Iterator<Item = (&EntityName, Reason)> {
+        let unaccepted = self.since.keys().map(|it| (it, Reason::NoWorker));
+        unaccepted.chain(self.held.keys().map(|it| (it, Reason::Held)))
     }
 }

@@ -60,11 +60,11 @@ impl Survey {
         let has_signs = [Reason::Suspended, Reason::Retrying, Reason::IgnoredEvent]
             .into_iter()
             .any(|it| selector.may_admit(it, None));
-        let entities = unaccepted.names().filter(|(of, name)| {
-            hub.is_none_or(|hub| hub == *of) && selector.may_admit(Reason::NoWorker, Some(name))
+        let entities = unaccepted.names().filter(|((of, name), reason)| {
+            hub.is_none_or(|hub| hub == *of) && selector.may_admit(*reason, Some(name))
         });
         Self {
-            entities: entities.map(|name| (name.clone(), None)).collect(),
+            entities: entities.map(|(name, _)| (name.clone(), None)).collect(),
             generation: leader.generation_of_flags(hub),
             elected_at: leader.surveys.elected_at(now),
             sources: stuck.sources(hub, selector),

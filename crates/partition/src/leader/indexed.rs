@@ -33,8 +33,8 @@ pub(crate) struct WaitingLimits {
 }
 
 impl WaitingLimits {
-    /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with setbacks at most as much. The
-    /// rest is for that which cannot leave memory: classes, leases and places.
+    /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with setbacks and held items each at
+    /// most as much. The rest is for that which cannot leave memory: classes, leases and places.
     pub(crate) fn new(bytes: usize, config: &Config) -> Self {
         Self {
             items: (bytes / 4 / WINDOW_ITEM_BYTES)

@@ -21,7 +21,9 @@ impl Leader {
     /// [unwritten](Leader::unwritten_bytes) instead.
     pub(crate) fn count_memory(&mut self) {
         let bytes = self.memory_bytes();
-        let pinned = memory::lease_bytes(&self.dispatcher) + memory::place_bytes(&self.dispatcher);
+        let pinned = memory::lease_bytes(&self.dispatcher)
+            + memory::place_bytes(&self.dispatcher)
+            + memory::hold_bytes(&self.dispatcher);
         let written = self
             .indexed
             .as_ref()

@@ -15,6 +15,9 @@ use super::values::{
 /// Nodes of release 0.3 refuse a term with a later reason.
 const LAST_REASON_OF_0_3: Reason = Reason::NoWorker;
 
+/// The same for release 0.4.
+const LAST_REASON_OF_0_4: Reason = Reason::Deadlocked;
+
 fn reason(number: u32) -> Result<Reason, Malformed> {
     Reason::ALL
         .get(number as usize)
@@ -45,16 +48,24 @@ pub(crate) fn term_to_wire(term: &Term) -> wire::AttentionTerm {
         reason: *reason as u32,
         name: name.as_deref().map(text_to_wire),
     });
-    let (any_of, any_of_later) = listed.partition(|it| it.reason <= LAST_REASON_OF_0_3 as u32);
+    let (any_of, later): (_, Vec<_>) =
+        listed.partition(|it| it.reason <= LAST_REASON_OF_0_3 as u32);
+    let (any_of_later, any_of_latest) = later
+        .into_iter()
+        .partition(|it| it.reason <= LAST_REASON_OF_0_4 as u32);
     wire::AttentionTerm {
         any_of,
         any_of_later,
+        any_of_latest,
         negated: term.is_negated,
     }
 }
 
 pub(crate) fn term(term: &wire::AttentionTerm) -> Result<Term, Malformed> {
-    let listed = term.any_of.iter().chain(&term.any_of_later).map(|it| {
+    let latest = term.any_of_latest.iter();
+    let latest = latest.filter(|it| reason(it.reason).is_ok());
+    let listed = term.any_of.iter().chain(&term.any_of_later).chain(latest);
+    let listed = listed.map(|it| {
         let name = it
             .name
             .as_ref()
@@ -126,6 +137,8 @@ mod tests {
         let message = term_to_wire(&sent);
         let seen = Vec::from_iter(message.any_of.iter().map(|it| it.reason));
         assert_eq!(seen, [0, 1, 2, 3, 4, 5, 6]);
+        let seen_by_0_4 = Vec::from_iter(message.any_of_later.iter().map(|it| it.reason));
+        assert_eq!(seen_by_0_4, [7]);
         assert_eq!(term(&message), Ok(sent));
     }
 }

@@ -1,6 +1,9 @@
 //! Encodes what a leader knows about the reason why an instance or entity is waiting.
 
-use longhaul_dispatch::{Blocked, BlockedWork, ItemLocation, ItemStatus, StreamAddress, WorkKind};
+use longhaul_dispatch::{
+    Blocked, BlockedWork, ItemLocation, ItemStatus, MismatchHold, StreamAddress, WorkKind,
+};
+use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_partition::{Awaited, Inspection, Recorded};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records::{failures_from_wire, failures_to_wire};
@@ -157,6 +160,12 @@ fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
         abandon_reason: standing.abandon_reason.unwrap_or_default(),
         hold: standing.hold.map(limiter::hold_to_wire),
         ignored_priority: standing.ignored_priority,
+        mismatch: standing.mismatch.map(|it| s::Mismatch {
+            since: Some(timestamp_to_wire(it.since)),
+            kind: it.error.kind as u32,
+            error_type: it.error.error_type,
+            message: it.error.message,
+        }),
         place: Some(place),
     }
 }
@@ -182,6 +191,19 @@ fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
         abandon_reason: Some(standing.abandon_reason).filter(|it| !it.is_empty()),
         hold: standing.hold.map(limiter::hold).transpose()?,
         ignored_priority: standing.ignored_priority,
+        mismatch: standing.mismatch.map(mismatch).transpose()?.map(Box::new),
+    })
+}
+
+fn mismatch(hold: s::Mismatch) -> Result<MismatchHold, Malformed> {
+    let kind = MismatchKind::ALL.get(hold.kind as usize);
+    Ok(MismatchHold {
+        since: timestamp(hold.since)?,
+        error: CodeMismatch {
+            kind: *kind.ok_or(Malformed::Value("a kind of code mismatch"))?,
+            error_type: hold.error_type,
+            message: hold.message,
+        },
     })
 }
 

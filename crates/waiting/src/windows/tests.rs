@@ -537,6 +537,7 @@ enum Step {
     /// Changes the record of any item, so that it has this class and group.
     Move(usize, u8, u8),
     Lease(usize),
+    Hold(usize),
     End(usize),
     Write,
     Report,
@@ -550,6 +551,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         8 => (0..3_u8, 0..5_u8).prop_map(|(class, group)| Step::Add(class, group)),
         2 => (any::<usize>(), 0..3_u8, 0..5_u8).prop_map(|(at, class, group)| Step::Move(at, class, group)),
         2 => any::<usize>().prop_map(Step::Lease),
+        1 => any::<usize>().prop_map(Step::Hold),
         2 => any::<usize>().prop_map(Step::End),
         2 => Just(Step::Write),
         2 => Just(Step::Report),
@@ -574,6 +576,13 @@ impl Leader {
             Step::Lease(at) => pick(self.items(Presence::Queued), at)
                 .iter()
                 .for_each(|it| self.leave(it, Presence::Pinned)),
+            Step::Hold(at) => {
+                if let Some(item) = pick(self.items(Presence::Pinned), at) {
+                    self.leave(&item, Presence::Held);
+                    self.windows.note_held(&item);
+                    assert!(!self.windows.has_item(&item));
+                }
+            }
             Step::End(at) => pick(all, at).iter().for_each(|it| self.end(it)),
             Step::Write => self.write(),
             Step::Report => self.report(),
@@ -629,8 +638,9 @@ proptest! {
         prop_assert!(leader.items(Presence::Queued).len() <= size.max(3));
         leader.read_all();
         while leader.serve(|_| true).is_some() {}
-        prop_assert_eq!(leader.memory.records.len(), leader.items(Presence::Pinned).len());
-        leader.items(Presence::Pinned).iter().for_each(|it| leader.end(it));
+        let kept = [leader.items(Presence::Pinned), leader.items(Presence::Held)].concat();
+        prop_assert_eq!(leader.memory.records.len(), kept.len());
+        kept.iter().for_each(|it| leader.end(it));
         leader.checkpoint();
         prop_assert_eq!(leader.windows.memory_bytes(), 0);
     }

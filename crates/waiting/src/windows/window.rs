@@ -9,8 +9,10 @@
 //! `class_size` is always the maximum number of the class's queued items.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::hash::BuildHasher;
 
 use foldhash::HashSet;
+use foldhash::quality::FixedState;
 use longhaul_engine::TableFault;
 
 use super::set_aside::SetAside;
@@ -31,6 +33,8 @@ pub(super) struct Window {
     /// Number of its rows as of the last report.
     pub(super) rows: u64,
     known: HashSet<Position>,
+    /// The hashes of further known rows, whose items are or were held. There can be very many of them.
+    held: HashSet<u64>,
     /// Boxed, because most classes have one line, and a B-tree allocates room for eleven.
     lines: BTreeMap<Group, Box<Line>>,
     /// Number of the extra lines among them. They have as much room as the others, so that neither kind can starve the other.
@@ -73,6 +77,7 @@ impl Window {
             class,
             rows: 0,
             known: HashSet::default(),
+            held: HashSet::default(),
             lines: BTreeMap::new(),
             extra_lines: 0,
             vacancies: VecDeque::new(),
@@ -97,7 +102,8 @@ impl Window {
 
     pub(super) fn unread_rows(&self) -> u64 {
         // Rows can be known shortly before they are reported.
-        self.rows.saturating_sub(self.known.len() as u64)
+        let known = self.known.len() + self.held.len();
+        self.rows.saturating_sub(known as u64)
     }
 
     /// Returns whether lines have rows left to read.
@@ -110,7 +116,7 @@ impl Window {
     }
 
     pub(super) fn is_known(&self, row: &Position) -> bool {
-        self.known.contains(row)
+        self.known.contains(row) || (!self.held.is_empty() && self.held.contains(&hash(row)))
     }
 
     pub(super) fn is_queued(&self, row: &Position) -> bool {
@@ -265,7 +271,19 @@ impl Window {
 
     pub(super) fn note_known(&mut self, row: &Position) {
         self.set_aside.remove(row);
+        self.forget_held(row);
         self.known.insert(row.clone());
+    }
+
+    pub(super) fn note_held(&mut self, row: &Position) {
+        self.release(row);
+        self.held.insert(hash(row));
+    }
+
+    fn forget_held(&mut self, row: &Position) {
+        if !self.held.is_empty() && self.held.remove(&hash(row)) && self.held.is_empty() {
+            self.held.shrink_to_fit();
+        }
     }
 
     /// Adds the item of a known row to its line.
@@ -291,6 +309,7 @@ impl Window {
     pub(super) fn release(&mut self, row: &Position) -> bool {
         self.dequeue(row);
         self.set_aside.remove(row);
+        self.forget_held(row);
         self.known.remove(row)
     }
 
@@ -424,6 +443,10 @@ impl Window {
         }
         self.review(group, class_size);
     }
+}
+
+fn hash(row: &Position) -> u64 {
+    FixedState::default().hash_one(row)
 }
 
 impl Line {

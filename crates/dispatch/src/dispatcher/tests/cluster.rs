@@ -51,6 +51,7 @@ impl Leader {
         let tenure = Tenure {
             partition: id,
             first_partition: id,
+            range,
             led: worker_streams.backlogs().lead(range),
             ready: ready.clone(),
             ..Tenure::of_whole(1 + u64::from(id.0))

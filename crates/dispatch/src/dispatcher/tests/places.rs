@@ -314,6 +314,24 @@ async fn a_place_lasts_through_a_suspension_a_change_and_a_takeover() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_held_first_turn_frees_its_place_and_needs_one_to_begin() {
+    let (mut limited, bad) = one_place();
+    limited.create(&["a", "b"]);
+    let lease = limited.claim_only(&bad, "a");
+    let mut held = HeldItems(&mut limited.fixture.dispatcher);
+    assert!(held.hold(lease, holds::mismatch(), usize::MAX));
+    held.refill();
+    limited.settle();
+    let other = limited.claim_only(&bad, "b");
+
+    let good = limited.fixture.stream(10, None);
+    limited.claim_nothing(&good);
+    limited.answer(other, vec![complete()]);
+    limited.claim_only(&good, "a");
+    assert_eq!(limited.holders(), ["a"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lost_first_turn_keeps_its_place_only_if_its_answer_may_be_committed() {
     for (has_answered, holders) in [(false, &[][..]), (true, &["a"][..])] {
         let (mut limited, stream) = one_place();

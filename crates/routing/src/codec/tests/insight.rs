@@ -3,6 +3,7 @@
 use longhaul_dispatch::{Blocked, BlockedWork, ItemLocation, ItemStatus, StreamAddress, WorkKind};
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::cause::{CauseId, Kept};
+use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Text};
 use longhaul_partition::{Awaited, Inspection, Recorded};
@@ -133,6 +134,16 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
                     need: longhaul_limiter::Need::Run,
                 }),
                 ignored_priority: parked.then(|| "high".to_owned()),
+                mismatch: parked.then(|| {
+                    Box::new(longhaul_dispatch::MismatchHold {
+                        since,
+                        error: CodeMismatch {
+                            kind: MismatchKind::ALL[setbacks as usize % MismatchKind::ALL.len()],
+                            error_type: "KeyError".to_owned(),
+                            message: "warehouse".to_owned(),
+                        },
+                    })
+                }),
                 place,
                 since,
                 setbacks,

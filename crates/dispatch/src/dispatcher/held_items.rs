@@ -1,0 +1,251 @@
+//! Moves work items between the [holds](crate::holds) and the other components.
+
+use longhaul_engine::code_mismatch::CodeMismatch;
+use longhaul_engine::dispatch::take_turn;
+use longhaul_engine::turn::terminate;
+use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
+use longhaul_types::HubId;
+
+use super::{Dispatcher, Position};
+use crate::holds::Refusal;
+use crate::lease::redelivery_policy::RedeliveryReason;
+use crate::lease::{Body, Lease};
+use crate::queue::tracker::ItemState;
+use crate::queue::{End, Entry};
+use crate::{Class, FlowControl, Item, LeaseId};
+
+/// Number of the items that a group of holds offers at a time.
+const WINDOW: usize = 8;
+
+/// The same in a task hub with task queues, where the limits of some tenants can block the first items.
+const WINDOW_WITH_TASK_QUEUES: usize = 64;
+
+/// What a retry does with a response that reports a code mismatch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextMismatch {
+    /// It holds the item again.
+    Holds,
+    /// It applies the response.
+    Fails,
+}
+
+/// The operations of a dispatcher on items that are held because of a code mismatch.
+#[derive(Debug)]
+pub struct HeldItems<'a>(pub &'a mut Dispatcher);
+
+fn window(flow_control: &FlowControl, hub: HubId) -> usize {
+    match flow_control.gate(hub) {
+        Some(_) => WINDOW_WITH_TASK_QUEUES,
+        None => WINDOW,
+    }
+}
+
+impl HeldItems<'_> {
+    /// Discards a response that reports a mismatch, and holds its item. Returns false if the response has to be applied instead,
+    /// because a user has given up on the item. Once the holds take `bytes_max`, further items count as abandoned.
+    pub fn hold(&mut self, id: LeaseId, mismatch: CodeMismatch, bytes_max: usize) -> bool {
+        let dispatcher = &mut *self.0;
+        match dispatcher.leases.expect_no_answer(id) {
+            None => return true,
+            Some(lease) if dispatcher.holds.is_given_up(&lease.item) => return false,
+            Some(_) => {}
+        }
+        if let Some((delivery, lease)) = dispatcher.leases.undo_delivery(id) {
+            let (hub, charge) = (lease.item.key().hub, delivery.charge.as_deref());
+            dispatcher.flow_control.refund(hub, charge);
+        }
+        let lease = dispatcher.end_lease(id.number).expect("just seen");
+        lease.note_answer(dispatcher.now);
+        // After the loss of its stream, the item is queued or delayed already.
+        if dispatcher.tracker.is_leased_as(&lease.item, id.number) {
+            self.hold_leased(lease, mismatch, bytes_max);
+        }
+        true
+    }
+
+    fn hold_leased(&mut self, lease: Lease, mismatch: CodeMismatch, bytes_max: usize) {
+        let dispatcher = &mut *self.0;
+        let (now, stream) = (dispatcher.now, lease.stream().map(|it| it.id));
+        let Lease {
+            item, class, body, ..
+        } = lease;
+        let (key, kind) = (item.key(), item.kind());
+        if let Body::Turn(context) = &body {
+            dispatcher.early.remove(key);
+            dispatcher.effects.ended.extend(terminate(context, now));
+        }
+        if let Some(stream) = stream {
+            let trials = &mut dispatcher.holds.trials;
+            trials.refuse(stream, (kind, &class.name), now);
+        }
+        if !dispatcher.holds.has_name(key.hub, kind, &class.name) {
+            tracing::warn!(
+                partition = %dispatcher.partition,
+                hub = key.hub.0,
+                instance = %key.id,
+                kind = kind.name(),
+                name = %class.name,
+                error = %mismatch.message,
+                "holding work that the deployed code cannot run; roll back the deployment, or start a worker with matching code",
+            );
+        }
+        let (was_held, reason) = (class.is_held(), explanation(&mismatch));
+        let refusal = Refusal {
+            class: class.clone(),
+            stream,
+            mismatch,
+            at: now,
+            is_redelivered: dispatcher.tracker.is_redelivered(&item),
+            has_ended: !dispatcher.tracker.is_live(key),
+        };
+        if !dispatcher.holds.add(&item, refusal, bytes_max) {
+            if let Some(entry) = dispatcher.tracker.get_mut(&item) {
+                entry.set_abandon_reason(&reason);
+            }
+            return dispatcher.redeliver(
+                item,
+                class,
+                None,
+                RedeliveryReason::Mismatch { by: stream },
+            );
+        }
+        dispatcher.untrack(&item);
+        dispatcher.paging.note_held(&item);
+        // The remaining streams try this item before others. Otherwise each combination of streams would get a group of its own.
+        let window = window(&dispatcher.flow_control, key.hub);
+        if was_held && let Some(class) = dispatcher.holds.offer_now(&item, window) {
+            self.offer(item, class, End::Front);
+        }
+    }
+
+    /// Offers further items of the groups that have room. Must be called before the partition's lock is released.
+    pub fn refill(&mut self) {
+        let Dispatcher {
+            holds,
+            flow_control,
+            ..
+        } = &mut *self.0;
+        for (item, class) in holds.next_to_offer(|hub| window(flow_control, hub)) {
+            self.offer(item, class, End::Back);
+        }
+    }
+
+    /// Delivers the held items of an instance or entity again, to any stream and without delay. Returns their number.
+    pub fn retry(&mut self, key: &InstanceKey, next: NextMismatch) -> u32 {
+        let held = self.0.holds.of(key);
+        let held = Vec::from_iter(held.map(|(item, _, class)| (item, class.clone())));
+        for (item, class) in &held {
+            if self.is_idle(item) {
+                self.withdraw(item);
+                let class = class.clone();
+                self.0.queue(item.clone(), class, None, Position::Front);
+                self.restore(item);
+                self.0.holds.begin_trial(item);
+            }
+            if next == NextMismatch::Fails {
+                self.0.holds.give_up(item);
+            }
+        }
+        u32::try_from(held.len()).unwrap_or(u32::MAX)
+    }
+
+    /// Offers all held items of the task hubs that no longer hold work, to any stream and at full speed.
+    pub fn release(&mut self, still_holds: impl Fn(HubId) -> bool) {
+        let withdrawn = self
+            .0
+            .holds
+            .reclassify(|group| (!still_holds(group.hub)).then(|| group.class.clone().released()));
+        withdrawn.iter().for_each(|it| self.withdraw(it));
+    }
+
+    /// Ends an instance whose termination has arrived, if its turn is held. No worker could do that.
+    pub fn terminate(
+        &mut self,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+        now: Now,
+    ) -> Result<(), TableFault> {
+        let item = Item::Turn(key.clone());
+        if self.0.holds.contains(&item)
+            && let Some(turn) = take_turn(tables, key, now, true)?
+        {
+            let ended = terminate(&turn.context, self.0.now);
+            self.0.effects.ended.extend(ended);
+        }
+        Ok(())
+    }
+
+    /// Must be called every few seconds. As often as parked items are retried, it lets streams try the items that they have refused.
+    pub fn tick(&mut self) {
+        let Dispatcher {
+            holds,
+            flow_control,
+            now,
+            redelivery,
+            ..
+        } = &mut *self.0;
+        holds.trials.forget_idle(*now);
+        let mut withdrawn = holds.tick(|hub| flow_control.gate(hub).is_some());
+        if now.since(holds.renewed_at) >= redelivery.park_retry {
+            holds.renewed_at = *now;
+            withdrawn.extend(holds.reclassify(|group| {
+                let class = &group.class;
+                class.is_held().then(|| class.clone().released().held())
+            }));
+        }
+        withdrawn.iter().for_each(|it| self.withdraw(it));
+    }
+
+    /// Returns whether a held item is waiting or offered, and not on trial.
+    fn is_idle(&self, item: &Item) -> bool {
+        match self.0.tracker.place(item) {
+            None => true,
+            Some(ItemState::Delayed { ticket, .. }) => {
+                !self.0.tracker.delays().contains_key(&ticket)
+            }
+            Some(ItemState::Queued { .. } | ItemState::Leased { .. }) => false,
+        }
+    }
+
+    fn offer(&mut self, item: Item, class: Class, end: End) {
+        let dispatcher = &mut *self.0;
+        let (ticket, now) = (dispatcher.leases.next_number(), dispatcher.now);
+        let state = ItemState::Delayed { ticket, lost: None };
+        dispatcher.tracker.put(&item, state, now);
+        self.restore(&item);
+        self.0.enqueue(Entry {
+            item,
+            class,
+            ticket,
+            since: now,
+            end,
+        });
+    }
+
+    /// Gives the tracker the details of an item that it has just got back.
+    fn restore(&mut self, item: &Item) {
+        let Dispatcher { holds, tracker, .. } = &mut *self.0;
+        let Some(hold) = holds.get(item) else {
+            return;
+        };
+        tracker.set_ended(item.key(), hold.has_ended);
+        if let Some(entry) = tracker.get_mut(item).filter(|_| hold.is_redelivered) {
+            entry.inherit();
+        }
+    }
+
+    /// Takes an offered item out of its queue.
+    fn withdraw(&mut self, item: &Item) {
+        if let Some(ItemState::Delayed { ticket, .. }) = self.0.untrack(item) {
+            self.0.purge(item.key(), item.kind(), |it| it == ticket);
+        }
+    }
+}
+
+/// Returns the reason with which an item is abandoned if there is no memory to hold it.
+fn explanation(mismatch: &CodeMismatch) -> String {
+    format!(
+        "the deployed code cannot run it, and memory.waiting has no room for more holds: {}: {}",
+        mismatch.error_type, mismatch.message
+    )
+}

@@ -1,0 +1,118 @@
+//! Holds the work items that the deployed code cannot run, in the task hubs that are set to do so.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use longhaul_dispatch::{HeldItems, LeaseId, NextMismatch};
+use longhaul_engine::InstanceKey;
+use longhaul_engine::code_mismatch::CodeMismatch;
+use longhaul_types::{HubId, Timestamp};
+use parking_lot::RwLock;
+
+use crate::errors::{ProposeError, ReadError};
+use crate::partition::Partition;
+use crate::partitions::Partitions;
+
+/// The task hubs that hold work on a code mismatch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HoldPolicy {
+    /// Whether task hubs without a setting of their own do.
+    pub by_default: bool,
+    /// The settings of the others.
+    pub own: BTreeMap<HubId, bool>,
+}
+
+/// The names of the entities that have held work in any partition, each with the time when this node learned that.
+pub(crate) type HeldEntities = BTreeMap<(HubId, Arc<str>), Timestamp>;
+
+/// A node's knowledge about holds, which its partitions share.
+#[derive(Debug, Default)]
+pub(crate) struct CodeMismatches {
+    policy: RwLock<HoldPolicy>,
+    pub(crate) held_entities: RwLock<HeldEntities>,
+}
+
+impl HoldPolicy {
+    /// Returns whether a task hub holds work.
+    #[must_use]
+    pub fn holds(&self, hub: HubId) -> bool {
+        self.own.get(&hub).copied().unwrap_or(self.by_default)
+    }
+
+    /// Returns whether any task hub may.
+    #[must_use]
+    pub fn holds_any(&self) -> bool {
+        self.by_default || self.own.values().any(|it| *it)
+    }
+}
+
+impl Partitions {
+    /// Sets which task hubs hold work on a code mismatch. The held items of the others are delivered again.
+    pub fn set_hold_policy(&self, policy: HoldPolicy) {
+        let known = &self.code_mismatches().policy;
+        if std::mem::replace(&mut *known.write(), policy.clone()) != policy {
+            for partition in self.all_hosted() {
+                partition.shared.with_dispatcher(|it| {
+                    HeldItems(it).release(|hub| known.read().holds(hub));
+                });
+            }
+        }
+    }
+
+    /// Returns which task hubs hold work on a code mismatch.
+    #[must_use]
+    pub fn hold_policy(&self) -> HoldPolicy {
+        self.code_mismatches().policy.read().clone()
+    }
+
+    /// Sets the names of the entities that have held work in any partition, so that their callers are listed as held.
+    pub fn set_held_entities(
+        &self,
+        names: impl IntoIterator<Item = (HubId, Arc<str>)>,
+        now: Timestamp,
+    ) {
+        let mut known = self.code_mismatches().held_entities.write();
+        let names = names.into_iter().map(|name| {
+            let since = known.get(&name).copied().unwrap_or(now);
+            (name, since)
+        });
+        let names = names.collect();
+        *known = names;
+    }
+}
+
+impl Partition {
+    /// Delivers the held work items of an instance or entity again now, and returns their number.
+    ///
+    /// # Errors
+    /// [`ReadError`] if this replica does not lead.
+    pub fn retry_held(&self, key: &InstanceKey, next: NextMismatch) -> Result<u32, ReadError> {
+        let retried = self
+            .shared
+            .with_dispatcher(|it| HeldItems(it).retry(key, next));
+        retried.ok_or_else(|| self.not_leading())
+    }
+
+    /// Returns whether a task hub holds work on a code mismatch.
+    pub(crate) fn holds_mismatches(&self, hub: HubId) -> bool {
+        self.shared.code_mismatches.policy.read().holds(hub)
+    }
+
+    /// Holds a leased item if `classify` finds a mismatch in its response. Returns whether the response has to be discarded.
+    pub(crate) fn hold_on_mismatch(
+        &self,
+        (hub, lease): (HubId, LeaseId),
+        classify: impl FnOnce() -> Option<CodeMismatch>,
+    ) -> Result<bool, ProposeError> {
+        let Some(mismatch) = self.holds_mismatches(hub).then(classify).flatten() else {
+            return Ok(false);
+        };
+        let bytes_max = self.shared.waiting_bytes_max.load(Ordering::Relaxed) / 4;
+        // Reads the setting again under the lock, so that a change to `fail` cannot miss this item.
+        let is_held = self.shared.with_dispatcher(|it| {
+            self.holds_mismatches(hub) && HeldItems(it).hold(lease, mismatch, bytes_max)
+        });
+        is_held.ok_or_else(|| self.not_leading().into())
+    }
+}
