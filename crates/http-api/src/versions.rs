@@ -1,5 +1,7 @@
 //! Decides which versions are drained or have no worker, from the counts of the partitions and the connected workers. Pure.
 
+mod totals;
+
 use std::collections::BTreeSet;
 
 use longhaul_dispatch::Filters;
@@ -14,7 +16,9 @@ use crate::render;
 /// Maximum number of the workers that a row names.
 const WORKER_IDS_MAX: usize = 10;
 
-/// A worker that takes orchestrations, with its filters.
+const UNINDEXED: &str = "the index of waiting work is still being built";
+
+/// A worker with its filters.
 type Worker<'a> = (&'a WorkerStream, Option<Filters>);
 
 /// Returns the versions of all orchestrations, or of the `only` one that was counted. `counts` has `None` for each partition that did
@@ -38,12 +42,9 @@ pub(crate) fn summarize(
             "{silent} of {partitions} partitions did not answer"
         ))
     } else if open.is_unindexed {
-        Some("the index of waiting work is still being built".to_owned())
+        Some(UNINDEXED.to_owned())
     } else if open.is_cut {
-        let max = OpenInstances::GROUPS_MAX;
-        Some(format!(
-            "there are more than {max} names and versions; ask for one name"
-        ))
+        Some(too_many_groups())
     } else {
         None
     };
@@ -66,13 +67,26 @@ pub(crate) fn summarize(
             .map(|(key, group)| row(key, group, &workers, complete)),
     );
     items.sort_by(|a, b| (&a.name, &a.version).cmp(&(&b.name, &b.version)));
+    let summary = totals::summarize(
+        &items,
+        &open.activities,
+        work,
+        only,
+        incomplete_because.clone(),
+    );
     Versions {
         as_of,
+        summary: Some(summary),
         items,
         complete,
         incomplete_because,
         unreachable_nodes: work.silent_nodes.clone(),
     }
+}
+
+fn too_many_groups() -> String {
+    let max = OpenInstances::GROUPS_MAX;
+    format!("there are more than {max} names and versions; ask for one name")
 }
 
 /// Returns the names and versions in the filters of workers that no open instance has. A filter for any version adds a name only
@@ -261,6 +275,11 @@ mod tests {
                 vec![worker("Order", &["1"])],
             );
             assert_eq!((found.complete, found.items[0].state), (false, Unknown));
+            let summary = found.summary.expect("present");
+            assert_eq!(
+                (summary.complete, summary.versions[0].state),
+                (false, Unknown)
+            );
             assert!(
                 found
                     .incomplete_because

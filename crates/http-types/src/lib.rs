@@ -91,7 +91,9 @@ pub use steps::{
     Attempt, DISPLAY_NAME_TAG, FailedStep, Retried, RetryRequest, RunStep, StepState, Steps,
 };
 pub use time::{InvalidTime, Time};
-pub use versions::{VersionRow, VersionState, Versions};
+pub use versions::{
+    ActivityCount, VersionRow, VersionState, VersionSummary, VersionTotal, Versions,
+};
 pub use why::{ChainLink, Concern, Reason, ReasonKind, Why, WorkerRef};
 pub use workers::{
     Backlog, BacklogRow, Load, NameFilter, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails,

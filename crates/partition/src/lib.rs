@@ -66,7 +66,7 @@ pub use deletion::purge_targets;
 pub use errors::{ProposeError, ReadError};
 pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
 pub use leases::{ActivityLease, BatchLease, TurnLease};
-pub use longhaul_storage::{OpenGroup, OpenInstances, Running};
+pub use longhaul_storage::{ActivityGap, OpenActivities, OpenGroup, OpenInstances, Running};
 pub use memory::{Budget, FullBudget, Memory};
 pub use outbox::OutboxTransport;
 pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};

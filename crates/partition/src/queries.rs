@@ -68,7 +68,7 @@ impl Partition {
         Ok(self.shared.core.lock().tables.count(hub)?)
     }
 
-    /// Counts open instances, including all that were acknowledged before the call: see [`QuerySnapshot::count_open`].
+    /// Counts open instances and activities, including all that were acknowledged before the call: see [`QuerySnapshot::count_open`].
     ///
     /// # Errors
     /// [`ReadError`].
@@ -77,12 +77,20 @@ impl Partition {
         hub: HubId,
         name: Option<Arc<str>>,
     ) -> Result<OpenInstances, ReadError> {
-        let counted = self.read_snapshot(move |it| it.count_open(hub, name.as_deref()));
-        let open = counted.await?;
+        self.barrier().await?;
+        let (snapshot, spilled) = {
+            let tables = &mut self.shared.core.lock().tables;
+            (tables.query_snapshot()?, tables.spilled_changes(hub))
+        };
+        let count = move || snapshot.count_open(hub, name.as_deref(), &spilled);
+        let mut open = self.on_search_thread(count).await?;
         if open.is_unindexed {
-            if self.count(hub).await?.keys().all(|it| it.is_terminal()) {
+            let statuses = self.count(hub).await?;
+            if statuses.is_empty() {
                 return Ok(OpenInstances::default());
             }
+            // Instances that have ended may still have activities, so those remain uncounted.
+            open.is_unindexed = statuses.keys().any(|it| !it.is_terminal());
             // Instances that only wait for events are no waiting work, so nothing else asks for the index.
             crate::jobs::raise_level(&self.shared);
         }
@@ -202,11 +210,14 @@ impl Partition {
         search: impl FnOnce(&QuerySnapshot) -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, ReadError> {
         let snapshot = self.shared.core.lock().tables.query_snapshot()?;
-        let found = self
-            .shared
-            .config
-            .search_thread
-            .run(move || search(&snapshot));
+        self.on_search_thread(move || search(&snapshot)).await
+    }
+
+    async fn on_search_thread<T: Send + 'static>(
+        &self,
+        search: impl FnOnce() -> Result<T, TableFault> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let found = self.shared.config.search_thread.run(search);
         let found = found
             .await
             .map_err(|_| ReadError::Unavailable("the search was interrupted"))?;

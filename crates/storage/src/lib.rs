@@ -36,7 +36,8 @@ pub use mem::MemStore;
 pub use rocks::RocksStore;
 pub use rows::{Rows, RowsView, Store};
 pub use tables::{
-    OpenGroup, OpenInstances, PartitionTables, QuerySnapshot, Reading, Running, Unindexed,
+    ActivityGap, OpenActivities, OpenGroup, OpenInstances, PartitionTables, QuerySnapshot, Reading,
+    Running, SpilledChanges, Unindexed,
 };
 pub use transfer::{Arrived, Incoming, Outgoing};
 pub use waiting::SLICE_ROWS as INDEX_SLICE_ROWS;

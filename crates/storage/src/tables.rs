@@ -47,7 +47,9 @@ use longhaul_engine::tables::{PartitionState, TableFault, Tables};
 use longhaul_engine::{Entity, Instance};
 use longhaul_types::{ExecutionId, PartitionId};
 pub use prefetch::{Prefetch, Prefetched};
-pub use query_snapshot::{OpenGroup, OpenInstances, QuerySnapshot};
+pub use query_snapshot::{
+    ActivityGap, OpenActivities, OpenGroup, OpenInstances, QuerySnapshot, SpilledChanges,
+};
 pub use reading::Reading;
 pub use running::Running;
 pub use waiting::Unindexed;

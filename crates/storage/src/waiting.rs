@@ -25,7 +25,7 @@ use longhaul_waiting::{
 
 pub(crate) use self::reader::{StoredIndex, classes, classes_of_hub, find_row};
 use self::update::Update;
-pub(crate) use self::update::{Changes, LISTS, read_record};
+pub(crate) use self::update::{Changes, LISTS, read_list_row, read_record, visit_list};
 pub(crate) use self::upkeep::Slice;
 pub(crate) use self::verify::verify;
 use crate::fault::fault;

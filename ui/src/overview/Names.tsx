@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type CSSProperties, useMemo, useState } from "react";
 import { every, LATER, workers } from "../api/queries";
-import type { NameSummary, VersionRow, Worker } from "../api/types";
+import type { NameSummary, VersionRow, VersionTotal, Worker } from "../api/types";
 import { NOT_ENDED, term } from "../logic/filter";
 import { latency, plural } from "../logic/numbers";
 import { duration } from "../logic/time";
@@ -29,10 +29,10 @@ interface Props {
 export function Names({ hub, names, since }: Props) {
   const [all, setAll] = useState(false);
   const connected = useQuery({ ...workers(hub), refetchInterval: every(LATER) }).data?.items;
-  const { rows: versions } = useVersions(hub, LATER);
+  const { rows: versions, totals } = useVersions(hub, LATER);
   const columns = useMemo(
-    () => [...OF_OPEN, oldest(versions), ...OF_ENDED, acceptedBy(connected, versions)],
-    [connected, versions],
+    () => [...OF_OPEN, oldest(versions), ...OF_ENDED, acceptedBy(connected, versions, totals)],
+    [connected, versions, totals],
   );
   return (
     <section className="card">
@@ -78,17 +78,13 @@ const oldest = (versions: VersionRow[]): Column<NameSummary> => ({
 });
 
 /** One line for each version of a name. The server counts ends by name only, so versions have no rows of their own. */
-function ByVersion({ hub, rows }: { hub: string; rows: VersionRow[] }) {
+function ByVersion({ hub, rows, totals }: { hub: string; rows: VersionRow[]; totals: VersionTotal[] }) {
   return (
     <div className="by-version">
       {rows.slice(0, VERSIONS_MAX).map((row) => (
         <div key={row.version ?? ""}>
           <Version of={row} />
-          {row.state === "active" ? (
-            <span className="soft">{plural(row.workers, "worker")}</span>
-          ) : (
-            <State state={row.state} />
-          )}
+          <RowState row={row} total={totals.find((it) => it.version === row.version)} />
           {row.open > 0 && (
             <span className="soft">
               for <Open hub={hub} row={row} />
@@ -105,13 +101,24 @@ function ByVersion({ hub, rows }: { hub: string; rows: VersionRow[] }) {
   );
 }
 
+/** Shows "Drained" only if the whole version has drained, because its other work may still need these workers. */
+function RowState({ row, total }: { row: VersionRow; total: VersionTotal | undefined }) {
+  if (row.state === "no-worker") return <State state={row.state} />;
+  if (total?.state === "drained" || total?.state === "unknown") return <State state={total.state} />;
+  return <span className="soft">{plural(row.workers, "worker")}</span>;
+}
+
 /** Counts the workers that accept a name, for each of its versions if it has any. */
-const acceptedBy = (connected: Worker[] | undefined, versions: VersionRow[]): Column<NameSummary> => ({
+const acceptedBy = (
+  connected: Worker[] | undefined,
+  versions: VersionRow[],
+  totals: VersionTotal[],
+): Column<NameSummary> => ({
   id: "workers",
   title: "Accepted by",
   cell: ({ hub, name, running }) => {
     const own = versions.filter((it) => it.name === name);
-    if (own.some((it) => it.version !== undefined)) return <ByVersion hub={hub} rows={own} />;
+    if (own.some((it) => it.version !== undefined)) return <ByVersion hub={hub} rows={own} totals={totals} />;
     if (!connected || name === undefined) return null;
     const accepts = ({ filters, slots }: Worker) =>
       slots.orchestration.total > 0 &&

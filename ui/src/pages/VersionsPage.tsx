@@ -1,22 +1,26 @@
-/** The page for open instances by name and version, and the workers that accept them. */
+/** The page for the remaining work of each version, and the workers that accept it. */
 import { getRouteApi } from "@tanstack/react-router";
 import { useMemo } from "react";
 import { SOON } from "../api/queries";
-import type { VersionRow } from "../api/types";
+import type { VersionRow, VersionTotal } from "../api/types";
 import { count, plural } from "../logic/numbers";
 import { type Column, DataTable } from "../parts/DataTable";
 import { Loaded } from "../parts/ErrorNote";
+import { Figure } from "../parts/Figure";
 import { WorkerLink } from "../parts/Links";
 import { Lasted } from "../parts/Time";
+import { RemainingWork } from "../versions/RemainingWork";
 import { useVersions } from "../versions/useVersions";
 import { Open, State, Version } from "../versions/Version";
 
 const route = getRouteApi("/hubs/$hub/versions");
 
+const EARLIER_RELEASE = "nodes that run release 0.4 cannot count activities; upgrade all nodes";
+
 export function VersionsPage() {
   const { hub } = route.useParams();
-  const { query, rows } = useVersions(hub, SOON);
-  const columns = useMemo(() => versionColumns(hub), [hub]);
+  const { query, rows, totals } = useVersions(hub, SOON);
+  const columns = useMemo(() => versionColumns(hub, rows), [hub, rows]);
   return (
     <>
       <header>
@@ -24,29 +28,35 @@ export function VersionsPage() {
       </header>
       <section>
         <div className="section-head">
-          <h2>Open instances</h2>
-          <span className="soft">With sub-orchestrations. Keep the workers of a version until it has drained.</span>
+          <h2>Remaining work</h2>
+          <span className="soft">
+            Keep a version’s workers until it has drained: no open instances, and no queued or running activities.
+          </span>
         </div>
         <Loaded query={query}>
-          {({ complete, incompleteBecause, unreachableNodes }) => (
+          {({ summary, unreachableNodes }) => (
             <>
-              {!complete && <p className="note warning">Not all are counted: {incompleteBecause}.</p>}
+              {!summary?.complete && (
+                <p className="note warning">
+                  The count is incomplete: {summary?.incompleteBecause ?? EARLIER_RELEASE}.
+                </p>
+              )}
               {unreachableNodes.length > 0 && (
                 <p className="note warning">
                   {plural(unreachableNodes.length, "node")} did not respond, so workers may be missing.
                 </p>
               )}
-              {rows.length > 0 ? (
+              {totals.length > 0 ? (
                 <DataTable
                   label="Versions"
-                  narrow={[["name", "version"], "open", "state"]}
+                  narrow={[["version", "workers"], "open", "activities", "state"]}
                   columns={columns}
-                  rows={rows}
-                  rowKey={(row) => JSON.stringify([row.name, row.version])}
+                  rows={totals}
+                  rowKey={(row) => JSON.stringify(row.version ?? null)}
                 />
               ) : (
-                complete && (
-                  <p className="soft">There are no open instances, and no worker has reported its orchestrations.</p>
+                summary?.complete && (
+                  <p className="soft">There is no remaining work, and no worker has reported its orchestrations.</p>
                 )
               )}
             </>
@@ -57,10 +67,16 @@ export function VersionsPage() {
   );
 }
 
-const versionColumns = (hub: string): Column<VersionRow>[] => [
-  { id: "name", title: "Orchestration", value: (row) => row.name, cell: (row) => <strong>{row.name}</strong> },
+const versionColumns = (hub: string, rows: VersionRow[]): Column<VersionTotal>[] => [
   { id: "version", title: "Version", value: (row) => row.version, cell: (row) => <Version of={row} /> },
   { id: "open", title: "Open", number: true, value: (row) => row.open, cell: (row) => <Open hub={hub} row={row} /> },
+  {
+    id: "activities",
+    title: "Activities",
+    number: true,
+    value: (row) => row.activities,
+    cell: (row) => <Figure value={row.activities} />,
+  },
   {
     id: "oldest",
     title: "Oldest open",
@@ -74,12 +90,23 @@ const versionColumns = (hub: string): Column<VersionRow>[] => [
     title: "Accepted by",
     wide: true,
     value: (row) => row.workers,
-    cell: (row) => <Takers hub={hub} row={row} />,
+    cell: (row) => (
+      <>
+        <Takers hub={hub} row={row} />
+        <RemainingWork hub={hub} total={row} rows={rows} />
+      </>
+    ),
   },
 ];
 
-function Takers({ hub, row: { version, workers, workersOfAnyVersion, workerIds } }: { hub: string; row: VersionRow }) {
-  if (workers === 0) return "None. Run a worker that accepts these until they have finished.";
+function Takers({
+  hub,
+  row: { version, workers, workersOfAnyVersion, workerIds },
+}: {
+  hub: string;
+  row: VersionTotal;
+}) {
+  if (workers === 0) return "None. Run a worker that accepts this version until it has drained.";
   return (
     <>
       {plural(workers, "worker")}

@@ -150,7 +150,7 @@ const backlogColumns = (hub: string): Column<BacklogRow>[] => [
     wide: true,
     value: (row) => row.workers,
     cell: (row) =>
-      isStuck(row) ? <strong>None. Start a worker that has registered it.</strong> : compact(row.workers),
+      isStuck(row) ? <strong>None. Start a worker that accepts this name and version.</strong> : compact(row.workers),
   },
 ];
 

@@ -1,4 +1,4 @@
-/** A version of an orchestration, the number of its open instances, and its state. */
+/** A version, the number of its open instances, and its state. */
 import type { VersionRow } from "../api/types";
 import { NOT_ENDED, term } from "../logic/filter";
 import { visible } from "../logic/phrase";
@@ -15,9 +15,11 @@ export function Version({ of: { version } }: { of: { version?: string } }) {
 }
 
 /** Links to exactly the instances that were counted. */
-export function Open({ hub, row: { name, version, open } }: { hub: string; row: VersionRow }) {
+export function Open({ hub, row }: { hub: string; row: { name?: string; version?: string; open: number } }) {
+  const { name, version, open } = row;
+  const named = name === undefined ? "" : `${term("name", name)} `;
   const exact = version === undefined ? "version:none" : term("version", version);
-  return <Count hub={hub} q={`${term("name", name)} ${exact} ${NOT_ENDED}`} value={open} />;
+  return <Count hub={hub} q={`${named}${exact} ${NOT_ENDED}`} value={open} />;
 }
 
 const PILLS = {

@@ -102,7 +102,13 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
   [
     "GET",
     "hubs/[^/]+/versions",
-    (): api.Versions => ({ asOf: iso(), items: [], complete: true, unreachableNodes: [] }),
+    (): api.Versions => ({
+      asOf: iso(),
+      items: [],
+      complete: true,
+      unreachableNodes: [],
+      summary: { versions: [], complete: true },
+    }),
   ],
   ["GET", "hubs/[^/]+/backlog", ({ shop }) => backlog(shop)],
   ["GET", "backup", () => backup()],

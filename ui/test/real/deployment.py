@@ -1,4 +1,4 @@
-"""A worker with one version of `order`, for versions.test.ts.
+"""A worker with one version of `order` and `refund`, for versions.test.ts.
 
 Arguments: the endpoint, and a JSON file with the version and its first step.
 """
@@ -18,6 +18,16 @@ def reserve(_context, _input) -> None:
     pass
 
 
+def receipt(_context, _input) -> None:
+    pass
+
+
+def refund(ctx: task.OrchestrationContext, _):
+    """Completes without waiting for its activity."""
+    ctx.call_activity(receipt)
+    yield ctx.call_activity(reserve)
+
+
 def order(ctx: task.OrchestrationContext, _):
     yield ctx.call_activity(FIRST_STEP)
     ctx.set_custom_status("unpaid")
@@ -29,6 +39,8 @@ with DurableTaskSchedulerWorker(
 ) as worker:
     worker.add_activity(reserve)
     worker.add_orchestrator(order)
+    worker.add_activity(receipt)
+    worker.add_orchestrator(refund)
     worker.use_versioning(VersioningOptions(VERSION, VERSION, VersionMatchStrategy.STRICT, VersionFailureStrategy.REJECT))
     worker.use_work_item_filters()
     worker.start()

@@ -48,7 +48,7 @@ test(
     const old = rows("Versions").filter({ has: page.getByText("1.0", { exact: true }) });
     await old.getByText("No worker").waitFor();
     await check("Active");
-    await old.getByRole("link", { name: "2", exact: true }).click();
+    await old.getByRole("link", { name: "2", exact: true }).first().click();
     await expect.poll(() => rows("Orchestrations").locator(".version").allInnerTexts()).toEqual(["1.0", "1.0"]);
     await page.getByRole("link", { name: "old-1" }).click();
     await page.getByText("Workers have order in version 2.0.").waitFor();
@@ -56,7 +56,23 @@ test(
     await follow(page, "/hubs/default/versions");
     await deploy("1.0");
     await old.getByText("Active").waitFor();
-    await Promise.all([pay("old-1"), pay("old-2")]);
+    // The version has one row, although it has no open instances of `refund`.
+    expect(await rows("Versions").getByText("Drained").count()).toBe(0);
+
+    await world.ask("queues/mails", { activities: ["receipt"] });
+    await world.ask("queues/mails/pause", {});
+    await world.ask("orchestrations", { name: "refund", instanceId: "refund-1", version: "1.0" });
+    await Promise.all([pay("old-1"), pay("old-2"), world.reaches("refund-1", "Completed")]);
+    await expect.poll(() => old.innerText()).toMatch(/^1\.0\s+0\s+1\s+Active/);
+    if (!(await old.getByText("receipt").isVisible())) await old.getByText("Work by name").click();
+    await old.getByText("receipt: 1 queued or running").waitFor();
+    await follow(page, "/");
+    const refunds = rows("Orchestrations by name").filter({ hasText: "refund" });
+    await expect.poll(() => refunds.innerText()).toMatch(/1\.0\s+1 worker/);
+    expect(await refunds.innerText()).not.toContain("Drained");
+
+    await follow(page, "/hubs/default/versions");
+    await world.ask("queues/mails/resume", {});
     await old.getByText("Drained").waitFor();
     expect(complaints).toEqual([]);
 

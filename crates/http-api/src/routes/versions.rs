@@ -1,4 +1,4 @@
-//! The route for open instances and workers by version.
+//! The route for open instances, activities and workers by version.
 
 use std::time::Duration;
 
@@ -21,12 +21,13 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(4);
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Parameters {
-    /// Includes only the orchestration with this name (case-insensitive).
+    /// Includes only the orchestration with this name (case-insensitive), and the activities that it
+    /// scheduled.
     name: Option<String>,
 }
 
-/// Counts open instances by name and version, with the workers that accept them. Each request
-/// queries every partition leader.
+/// Counts open instances and queued or running activities by version, with the workers that accept
+/// them. Each request queries every partition leader.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/versions", tag = "hubs", params(("hub" = String, Path), Parameters),
     responses((status = 200, body = Versions)))]
 pub(super) async fn list(

@@ -1,8 +1,8 @@
-//! Counts the instances that have not ended, by name and version.
+//! Counts the instances that have not ended and the activities without a result, by name and version.
 
 use std::sync::Arc;
 
-use longhaul_partition::{OpenGroup, OpenInstances};
+use longhaul_partition::{ActivityGap, OpenActivities, OpenGroup, OpenInstances};
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_types::HubId;
 
@@ -73,6 +73,7 @@ impl Call for CountOpen {
             groups: groups.collect(),
             is_unindexed: open.is_unindexed,
             is_cut: open.is_cut,
+            activities: encode_activities(&open.activities),
         })
     }
 
@@ -90,8 +91,42 @@ impl Call for CountOpen {
             groups: groups.collect::<Result<_, Malformed>>()?,
             is_unindexed: open.is_unindexed,
             is_cut: open.is_cut,
+            activities: decode_activities(open.activities)?,
         })
     }
+}
+
+fn encode_activities(activities: &OpenActivities) -> Option<response::OpenActivities> {
+    let (counts, gap) = (activities.counts.iter(), activities.gap);
+    let groups = counts.map(|((name, version), count)| response::OpenGroup {
+        name: text_to_wire(name),
+        version: version.as_deref().map(text_to_wire),
+        count: *count,
+        oldest: None,
+    });
+    (gap != Some(ActivityGap::EarlierRelease)).then(|| response::OpenActivities {
+        groups: groups.collect(),
+        is_unindexed: gap == Some(ActivityGap::Unindexed),
+        is_cut: gap == Some(ActivityGap::Cut),
+    })
+}
+
+fn decode_activities(
+    activities: Option<response::OpenActivities>,
+) -> Result<OpenActivities, Malformed> {
+    let gap = match &activities {
+        None => Some(ActivityGap::EarlierRelease),
+        Some(it) if it.is_unindexed => Some(ActivityGap::Unindexed),
+        Some(it) => it.is_cut.then_some(ActivityGap::Cut),
+    };
+    let counts = activities.into_iter().flat_map(|it| it.groups).map(|it| {
+        let version = it.version.map(|it| shared(&it, "version")).transpose()?;
+        Ok(((shared(&it.name, "name")?, version), it.count))
+    });
+    Ok(OpenActivities {
+        counts: counts.collect::<Result<_, Malformed>>()?,
+        gap,
+    })
 }
 
 #[cfg(test)]
@@ -109,16 +144,32 @@ mod tests {
                 nanos: 1,
             },
         };
-        for is_cut in [false, true] {
+        for (is_cut, gap) in [
+            (false, None),
+            (false, Some(ActivityGap::Unindexed)),
+            (true, Some(ActivityGap::Cut)),
+        ] {
             let open = OpenInstances {
                 groups: [None, Some("1.0".into())]
                     .map(|it| (("Order".into(), it), group))
                     .into(),
                 is_unindexed: !is_cut,
                 is_cut,
+                activities: OpenActivities {
+                    counts: [(("Ship".into(), Some("1.0".into())), 7)].into(),
+                    gap,
+                },
             };
             let sent = CountOpen::encode_reply(open.clone());
             assert_eq!(CountOpen::decode_reply(sent).ok(), Some(open));
         }
+    }
+
+    #[test]
+    fn a_reply_without_activities_is_not_taken_for_zero_activities() {
+        let of_0_4 = Response::OpenInstances(response::OpenInstances::default());
+        let open = CountOpen::decode_reply(of_0_4.clone()).expect("valid");
+        assert_eq!(open.activities.gap, Some(ActivityGap::EarlierRelease));
+        assert_eq!(CountOpen::encode_reply(open), of_0_4);
     }
 }

@@ -195,6 +195,11 @@ impl Lists {
         self.current.keys().chain(self.frozen.keys())
     }
 
+    /// Returns all unwritten changes, those of the frozen generation first.
+    pub(super) fn oldest_first(&self) -> impl Iterator<Item = (&(InstanceKey, List), &ListChange)> {
+        self.frozen.iter().chain(&self.current)
+    }
+
     pub(super) fn freeze(&mut self) -> Arc<ListChanges> {
         self.frozen = Arc::new(std::mem::take(&mut self.current));
         Arc::clone(&self.frozen)

@@ -11,10 +11,11 @@
 //! | instances by other properties | the same index, in either direction, with limited effort | records it passes |
 //! | instances by name or tag | the same, and the search index | mostly records it returns |
 //! | ended instances | index by completion, one range per status | nothing else |
-//! | open instances by name and version | classes of the index of waiting work | old rows of changed records |
+//! | open instances and activities by name and version | classes of the index of waiting work | old rows of changed records |
 //! | entities | rows of entities | the rows it walks |
 //! | keys | rows of instances and of entities | nothing else |
 
+mod activities;
 mod layer;
 mod matcher;
 mod merge;
@@ -40,6 +41,7 @@ use super::{PartitionTables, reindexing};
 use crate::fault::fault;
 use crate::keys::{self, Kind};
 use crate::rows::RowsView;
+pub use activities::{ActivityGap, OpenActivities, SpilledChanges};
 use layer::Layer;
 pub(super) use layer::{Change, Version};
 use merge::{Merge, Next};

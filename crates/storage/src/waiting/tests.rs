@@ -459,6 +459,7 @@ impl World {
 
     /// Checks that the counts by name and version are those of the records, or else are lower and say so.
     fn check_open_instances(&mut self) {
+        let (activities, of_a) = (self.activities_of(&["A", "B"]), self.activities_of(&["A"]));
         let mut expected = BTreeMap::new();
         for key in (0..INSTANCES).map(key) {
             let instance = self.tables.instance(&key).unwrap();
@@ -471,7 +472,10 @@ impl World {
             }
         }
         let snapshot = self.tables.query_snapshot().unwrap();
-        let count = |hub, name| snapshot.count_open(hub, name).unwrap();
+        let count = |hub, name| {
+            let spilled = self.tables.spilled_changes(hub);
+            snapshot.count_open(hub, name, &spilled).unwrap()
+        };
         let open = count(HUB, None);
         assert_eq!(
             open.is_unindexed,
@@ -482,7 +486,10 @@ impl World {
                 .iter()
                 .all(|hub| count(HubId(*hub), None).groups.is_empty())
         );
+        assert_eq!(open.activities.gap.is_some(), open.is_unindexed);
         if open.is_unindexed {
+            let mut counts = open.activities.counts.iter();
+            assert!(counts.all(|(key, count)| *count <= activities[key]));
             assert!(
                 open.groups
                     .iter()
@@ -493,6 +500,22 @@ impl World {
         assert_eq!(open.groups, expected);
         expected.retain(|(name, _), _| &**name == "A");
         assert_eq!(count(HUB, Some("a")).groups, expected);
+        assert_eq!(open.activities.counts, activities);
+        assert_eq!(count(HUB, Some("a")).activities.counts, of_a);
+    }
+
+    /// Counts the activities of the orchestrations with these names in their records and lists.
+    fn activities_of(&mut self, names: &[&str]) -> BTreeMap<(Arc<str>, Option<Arc<str>>), u64> {
+        let mut counts = BTreeMap::new();
+        for key in (0..INSTANCES).map(key) {
+            let instance = self.tables.instance(&key).unwrap();
+            if instance.is_some_and(|it| names.contains(&&*it.name)) {
+                for (_, it) in map::first::<Activity>(&mut self.tables, &key, usize::MAX).unwrap() {
+                    *counts.entry((it.name, it.version)).or_default() += 1;
+                }
+            }
+        }
+        counts
     }
 }
 
@@ -615,6 +638,37 @@ fn the_oldest_open_instance_is_found_in_every_phase_of_a_checkpoint() {
     ] {
         world.take(step);
         world.check_open_instances();
+    }
+    // The frozen changes are in the rows now, and still in memory.
+    let written = world.frozen.take().unwrap().write().unwrap();
+    world.check_open_instances();
+    world.tables.complete(written);
+    world.check_open_instances();
+}
+
+#[test]
+fn the_activities_of_a_completed_fan_out_are_counted_in_every_phase_of_a_checkpoint() {
+    let mut world = World::new(SLICE_ROWS);
+    world.settle();
+    world.start(4, 0);
+    world.turn(4, 300, 0);
+    let (instance, nth) = (4, 200);
+    for (step, remaining) in [
+        (Step::Wait, 300),
+        (Step::Freeze, 300),
+        (Step::Finish { instance, nth }, 299),
+        (Step::Write, 299),
+        (Step::Freeze, 299),
+        (Step::Write, 299),
+        (Step::Crash, 299),
+        (Step::Finish { instance, nth }, 298),
+        (Step::Remove(4), 0),
+        (Step::Freeze, 0),
+    ] {
+        world.take(step);
+        world.check_open_instances();
+        let counted: u64 = world.activities_of(&["A", "B"]).values().sum();
+        assert_eq!(counted, remaining, "{step:?}");
     }
     // The frozen changes are in the rows now, and still in memory.
     let written = world.frozen.take().unwrap().write().unwrap();

@@ -311,8 +311,21 @@ pub(crate) fn read_record(
     record.map(|it| Record::decode(key, it)).transpose()
 }
 
+/// Reads one row of a list.
+pub(crate) fn read_list_row(
+    view: &dyn RowsView,
+    key: &InstanceKey,
+    list: List,
+    number: u64,
+) -> Result<Option<ListRow>, TableFault> {
+    let row = view.get(&keys::list::encode(key, list, number))?;
+    row.map(records::decode_list_row)
+        .transpose()
+        .map_err(damaged)
+}
+
 /// Calls `visit` for each row of a list.
-pub(super) fn visit_list(
+pub(crate) fn visit_list(
     view: &dyn RowsView,
     key: &InstanceKey,
     list: List,

@@ -32,7 +32,8 @@ pub enum InstanceCommand {
     Causes(CausesArgs),
     /// Show which versions are in use, or wait for a version to drain
     ///
-    /// Counts unfinished instances by orchestration name and version, and shows the workers that accept each version.
+    /// Counts the unfinished instances and the queued or running activities of each version, and shows the workers that
+    /// accept them. A version has drained when it has neither.
     Versions(versions::VersionsArgs),
     /// Compare two instances step by step to see where they differ
     Compare {

@@ -1,14 +1,15 @@
-//! `longhaul instance versions`: open instances and workers by name and version.
+//! `longhaul instance versions`: the remaining work and the workers of each version.
+
+mod table;
 
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
-use longhaul_http_types::{Orchestrations, VersionRow, VersionState, Versions};
+use longhaul_http_types::{Orchestrations, VersionState, VersionSummary, Versions};
 
+use self::table::table;
 use super::{Api, shown};
-use crate::clock::Clock;
-use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::manage::selection::quoted;
 use crate::output::Output;
@@ -16,11 +17,13 @@ use crate::session::Session;
 use crate::target::InHub;
 use crate::text::or_dash;
 
+const EARLIER_RELEASE: &str = "the server runs release 0.4, which cannot count activities; upgrade it to see whether a version has drained";
+
 /// Arguments of `longhaul instance versions`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("selection").args(["name", "version", "unversioned"]).multiple(true)))]
 pub struct VersionsArgs {
-    /// Show only this orchestration (case-insensitive)
+    /// Show only this orchestration (case-insensitive) and its activities
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     name: Option<String>,
 
@@ -28,13 +31,13 @@ pub struct VersionsArgs {
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     version: Option<String>,
 
-    /// Show only unversioned instances
+    /// Show only unversioned work
     #[arg(long, conflicts_with = "version")]
     unversioned: bool,
 
-    /// Wait until every partition reports that all selected instances have finished. First stop anything that starts
-    /// new ones, including parent orchestrations and entities, because starts in transit between partitions are not
-    /// counted
+    /// Wait until every partition reports that all selected instances and activities have finished. First stop anything
+    /// that starts new instances, including parent orchestrations and entities, because starts in transit between
+    /// partitions are not counted
     #[arg(long, requires = "selection")]
     wait_drained: bool,
 
@@ -88,12 +91,15 @@ async fn find(api: &Api, args: &VersionsArgs) -> Result<Versions, Failure> {
         .await?;
     if args.unversioned || args.version.is_some() {
         found.items.retain(|it| it.version == args.version);
+        if let Some(summary) = &mut found.summary {
+            summary.versions.retain(|it| it.version == args.version);
+        }
     }
     Ok(found)
 }
 
-/// Waits for two complete counts in a row without an open instance. A single one can miss an instance whose start is on its way from
-/// one partition to another.
+/// Waits for two complete counts in a row without an open instance or activity. A single one can miss an instance whose start is on
+/// its way from one partition to another.
 async fn until_drained(
     api: &Api,
     args: &VersionsArgs,
@@ -102,10 +108,15 @@ async fn until_drained(
     let (mut has_answered, mut is_known, mut was_drained) = (false, args.allow_unknown, false);
     loop {
         let pending = match find(api, args).await {
+            // During a rolling upgrade, a load balancer may send the next request to an upgraded node.
+            Ok(Versions { summary: None, .. }) if has_answered => Some(EARLIER_RELEASE.to_owned()),
             Ok(found) => {
+                let summary = found.summary.as_ref();
+                let summary =
+                    summary.ok_or_else(|| Failure::new(FailureKind::Refused, EARLIER_RELEASE))?;
                 has_answered = true;
-                is_known |= !found.items.is_empty();
-                let pending = remaining(&found);
+                is_known |= !summary.versions.is_empty();
+                let pending = remaining(summary);
                 if pending.is_none() && was_drained {
                     if !is_known {
                         check_stored(api, args).await?;
@@ -160,68 +171,24 @@ async fn check_stored(api: &Api, args: &VersionsArgs) -> Result<(), Failure> {
 }
 
 /// Returns why the versions are not drained; `None` if they are.
-fn remaining(found: &Versions) -> Option<String> {
-    let open: u64 = found.items.iter().map(|it| it.open).sum();
-    let stranded = found
-        .items
-        .iter()
-        .filter(|it| it.state == VersionState::NoWorker);
-    match stranded.map(|it| it.open).sum::<u64>() {
-        _ if !found.complete => Some(format!(
-            "not all are counted: {}",
-            or_dash(found.incomplete_because.as_deref())
-        )),
-        0 => (open > 0).then(|| format!("{open} open")),
-        stranded => Some(format!("{open} open, {stranded} of them without a worker")),
+fn remaining(summary: &VersionSummary) -> Option<String> {
+    if !summary.complete {
+        let because = or_dash(summary.incomplete_because.as_deref());
+        return Some(format!("the count is incomplete: {because}"));
     }
-}
-
-fn table(found: &Versions, wide: bool, clock: &Clock) -> Document {
-    let mut heading = vec!["NAME", "VERSION", "OPEN", "OLDEST", "WORKERS", "STATE"];
-    heading.extend(wide.then_some("ACCEPTED BY"));
-    let is_unsure = |row: &VersionRow| {
-        row.version.is_some() && row.workers > 0 && row.workers == row.workers_of_any_version
+    let versions = || summary.versions.iter();
+    let open: u64 = versions().map(|it| it.open).sum();
+    let activities: u64 = versions().map(|it| it.activities).sum();
+    let work = match (open, activities) {
+        (0, 0) => return None,
+        (_, 0) => format!("{open} open"),
+        (_, 1) => format!("{open} open, 1 activity queued or running"),
+        _ => format!("{open} open, {activities} activities queued or running"),
     };
-    let rows = found.items.iter().map(|row| {
-        let state = match row.state {
-            VersionState::Active => "active",
-            VersionState::NoWorker => "no worker",
-            VersionState::Drained => "drained",
-            VersionState::Unknown => "unknown",
-        };
-        let mut cells = vec![
-            row.name.clone(),
-            or_dash(row.version.as_deref()),
-            format!("{}{}", row.open, if found.complete { "" } else { "+" }),
-            or_dash(row.oldest_created_at.map(|it| clock.age(it)).as_deref()),
-            format!(
-                "{}{}",
-                row.workers,
-                if is_unsure(row) { " (any)" } else { "" }
-            ),
-            state.to_owned(),
-        ];
-        cells.extend(wide.then(|| or_dash(Some(&row.worker_ids.join(" ")))));
-        cells
-    });
-    let fit = Fit {
-        optional: &["OLDEST"],
-        names: &["NAME"],
-        sentence: None,
-    };
-    let mut text = Document::table(&heading, rows.collect(), fit);
-    if found.items.iter().any(is_unsure) {
-        text.push(
-            "any: these workers accept every version, but their code may not implement this one.\n",
-        );
-    }
-    if let Some(because) = &found.incomplete_because {
-        text.push(format!("Not all are counted: {because}.\n"));
-    }
-    for node in &found.unreachable_nodes {
-        text.push(format!(
-            "The node with ID {node} did not report its workers; see `longhaul cluster health`.\n"
-        ));
-    }
-    text
+    Some(
+        match versions().any(|it| it.state == VersionState::NoWorker) {
+            true => format!("{work}; some of this work has no worker"),
+            false => work,
+        },
+    )
 }

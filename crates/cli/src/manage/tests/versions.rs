@@ -1,4 +1,4 @@
-//! The wait until a version has drained.
+//! The table of versions, and the wait until a version has drained.
 
 use clap::Parser;
 use serde_json::{Value, json};
@@ -18,7 +18,90 @@ pub(super) fn counted(open: u64, complete: bool) -> Value {
     let row = json!({
         "name": "OrderFlow", "version": "1.0", "state": state, "open": open, "workers": 1, "workersOfAnyVersion": 0, "workerIds": ["a"],
     });
-    json!({ "asOf": "2026-12-18T12:00:00.000Z", "items": [row], "complete": complete, "unreachableNodes": [] })
+    let total = json!({
+        "version": "1.0", "state": state, "open": open, "activities": 0, "activitiesByName": [],
+        "workers": 1, "workersOfAnyVersion": 0, "workerIds": ["a"],
+    });
+    json!({
+        "asOf": "2026-12-18T12:00:00.000Z", "items": [row], "complete": complete, "unreachableNodes": [],
+        "summary": { "versions": [total], "complete": complete },
+    })
+}
+
+/// Returns a response in which version 1.0 has only three activities left, which no worker accepts.
+fn with_receipts() -> Value {
+    let mut found = counted(0, true);
+    let total = &mut found["summary"]["versions"][0];
+    total["state"] = json!("no-worker");
+    total["activities"] = json!(3);
+    total["activitiesByName"] = json!([{ "name": "Receipt", "count": 3, "workers": 0 }]);
+    found
+}
+
+/// Returns the response of release 0.4 for a version without open instances.
+fn without_summary() -> Value {
+    let mut found = counted(0, true);
+    found.as_object_mut().expect("an object").remove("summary");
+    found
+}
+
+#[tokio::test]
+async fn the_wait_continues_while_activities_remain_or_cannot_be_counted() {
+    let mut mixed = counted(0, true);
+    mixed["summary"]["complete"] = json!(false);
+    mixed["summary"]["incompleteBecause"] = json!("upgrade all nodes");
+    let api = FakeApi::start().await;
+    for found in [with_receipts(), mixed, without_summary(), counted(0, true)] {
+        api.answer(200, found.clone());
+        api.answer(200, found);
+    }
+    let ended = typed(&api, &[&WAIT[..], &["--version", "1.0"]].concat()).await;
+    assert_eq!((ended.code, api.asked().len()), (0, 8), "{ended:?}");
+    for told in [
+        "0 open, 3 activities queued or running; some of this work has no worker",
+        "upgrade all nodes",
+        "release 0.4",
+    ] {
+        assert!(ended.progress.contains(told), "{ended:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_cannot_count_activities_is_not_waited_for() {
+    let api = FakeApi::start().await;
+    api.answer(200, without_summary());
+    let ended = typed(&api, &[&WAIT[..], &["--version", "1.0"]].concat()).await;
+    assert_eq!((ended.code, &*ended.results), (5, ""), "{ended:?}");
+}
+
+#[tokio::test]
+async fn only_a_whole_version_has_a_state() {
+    for (found, output, expected) in [
+        (counted(0, true), "table", &["1.0 0 0 - 1 drained"][..]),
+        (
+            counted(2, true),
+            "table",
+            &["1.0 2 0 - 1 active", "OrderFlow 2 - - 1"],
+        ),
+        (
+            with_receipts(),
+            "wide",
+            &[
+                "1.0 0 3 - 1 no worker a",
+                "OrderFlow 0 - - 1 a",
+                "Receipt - 3 - 0 no worker",
+            ],
+        ),
+        (without_summary(), "table", &["1.0 0 0+ - 1 unknown"]),
+    ] {
+        let api = FakeApi::start().await;
+        api.answer(200, found);
+        let ended = typed(&api, &["instance", "versions", "-o", output]).await;
+        let rows = ended.results.lines().skip(1);
+        let rows = rows.filter(|it| !it.starts_with("The count is incomplete"));
+        let rows = rows.map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
+        assert_eq!(Vec::from_iter(rows), expected, "{ended:?}");
+    }
 }
 
 #[tokio::test]

@@ -8,15 +8,16 @@ use foldhash::HashMap;
 use longhaul_engine::Instance;
 use longhaul_engine::key::InstanceKey;
 use longhaul_engine::tables::TableFault;
-use longhaul_types::{HubId, InstanceId, Timestamp};
+use longhaul_types::{HubId, InstanceId, Timestamp, WorkKind};
 use longhaul_waiting::ClassKind;
 
+use super::activities::{ActivityCounter, ActivityGap, OpenActivities, SpilledChanges};
 use super::{QuerySnapshot, Record};
 use crate::keys;
 use crate::waiting::{classes_of_hub, find_row, read_record, read_state};
 
-/// The name and the version of an orchestration. A version is never empty.
-type Versioned = (Arc<str>, Option<Arc<str>>);
+/// The name and the version of an orchestration or activity. A version is never empty.
+pub(super) type Versioned = (Arc<str>, Option<Arc<str>>);
 
 /// The instances of a task hub that have not ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +28,8 @@ pub struct OpenInstances {
     pub is_unindexed: bool,
     /// Whether instances may be missing, because there are more than [`OpenInstances::GROUPS_MAX`] groups.
     pub is_cut: bool,
+    /// The queued and running activities, including those of instances that have ended.
+    pub activities: OpenActivities,
 }
 
 /// The open instances with one name and version.
@@ -47,6 +50,7 @@ impl OpenInstances {
     pub fn and(mut self, other: Self) -> Self {
         self.is_unindexed |= other.is_unindexed;
         self.is_cut |= other.is_cut;
+        self.activities = self.activities.and(other.activities);
         for (key, group) in other.groups {
             self.add(key, group);
         }
@@ -72,11 +76,17 @@ impl OpenInstances {
 }
 
 impl QuerySnapshot {
-    /// Counts the open instances of a task hub, or those with a name. Its case is ignored, as in the filters of workers.
+    /// Counts the open instances and activities of a task hub. With a name, it counts the instances of that orchestration and the
+    /// activities that they have scheduled. The name's case is ignored, as in the filters of workers.
     ///
     /// # Errors
     /// [`TableFault`] if rows cannot be read.
-    pub fn count_open(&self, hub: HubId, name: Option<&str>) -> Result<OpenInstances, TableFault> {
+    pub fn count_open(
+        &self,
+        hub: HubId,
+        name: Option<&str>,
+        spilled: &SpilledChanges,
+    ) -> Result<OpenInstances, TableFault> {
         let name = name.map(str::to_lowercase);
         let is_wanted = |other: &str| name.as_ref().is_none_or(|it| *it == other.to_lowercase());
         let (rows, changes) = (&*self.rows, self.changed_instances(hub));
@@ -85,7 +95,12 @@ impl QuerySnapshot {
             is_unindexed: index.is_none_or(|it| it.unbuilt_from.is_some()),
             ..OpenInstances::default()
         };
+        let mut activities = ActivityCounter::new(rows, spilled, &is_wanted);
         for (class, count) in classes_of_hub(rows, hub)? {
+            if class.kind == ClassKind::Work(WorkKind::Activity) {
+                let key = versioned(&class.name, class.version.as_ref());
+                activities.add(class.caller.as_ref(), key, count.cast_signed());
+            }
             if class.kind != ClassKind::Open || !is_wanted(&class.name) {
                 continue;
             }
@@ -97,9 +112,12 @@ impl QuerySnapshot {
             let oldest = unchanged.map_or(Timestamp::MAX, |it| it.since);
             open.add(key, OpenGroup { count, oldest });
         }
-        for &id in changes.keys() {
-            let old = read_record(rows, &InstanceKey::new(hub, id.clone()))?;
-            if let Some(old) = as_open(old.as_ref())
+        for (&id, &new) in &changes {
+            let key = InstanceKey::new(hub, id.clone());
+            let old = read_record(rows, &key)?;
+            let old = old.as_ref().and_then(Record::as_instance);
+            activities.replace(&key, old, new)?;
+            if let Some(old) = old.filter(|it| !it.status.is_terminal())
                 && let Some(group) = open
                     .groups
                     .get_mut(&versioned(&old.name, old.version.as_ref()))
@@ -108,11 +126,12 @@ impl QuerySnapshot {
                 group.count = group.count.saturating_sub(1);
             }
         }
+        open.activities = activities.finish(open.is_unindexed.then_some(ActivityGap::Unindexed));
         open.groups.retain(|_, group| group.count > 0);
         for new in changes
             .into_values()
             .flatten()
-            .filter(|it| is_wanted(&it.name))
+            .filter(|it| !it.status.is_terminal() && is_wanted(&it.name))
         {
             let (count, oldest) = (1, new.created_at);
             open.add(
@@ -123,22 +142,18 @@ impl QuerySnapshot {
         Ok(open)
     }
 
-    /// Returns the instances with unwritten changes, each with its record if it is open.
+    /// Returns the instances with unwritten changes, each with its record unless that was removed.
     fn changed_instances(&self, hub: HubId) -> HashMap<&InstanceId, Option<&Instance>> {
         // The newer layer comes last, so its records replace those of the older one.
         let changes = self.layers().iter().flat_map(|it| it.records.values());
         let instances = changes.filter(|(key, _)| key.hub == hub && !key.id.is_entity());
         instances
-            .map(|(key, record)| (&key.id, as_open(record.as_ref())))
+            .map(|(key, record)| (&key.id, record.as_ref().and_then(Record::as_instance)))
             .collect()
     }
 }
 
-fn as_open(record: Option<&Record>) -> Option<&Instance> {
-    record?.as_instance().filter(|it| !it.status.is_terminal())
-}
-
-fn versioned(name: &Arc<str>, version: Option<&Arc<str>>) -> Versioned {
+pub(super) fn versioned(name: &Arc<str>, version: Option<&Arc<str>>) -> Versioned {
     (
         Arc::clone(name),
         version.filter(|it| !it.is_empty()).cloned(),
@@ -158,7 +173,7 @@ mod tests {
         let named = |name: usize| OpenInstances {
             groups: [((name.to_string().into(), None), group)].into(),
             is_unindexed: name == 7,
-            is_cut: false,
+            ..OpenInstances::default()
         };
         let all = (0..OpenInstances::GROUPS_MAX).chain([0]).map(named);
         let full = all.fold(OpenInstances::default(), OpenInstances::and);
