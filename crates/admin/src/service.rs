@@ -109,7 +109,7 @@ impl Service {
         );
         let mut findings = work_findings::findings(&work, &names, self.nodes.clock_ms());
         findings.extend(work_findings::failing(&series.failing, &names));
-        let groups = attention::groups(&flagged, |hub| names.get(&hub.0).cloned());
+        let groups = attention::groups(&flagged, &work, |hub| names.get(&hub.0).cloned());
         findings.extend(work_findings::attention(&groups));
         findings.extend(task_queues::findings(
             &catalog,

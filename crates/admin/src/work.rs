@@ -41,20 +41,23 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
     work
 }
 
-/// Returns the recent work of a task hub in the partitions that this node leads, by kind and name.
+/// Returns the recent work of a task hub in the partitions that this node leads, by kind, name and version.
 fn recent(partitions: &Partitions, hub: HubId) -> Vec<wire::RecentWork> {
     let mut means = BTreeMap::<_, f64>::new();
     for partition in partitions.all_hosted() {
         for work in partition.recent_work(Some(hub)) {
-            *means.entry((work.kind as u32, work.name)).or_default() += work.mean_out;
+            *means
+                .entry((work.kind as u32, work.name, work.version))
+                .or_default() += work.mean_out;
         }
     }
     means
         .into_iter()
-        .map(|((kind, name), mean_out)| wire::RecentWork {
+        .map(|((kind, name, version), mean_out)| wire::RecentWork {
             hub_id: hub.0,
             kind,
             name: name.as_deref().unwrap_or_default().to_owned(),
+            version: name.map(|_| version.as_deref().unwrap_or_default().to_owned()),
             mean_out,
         })
         .collect()
@@ -99,15 +102,28 @@ pub(super) fn await_request(hub: HubId, selected: &WorkSelector) -> wire::AwaitW
         hub_id: hub.0,
         kind: selected.kind.map(|kind| kind as u32),
         name: selected.name.clone(),
+        version: selected.version.clone(),
     }
 }
 
 /// Returns the task hub and the work for which a node waits.
 pub(super) fn awaited(request: wire::AwaitWorkRequest) -> (HubId, WorkSelector) {
-    let wire::AwaitWorkRequest { hub_id, kind, name } = request;
+    let wire::AwaitWorkRequest {
+        hub_id,
+        kind,
+        name,
+        version,
+    } = request;
     let of_number = |number| WorkKind::ALL.into_iter().find(|it| *it as u32 == number);
     let kind = kind.and_then(of_number);
-    (HubId(hub_id), WorkSelector { kind, name })
+    (
+        HubId(hub_id),
+        WorkSelector {
+            kind,
+            name,
+            version,
+        },
+    )
 }
 
 /// Returns whether selected work waits for a worker.
@@ -116,7 +132,7 @@ pub(super) fn has_waiting(work: &wire::Work, selected: &WorkSelector) -> bool {
     waiting.any(|row| {
         let mut kinds = WorkKind::ALL.into_iter();
         let kind = kinds.find(|kind| *kind as u32 == row.kind);
-        kind.is_some_and(|kind| selected.selects(kind, &row.name))
+        kind.is_some_and(|kind| selected.selects(kind, &row.name, row.version.as_deref()))
     })
 }
 
@@ -257,8 +273,13 @@ mod tests {
     #[test]
     fn requests_to_wait_for_work_survive_the_way_to_another_node() {
         for kind in [None, Some(WorkKind::Orchestration), Some(WorkKind::Entity)] {
-            for name in [None, Some("A".to_owned())] {
-                let selected = WorkSelector { kind, name };
+            for (name, version) in [(None, None), (Some("A"), Some("1.0")), (None, Some(""))] {
+                let (name, version) = (name.map(str::to_owned), version.map(str::to_owned));
+                let selected = WorkSelector {
+                    kind,
+                    name,
+                    version,
+                };
                 let request = await_request(HubId(7), &selected);
                 assert_eq!(awaited(request), (HubId(7), selected));
             }

@@ -13,7 +13,7 @@ use longhaul_dispatch::Blocked;
 use longhaul_http_types::{AttentionGroup, AttentionReason, Phrase, phrase};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::WorkKind;
-use longhaul_work_reports::streams;
+use longhaul_work_reports::{advice, streams};
 use wire::Severity;
 
 /// How long work may wait while no worker accepts it. Workers that restart take less time.
@@ -141,6 +141,8 @@ fn unaccepted(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding
     });
     let found = old.iter().take(NAMES_MAX).map(|it| {
         let work = Phrase::names([&it.name].into_iter().chain(&it.version), " ");
+        let fix = advice::for_other_version(it, hub.workers.iter().copied());
+        let fix = fix.unwrap_or_else(|| phrase!("start a worker that has registered {work}, or correct the name", work));
         let (items, shown) = (items(it.queued), Phrase::value(humantime::format_duration(age(it, now_ms))));
         warning(
             hub_name,
@@ -152,12 +154,7 @@ fn unaccepted(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding
                 items,
                 shown,
             ),
-            phrase!(
-                "start a worker that has registered {work}, or correct the name; `longhaul backlog --hub {name}` \
-                 lists all waiting work",
-                work,
-                name,
-            ),
+            phrase!("{fix}; `longhaul backlog --hub {name}` lists all waiting work", fix, name),
         )
     });
     found.chain(rest).collect()

@@ -80,21 +80,25 @@ pub(crate) fn worker_pool(filters: Option<&Filters>, kind: WorkKind) -> WorkerPo
     WorkerPool(hashes.fold(of_kind, u64::wrapping_add))
 }
 
-/// Selects work items by kind and name. Selects all by default.
+/// Selects work items by kind, name and version. Selects all by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorkSelector {
     /// The kind.
     pub kind: Option<WorkKind>,
     /// Name of the orchestration, activity or entity. Case is ignored, as in [`NameFilter`].
     pub name: Option<String>,
+    /// The version, which must match exactly. `""` selects work without a version, which includes all entities.
+    pub version: Option<String>,
 }
 
 impl WorkSelector {
-    /// Returns whether work of this kind and name is selected.
+    /// Returns whether work of this kind, name and version is selected.
     #[must_use]
-    pub fn selects(&self, kind: WorkKind, name: &str) -> bool {
+    pub fn selects(&self, kind: WorkKind, name: &str, version: Option<&str>) -> bool {
+        let version = version.unwrap_or("");
         self.kind.is_none_or(|it| it == kind)
             && self.name.as_ref().is_none_or(|it| is_same(it, name))
+            && self.version.as_ref().is_none_or(|it| it == version)
     }
 }
 
@@ -204,8 +208,12 @@ mod tests {
         ];
         for (kind, name, expected) in cases {
             let name = name.map(str::to_owned);
-            let selector = WorkSelector { kind, name };
-            let selects = selector.selects(activity, "Charge");
+            let selector = WorkSelector {
+                kind,
+                name,
+                version: None,
+            };
+            let selects = selector.selects(activity, "Charge", Some("1.0"));
             assert_eq!(selects, expected, "{selector:?}");
         }
     }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use longhaul_engine::InstanceView;
 use longhaul_engine::attention::{Flag, Summary};
 use longhaul_http_types::{Attention, OrchestrationRow, RowAttention, Time};
+use longhaul_proto::admin::v1::Work;
 use longhaul_types::HubId;
 use longhaul_work_reports::attention::{groups, reason};
 
@@ -17,6 +18,7 @@ const GROUPS_MAX: usize = 100;
 /// Converts the part of a summary whose task hubs `name_of` names. If there are too many groups, it keeps the largest.
 pub(crate) fn shown(
     summary: &Summary,
+    work: &Work,
     as_of: Time,
     name_of: impl Fn(HubId) -> Option<String>,
 ) -> Attention {
@@ -25,7 +27,7 @@ pub(crate) fn shown(
         .iter()
         .filter(|((hub, _), _)| name_of(*hub).is_some());
     let total = named.map(|(_, names)| names.total).sum();
-    let mut groups = groups(summary, name_of);
+    let mut groups = groups(summary, work, name_of);
     groups.sort_by_key(|group| Reverse(group.count));
     groups.truncate(GROUPS_MAX);
     groups.sort_by_key(|group| group.reason);

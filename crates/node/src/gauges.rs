@@ -4,6 +4,7 @@ mod labels;
 mod memory;
 mod orchestrations;
 mod task_queues;
+mod versions;
 mod wal;
 mod work;
 

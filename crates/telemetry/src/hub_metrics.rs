@@ -14,6 +14,9 @@ use super::metrics::recorder_with_buckets;
 /// The recorders by the value of the label.
 static RECORDERS: Mutex<BTreeMap<String, PrometheusRecorder>> = Mutex::new(BTreeMap::new());
 
+/// The rendered series of the last [`replace`], by the value of the label.
+static SNAPSHOTS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+
 /// Runs `record`, whose metrics all have this task hub as their label.
 pub fn record(hub: &str, record: impl FnOnce()) {
     let mut recorders = RECORDERS.lock();
@@ -23,9 +26,18 @@ pub fn record(hub: &str, record: impl FnOnce()) {
     metrics::with_local_recorder(recorder, record);
 }
 
+/// Runs `record` like [`record()`], and removes the series of the previous call. Use it for gauges whose label values come and go.
+pub fn replace(hub: &str, record: impl FnOnce()) {
+    let recorder = recorder_with_buckets();
+    metrics::with_local_recorder(&recorder, record);
+    let page = recorder.handle().render();
+    SNAPSHOTS.lock().insert(hub.to_owned(), page);
+}
+
 /// Removes all series of a task hub.
 pub fn forget(hub: &str) {
     RECORDERS.lock().remove(hub);
+    SNAPSHOTS.lock().remove(hub);
 }
 
 /// Adds recorded samples to the histograms.
@@ -37,11 +49,12 @@ pub(super) fn fold() {
 
 /// Appends the series of all task hubs, grouped by metric.
 pub(super) fn render(page: &mut String) {
-    let pages: Vec<String> = RECORDERS
+    let mut pages: Vec<String> = RECORDERS
         .lock()
         .values()
         .map(|it| it.handle().render())
         .collect();
+    pages.extend(SNAPSHOTS.lock().values().cloned());
     let mut samples: BTreeMap<&str, String> = BTreeMap::new();
     let mut name = "";
     for line in pages

@@ -25,6 +25,17 @@ pub fn has_name(stream: &WorkerStream, kind: WorkKind, name: &str) -> bool {
     has_slots(stream, kind) && stream.filters.as_ref().is_none_or(has)
 }
 
+/// Returns whether a stream accepts any work in this version. `""` stands for no version.
+#[must_use]
+pub fn has_version(stream: &WorkerStream, version: &str) -> bool {
+    stream.filters.as_ref().is_none_or(|filters| {
+        let mut named = without_placeholders(&filters.orchestrations)
+            .chain(without_placeholders(&filters.activities));
+        named.any(|it| it.versions.is_empty() || it.versions.iter().any(|it| it == version))
+            || version.is_empty() && without_placeholders(&filters.entities).next().is_some()
+    })
+}
+
 /// Returns whether a stream gets any work of this kind. That of an SDK without entities has no slots for them.
 #[must_use]
 pub fn has_slots(stream: &WorkerStream, kind: WorkKind) -> bool {

@@ -7,6 +7,7 @@ use longhaul_dispatch::{WorkKind, WorkSelector};
 use longhaul_gateway::keda_calls::{KEY, TASK_HUB};
 use longhaul_http_types::Load;
 use longhaul_types::{HubName, InvalidHubName, duration, excerpt};
+use longhaul_work_reports::{InvalidVersion, selected_version};
 
 /// Kind of work.
 const KIND: &str = "workItemType";
@@ -14,11 +15,24 @@ const KIND: &str = "workItemType";
 const PER_WORKER: &str = "maxConcurrentWorkItemsCount";
 /// Name of the orchestration, activity or entity, for workers that take only some of the work.
 const TASK: &str = "name";
+/// Version of the orchestrations and activities, for workers that run only one version.
+const VERSION: &str = "version";
+/// Whether only work without a version counts.
+const UNVERSIONED: &str = "unversioned";
 /// How long work has to wait before the first worker is started.
 const ACTIVATION_AGE: &str = "activationAge";
 
 /// Every key with a meaning here.
-const KEYS: [&str; 6] = [TASK_HUB, KIND, PER_WORKER, TASK, ACTIVATION_AGE, KEY];
+const KEYS: [&str; 8] = [
+    TASK_HUB,
+    KIND,
+    PER_WORKER,
+    TASK,
+    VERSION,
+    UNVERSIONED,
+    ACTIVATION_AGE,
+    KEY,
+];
 
 /// Keys that are for KEDA, or for Azure's scaler alone. They are ignored.
 const IGNORED: [&str; 8] = [
@@ -67,6 +81,8 @@ pub(super) enum InvalidTrigger {
     },
     #[error("{TASK_HUB} in the trigger metadata is invalid: {0}")]
     TaskHub(InvalidHubName),
+    #[error("the trigger metadata is invalid: {0}")]
+    Version(InvalidVersion),
     #[error("the trigger metadata has the unknown key {found}; did you mean {nearest}?")]
     Unknown {
         found: String,
@@ -103,10 +119,14 @@ impl Trigger {
             value: "the name of the task hub of the workers",
         })?;
         HubName::parse(hub).map_err(InvalidTrigger::TaskHub)?;
+        let kind = value(KIND).map(kind).transpose()?.flatten();
+        let is_unversioned = value(UNVERSIONED).map_or(Ok(false), is_unversioned)?;
+        let version = selected_version(kind, value(VERSION), is_unversioned);
         Ok(Self {
             work: WorkSelector {
-                kind: value(KIND).map(kind).transpose()?.flatten(),
+                kind,
                 name: value(TASK).map(str::to_owned),
+                version: version.map_err(InvalidTrigger::Version)?,
             },
             per_worker: per_worker(value(PER_WORKER))?,
             activation_age: value(ACTIVATION_AGE)
@@ -143,6 +163,15 @@ fn kind(text: &str) -> Result<Option<WorkKind>, InvalidTrigger> {
         key: KIND,
         found: excerpt::of(text).into_owned(),
         value: "Orchestration, Activity, Entity or All",
+    })
+}
+
+fn is_unversioned(text: &str) -> Result<bool, InvalidTrigger> {
+    let flag = text.to_ascii_lowercase().parse().ok();
+    flag.ok_or_else(|| InvalidTrigger::Value {
+        key: UNVERSIONED,
+        found: excerpt::of(text).into_owned(),
+        value: "true or false",
     })
 }
 
@@ -203,7 +232,7 @@ mod tests {
         let expected = Trigger {
             work: WorkSelector {
                 kind: Some(WorkKind::Activity),
-                name: None,
+                ..WorkSelector::default()
             },
             per_worker: 10,
             activation_age: Duration::ZERO,
@@ -212,11 +241,19 @@ mod tests {
     }
 
     #[test]
-    fn further_keys_select_work_by_name_and_age() {
+    fn further_keys_select_work_by_name_version_and_age() {
         let shortest = [("taskhubName", "a"), ("maxConcurrentWorkItemsCount", "1")];
         let with = |key, value| read(&[shortest[0], shortest[1], (key, value)]).expect(value);
         assert_eq!(with("name", "").work, WorkSelector::default());
         assert_eq!(with("name", "Charge").work.name.as_deref(), Some("Charge"));
+        for (key, value, version) in [
+            ("version", "1.0", Some("1.0")),
+            ("version", "", None),
+            ("unversioned", "True", Some("")),
+            ("unversioned", "false", None),
+        ] {
+            assert_eq!(with(key, value).work.version.as_deref(), version, "{key}");
+        }
         assert_eq!(with("workItemType", "all").work.kind, None);
         assert_eq!(with("scalerAddress", "longhaul:8080").per_worker, 1);
         for (text, seconds) in [("0", 0), ("30", 30), ("30s", 30), ("5m", 300)] {
@@ -229,7 +266,7 @@ mod tests {
     fn errors_say_what_to_write_instead() {
         let hub = ("taskhubName", "a");
         let number = ("maxConcurrentWorkItemsCount", "1");
-        let cases: [(&[_], &str); 11] = [
+        let cases: [(&[_], &str); 14] = [
             (&[], "has no taskhubName"),
             (&[hub], "has no maxConcurrentWorkItemsCount"),
             (&[("taskhubName", "a b"), number], "only letters, digits"),
@@ -241,6 +278,15 @@ mod tests {
             (
                 &[hub, number, ("workItemType", "Activities")],
                 "set it to Orchestration, Activity, Entity or All",
+            ),
+            (&[hub, number, ("unversioned", "1.0")], "true or false"),
+            (
+                &[hub, number, ("version", "1"), ("unversioned", "true")],
+                "remove one of them",
+            ),
+            (
+                &[hub, number, ("version", "1"), ("workItemType", "Entity")],
+                "entities have no version",
             ),
             (&[hub, number, ("activationAge", "soon")], "such as 30s"),
             (&[("taskHubName", "a"), number], "did you mean taskhubName?"),

@@ -235,6 +235,26 @@ fn each_name_that_no_connected_worker_accepts_is_reported_after_a_minute() {
 }
 
 #[test]
+fn work_that_workers_have_only_in_another_version_is_not_taken_for_a_misspelling() {
+    let versioned = wire::WorkerStream {
+        filters: Some(wire::StreamFilters {
+            orchestrations: vec![wire::StreamFilter {
+                name: "Order".to_owned(),
+                versions: vec!["2.0".to_owned()],
+            }],
+            ..wire::StreamFilters::default()
+        }),
+        ..worker(false)
+    };
+    let plain = wire::WaitingWork {
+        name: "Order".to_owned(),
+        ..waiting(2)
+    };
+    let text = check(vec![plain], vec![versioned], &["work-not-accepted"]);
+    assert!(text.contains("accepts Order without a version"), "{text}");
+}
+
+#[test]
 fn missed_work_is_a_warning_while_it_persists_and_then_a_note() {
     for (persists, severity, end) in [
         (

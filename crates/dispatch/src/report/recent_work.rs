@@ -1,4 +1,4 @@
-//! Measures how much work of each name was at workers in the last seconds, for autoscalers.
+//! Measures how much work of each name and version was at workers in the last seconds, for autoscalers.
 //!
 //! Short items are rarely at a worker at the moment of a poll. So the times of the items that workers have finished are added up,
 //! in periods. The sum of this period and the previous one, divided by their length, is the mean number of items at workers. Unlike
@@ -17,13 +17,13 @@ use crate::WorkKind;
 const PERIOD_SECONDS: i64 = 10;
 const PERIOD: Duration = Duration::from_secs(PERIOD_SECONDS.unsigned_abs());
 
-/// Maximum number of names that are counted separately in a period.
+/// Maximum number of names and versions that are counted separately in a period.
 const NAMES_MAX: usize = 500;
 
 /// The least time for which an item counts, because the clock may not have advanced.
 const TIME_MIN: Duration = Duration::from_micros(1);
 
-/// The work of one kind and name in the last seconds.
+/// The work of one kind, name and version in the last seconds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RecentWork {
     /// The task hub.
@@ -32,12 +32,14 @@ pub struct RecentWork {
     pub kind: WorkKind,
     /// Name of the orchestration, activity or entity; `None` for the names that are not counted separately.
     pub name: Option<Arc<str>>,
+    /// Version; `None` if the work has none, or is not counted separately.
+    pub version: Option<Arc<str>>,
     /// The mean number of items at workers, of those that have been finished. It is above zero.
     pub mean_out: f64,
 }
 
-/// The times at workers in one period.
-type Times = HashMap<(HubId, WorkKind, Option<Arc<str>>), Duration>;
+/// The times at workers in one period, by task hub, kind, name and version.
+type Times = HashMap<(HubId, WorkKind, Option<Arc<str>>, Option<Arc<str>>), Duration>;
 
 /// The times at workers in the last two periods. It needs no timer: a period ends when the next item is counted.
 #[derive(Debug, Default)]
@@ -53,6 +55,7 @@ impl WorkerTimes {
     pub(crate) fn record(
         &mut self,
         (hub, kind, name): (HubId, WorkKind, &Arc<str>),
+        version: Option<&Arc<str>>,
         since: Timestamp,
         now: Timestamp,
     ) {
@@ -65,9 +68,9 @@ impl WorkerTimes {
             self.start = start.seconds;
         }
         let add = |times: &mut Times, time| {
-            let mut key = (hub, kind, Some(name.clone()));
+            let mut key = (hub, kind, Some(name.clone()), version.cloned());
             if times.len() >= NAMES_MAX && !times.contains_key(&key) {
-                key.2 = None;
+                key = (hub, kind, None, None);
             }
             *times.entry(key).or_default() += time;
         };
@@ -90,10 +93,11 @@ impl WorkerTimes {
             .filter(|(begun, _)| *begun >= start.seconds - PERIOD_SECONDS)
             .flat_map(|(_, times)| times)
             .filter(|((hub, ..), _)| only.is_none_or(|only| only == *hub))
-            .map(|((hub, kind, name), time)| RecentWork {
+            .map(|((hub, kind, name, version), time)| RecentWork {
                 hub: *hub,
                 kind: *kind,
                 name: name.clone(),
+                version: version.clone(),
                 mean_out: time.div_duration_f64(window),
             })
             .collect()
@@ -125,7 +129,12 @@ mod tests {
     }
 
     fn record(times: &mut WorkerTimes, name: &str, since: i64, now: i64) {
-        times.record((HUB, WorkKind::Activity, &name.into()), at(since), at(now));
+        times.record(
+            (HUB, WorkKind::Activity, &name.into()),
+            None,
+            at(since),
+            at(now),
+        );
     }
 
     fn items(times: &WorkerTimes, now: i64) -> u64 {

@@ -35,7 +35,8 @@ impl Recorder {
     pub(crate) fn count_answer(&mut self, lease: &Lease, since: Timestamp, now: Timestamp) {
         let (hub, kind, name) = lease.work();
         self.stats.work(hub, kind).answered.record(now.since(since));
-        self.worker_times.record(lease.work(), since, now);
+        let version = lease.class.version.as_ref();
+        self.worker_times.record(lease.work(), version, since, now);
         if kind == WorkKind::Activity {
             self.stats.activity_ended(hub, name);
         }

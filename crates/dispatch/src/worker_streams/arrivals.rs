@@ -17,7 +17,10 @@ pub(super) struct AwaitedWork {
 
 impl AwaitedWork {
     pub(super) fn notify_of(&self, kind: WorkKind, class: &Class) {
-        if self.work.selects(kind, &class.name) {
+        if self
+            .work
+            .selects(kind, &class.name, class.version.as_deref())
+        {
             self.arrived.notify_one();
         }
     }
@@ -47,7 +50,8 @@ impl WorkerStreams {
         // Checked after the registration, so that no work is missed that becomes ready meanwhile.
         let AwaitedWork { work, arrived } = &*waiting.awaited;
         let is_queued = |kind| {
-            let selected = |class: &Class| work.selects(kind, &class.name);
+            let selected =
+                |class: &Class| work.selects(kind, &class.name, class.version.as_deref());
             self.partitions()
                 .iter()
                 .any(|it| it.has_queued(hub, kind, selected))

@@ -1,6 +1,7 @@
 //! Route that counts the instances that need attention.
 
 use axum::extract::{Path, State};
+use longhaul_engine::attention::Reason;
 use longhaul_http_types::Attention;
 
 use super::{Answer, answer};
@@ -18,7 +19,14 @@ pub(super) async fn attention(
     let hub = dashboard.hub(&hub)?;
     let as_of = dashboard.now();
     let summary = dashboard.router().attention(Some(hub.id)).await;
-    let mut attention = shown(&summary, as_of, |_| Some(hub.name.clone()));
+    // The work only refines the remedy for missing workers, so the response does not depend on it.
+    let work = match summary.reasons.contains_key(&(hub.id, Reason::NoWorker)) {
+        true => dashboard.work(Some(hub.id)).await.ok(),
+        false => None,
+    };
+    let mut attention = shown(&summary, &work.unwrap_or_default(), as_of, |_| {
+        Some(hub.name.clone())
+    });
     attention
         .groups
         .iter_mut()

@@ -149,7 +149,7 @@ async fn find(
         series: series(&history.steps, last, steps, step_seconds),
         failing: failing(history.failing, &names),
         causes,
-        attention: Some(attention::shown(&flagged, now, |hub| {
+        attention: Some(attention::shown(&flagged, &work, now, |hub| {
             let is_shown = ids.as_ref().is_none_or(|ids| ids.contains(&hub));
             names.get(&hub.0).filter(|_| is_shown).cloned()
         })),

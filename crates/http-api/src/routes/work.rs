@@ -4,6 +4,7 @@ use axum::extract::{Path, State};
 use longhaul_dispatch::WorkSelector;
 use longhaul_http_types::{Backlog, BacklogRow, ErrorCode, Load, WorkKind};
 use longhaul_proto::admin::v1 as admin;
+use longhaul_work_reports::selected_version;
 use longhaul_work_reports::streams::accepts;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -39,27 +40,44 @@ pub(super) async fn backlog(
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
 pub(super) struct LoadParameters {
     /// Counts only work items of this kind.
     kind: Option<WorkKind>,
     /// Counts only work items of the orchestration, activity or entity with this name.
     name: Option<String>,
+    /// Counts only orchestrations and activities with exactly this version. Ignored before release
+    /// 0.5.
+    version: Option<String>,
+    /// Counts only work items without a version, which include all entities. Ignored before release
+    /// 0.5.
+    unversioned: Option<bool>,
 }
 
-/// Returns the number of waiting and running work items, for use by autoscalers.
+/// Returns the number of waiting and running work items, for use by autoscalers. Unknown
+/// parameters are rejected.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/load", tag = "hubs", params(("hub" = String, Path), LoadParameters),
     responses((status = 200, body = Load)))]
 pub(super) async fn load(
     State(dashboard): State<Dashboard>,
     Path(hub): Path<String>,
-    Query(LoadParameters { kind, name }): Query<LoadParameters>,
+    Query(LoadParameters {
+        kind,
+        name,
+        version,
+        unversioned,
+    }): Query<LoadParameters>,
 ) -> Answer<Load> {
     let hub = dashboard.hub(&hub)?;
-    let work = dashboard.work(Some(hub.id)).await?;
+    let kind = kind.map(render::kind_to_engine);
+    let version = selected_version(kind, version.as_deref(), unversioned == Some(true));
+    let version = version.map_err(|it| Refusal::invalid(it.to_string()).about("version"))?;
     let selected = WorkSelector {
-        kind: kind.map(render::kind_to_engine),
+        kind,
         name,
+        version,
     };
+    let work = dashboard.work(Some(hub.id)).await?;
     let partitions = dashboard.partition_count();
     let load = longhaul_work_reports::load(&work, partitions, &selected, dashboard.now());
     answer(load.ok_or_else(|| {

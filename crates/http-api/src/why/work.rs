@@ -10,6 +10,7 @@ use longhaul_limiter::{Hold, PRIORITY_TAG};
 use longhaul_partition::Awaited;
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::Timestamp;
+use longhaul_work_reports::advice::version_advice;
 use longhaul_work_reports::streams;
 
 use super::free_slots::Wait;
@@ -417,22 +418,6 @@ impl<'a> WorkerPool<'a> {
             reason(ReasonKind::AtWorker, text)
         };
         Reason { worker, ..running }
-    }
-}
-
-/// Returns the advice for work whose version no worker accepts.
-fn version_advice((name, version): Class<'_>) -> Phrase {
-    let name = Phrase::name(name);
-    match version.filter(|it| !it.is_empty()).map(Phrase::name) {
-        Some(version) => phrase!(
-            "run a worker that has {name} in version {version} until its instances have finished",
-            name,
-            version
-        ),
-        None => phrase!(
-            "run a worker that accepts {name} without a version, and give new instances a version",
-            name
-        ),
     }
 }
 

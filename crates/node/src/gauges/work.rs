@@ -12,6 +12,7 @@ use metrics::gauge;
 
 use super::MetricLabels;
 use super::task_queues::QueueGauges;
+use super::versions::VersionLoads;
 
 const PENDING: &str = "longhaul_work_items_pending";
 const INFLIGHT: &str = "longhaul_work_items_inflight";
@@ -33,6 +34,7 @@ pub struct WorkGauges {
 struct Counted {
     by_kind: [CountedOfKind; WorkKind::ALL.len()],
     workers: u64,
+    by_version: VersionLoads,
 }
 
 #[derive(Default, Clone, Copy)]
@@ -71,6 +73,7 @@ impl WorkGauges {
         for (hub, name) in &hubs {
             let counted = counted.remove(hub).unwrap_or_default();
             hub_metrics::record(name.as_str(), || counted.set_gauges(name, now));
+            hub_metrics::replace(name.as_str(), || counted.by_version.set_gauges(name));
         }
     }
 
@@ -78,14 +81,18 @@ impl WorkGauges {
         let mut hubs: HashMap<HubId, Counted> = HashMap::new();
         let led = self.partitions.all_hosted();
         for row in led.iter().filter_map(|it| it.backlog(None)).flatten() {
-            let of_kind = &mut hubs.entry(row.hub).or_default().by_kind[row.kind as usize];
+            let hub = hubs.entry(row.hub).or_default();
+            hub.by_version.add_backlog(&row);
+            let of_kind = &mut hub.by_kind[row.kind as usize];
             of_kind.pending += row.queued;
             of_kind.inflight += row.out;
             let since = row.oldest.map(|(since, _)| since);
             of_kind.oldest = [of_kind.oldest, since].into_iter().flatten().min();
         }
         for work in led.iter().flat_map(|it| it.recent_work(None)) {
-            hubs.entry(work.hub).or_default().by_kind[work.kind as usize].recent += work.mean_out;
+            let hub = hubs.entry(work.hub).or_default();
+            hub.by_version.add_recent(&work);
+            hub.by_kind[work.kind as usize].recent += work.mean_out;
         }
         for stream in self.partitions.worker_streams().streams(None) {
             let hub = hubs.entry(stream.spec.hub).or_default();

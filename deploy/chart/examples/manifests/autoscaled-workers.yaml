@@ -35,6 +35,8 @@ spec:
       metadata:
         scalerAddress: longhaul.default:8080
         taskhubName: default
+        # If you run several versions side by side, count only the work for these workers:
+        # version: "1.0"
         # Work items per worker.
         maxConcurrentWorkItemsCount: "10"
         # The environment variable above. KEDA authenticates with its value.

@@ -1,17 +1,22 @@
 """Changed code is deployed under open instances, which are watched and repaired through any node of a cluster."""
 
 import json
+import re
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
+from urllib.error import HTTPError
+from urllib.request import urlopen
 
+import grpc
 import pytest
 from durabletask import task
 from durabletask.internal import orchestrator_service_pb2 as pb
 from durabletask.worker import VersionFailureStrategy, VersioningOptions, VersionMatchStrategy
 from support.api import Api
-from support.hub import Hub
-from support.server import Node, Server, three_nodes
+from support.hub import Hub, quick_reconnect
+from support.releases import release_of, released_builds, released_program
+from support.server import Node, Server, binary, three_nodes
 from support.waiting import eventually
 
 pytestmark = [pytest.mark.own_server, pytest.mark.timeout(300)]
@@ -29,6 +34,57 @@ def reserve(_context, _input) -> None:
 
 def checkout(ctx: task.OrchestrationContext, _):
     yield ctx.call_sub_orchestrator("payment", instance_id=f"{ctx.instance_id}.payment")
+
+
+def receipt(_context, _input) -> None:
+    pass
+
+
+def refund(ctx: task.OrchestrationContext, count: int):
+    """Completes without waiting for its receipts."""
+    for _ in range(count):
+        ctx.call_activity(receipt)
+    yield ctx.call_activity(reserve)
+
+
+def deploy_refunds(hub: Hub, version: str):
+    versioning = VersioningOptions(version, version, VersionMatchStrategy.STRICT, VersionFailureStrategy.REJECT)
+    return hub.worker(orchestrators=[refund], activities=[reserve, receipt], versioning=versioning, filters="auto",
+                      **quick_reconnect())
+
+
+def leave_receipts(node: Server, hub: Hub, instances: int, each: int) -> None:
+    """Completes refunds of version 1.0 whose receipts stay in a paused task queue."""
+    node.prints("queue set mails --activities receipt")
+    node.prints("queue pause mails")
+    for instance in [hub.start("refund", version="1.0", input=str(each)) for _ in range(instances)]:
+        hub.completed(instance)
+
+
+def totals(node: Server, expected: dict[str, tuple[int, int, str]]) -> None:
+    """Waits until the summary has these open instances, activities and states. A complete count must have them at once."""
+    def matches() -> bool:
+        summary = Api(node).get("versions")["summary"]
+        found = {it["version"]: (it["open"], it["activities"], it["state"]) for it in summary["versions"]}
+        if summary["complete"]:
+            assert found["1.0"][:2] == expected["1.0"][:2]
+        return found == expected
+    eventually(matches, within=60, every=0.2, what=lambda: f"{expected}, not {Api(node).get('versions')}")
+
+
+def keda_reports(node: Server, version: str, seconds: float) -> list[bool]:
+    """Returns whether a version needs workers, each time that KEDA's stream reports it within this time."""
+    def field(number: int, content: bytes) -> bytes:
+        return bytes([number << 3 | 2, len(content)]) + content
+
+    metadata = {"taskhubName": "default", "maxConcurrentWorkItemsCount": "10", "version": version}
+    trigger = b"".join(field(3, field(1, key.encode()) + field(2, value.encode())) for key, value in metadata.items())
+    reports = []
+    with grpc.insecure_channel(node.address) as channel, pytest.raises(grpc.RpcError) as ended:
+        for message in channel.unary_stream("/externalscaler.ExternalScaler/StreamIsActive")(trigger, timeout=seconds):
+            reports.append(bool(message))
+    assert ended.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED, ended.value
+    return reports
 
 
 @pytest.fixture
@@ -91,6 +147,100 @@ def test_a_version_has_drained_only_if_every_partition_says_so(nodes: list[Node]
     nodes[1].kill()
     shows(nodes[0], {"1.0": (0, 1, "unknown"), "2.0": (0, 1, "unknown")})
     assert "partitions did not answer" in nodes[0].prints("instance versions")
+
+
+def test_a_version_has_not_drained_while_its_activities_wait_on_disk(tmp_path: Path):
+    nodes = [Node(tmp_path, f"node-{number + 1}", binary()) for number in range(3)]
+    try:
+        for node in nodes:
+            node.run_as(binary(), LONGHAUL_MEMORY__WAITING="4MiB")
+            node.configure(nodes)
+            node.spawn()
+        for node in nodes:
+            node.wait_ready()
+        with closing(Hub(nodes[0].address)) as hub:
+            old, _ = deploy_refunds(hub, "1.0"), deploy_refunds(hub, "2.0")
+            leave_receipts(nodes[0], hub, instances=12, each=500)
+            drained = {"2.0": (0, 0, "drained")}
+            for node in nodes:
+                totals(node, drained | {"1.0": (0, 6000, "active")})
+            for selection in ("--version 1.0", "--name refund"):
+                waited = nodes[1].cli(f"longhaul instance versions {selection} --wait-drained --timeout 3s")
+                assert waited.returncode == 6 and "6000 activities" in waited.stderr, waited.stderr
+
+            old.stop()
+            nodes[2].kill()
+            totals(nodes[1], drained | {"1.0": (0, 6000, "no-worker")})
+            deploy_refunds(hub, "1.0")
+            nodes[0].prints("queue resume mails")
+            assert nodes[1].prints("instance versions --version 1.0 --wait-drained") == "drained\n"
+            eventually(lambda: Api(nodes[0]).get("backlog")["items"] == [], within=3, what="an empty backlog")
+    finally:
+        for node in nodes:
+            node.kill()
+
+
+@pytest.mark.parametrize("build", released_builds())
+def test_no_version_has_drained_while_a_leader_cannot_count_activities(build: Path, tmp_path: Path):
+    released = released_program(build, tmp_path)
+    if release_of(released) != "0.4":
+        pytest.skip("only 0.4 counts instances by version, but not activities")
+    nodes = [Node(tmp_path, f"node-{number + 1}", released if number else binary()) for number in range(3)]
+    try:
+        for node in nodes:
+            node.configure(nodes)
+            node.spawn()
+        for node in nodes:
+            node.wait_ready()
+        with closing(Hub(nodes[0].address)) as hub:
+            deploy_refunds(hub, "1.0")
+            deploy_refunds(hub, "2.0")
+            leave_receipts(nodes[0], hub, instances=12, each=2)
+            for _ in range(12):
+                hub.start("order", version="3.0")
+            eventually(lambda: [Api(nodes[0]).get("load", version=it)["pending"] for it in ("3.0", "4.0")] == [12, 0])
+            # The other nodes announce waiting work of any version.
+            assert (keda_reports(nodes[0], "3.0", 5), keda_reports(nodes[0], "4.0", 5)) == ([True], [False])
+            waited = nodes[0].cli("longhaul instance versions --version 2.0 --wait-drained --timeout 3s")
+            assert waited.returncode == 6 and "upgrade all nodes" in waited.stderr, waited.stderr
+            refused = nodes[1].cli("longhaul instance versions --version 1.0 --wait-drained")
+            assert refused.returncode == 5 and "upgrade" in refused.stderr, refused.stderr
+
+            # The upgrade does not have to be finalized.
+            for node in nodes[1:]:
+                node.stop()
+                node.run_as(binary(), LONGHAUL_NODE__COMPATIBLE_WITH="0.4")
+                node.start()
+            totals(nodes[1], {"1.0": (0, 24, "active"), "2.0": (0, 0, "drained"), "3.0": (12, 0, "no-worker")})
+    finally:
+        for node in nodes:
+            node.kill()
+
+
+def test_the_load_of_each_version_is_available_to_autoscalers(nodes: list[Node], hub: Hub):
+    def metrics() -> dict[str, float]:
+        loads: dict[str, float] = {}
+        for node in nodes:
+            with urlopen(f"http://127.0.0.1:{node.dashboard_port}/metrics", timeout=30) as page:
+                for version, load in re.findall(r'^longhaul_version_load{.*version="(.*)"} (\S+)$', page.read().decode(), re.M):
+                    loads[version] = loads.get(version, 0) + float(load)
+        return loads
+
+    old = [hub.start("order", version="1.0") for _ in range(2)]
+    for version in [None] + ["2.0"] * 20:
+        hub.start("order", version=version)
+    api = Api(nodes[1])
+    selections = [{}, {"version": "1.0"}, {"version": "2.0"}, {"version": "0.9"}, {"unversioned": "true"}]
+    eventually(lambda: [api.get("load", **it)["total"] for it in selections] == [23, 2, 20, 0, 1])
+    eventually(lambda: metrics() == {"1.0": 2, "2.0": 20, "": 1}, what=lambda: str(metrics()))
+    for wrong in ({"verson": "1.0"}, {"version": ""}, {"version": "1.0", "unversioned": "true"}, {"version": "1.0", "kind": "entity"}):
+        with pytest.raises(HTTPError, match="400") as refused:
+            api.get("load", **wrong)
+        assert "version" in refused.value.read().decode()
+
+    for instance in old:
+        api.post(f"orchestrations/{instance}/terminate")
+    eventually(lambda: metrics() == {"2.0": 20, "": 1}, within=60, every=0.5, what=lambda: str(metrics()))
 
 
 @pytest.mark.parametrize("selection", ["-q status:failed", "--all"])

@@ -188,6 +188,9 @@ async fn an_instance_without_a_worker_is_explained_and_controlled() {
         ("?kind=orchestration&name=OrderFlow", 1),
         ("?kind=activity", 0),
         ("?name=Other", 0),
+        ("?version=1.0", 0),
+        ("?version=2.0", 1),
+        ("?unversioned=true", 0),
     ] {
         let load = get(&node, &format!("{HUB}/load{query}")).await;
         assert_eq!(load["pending"], pending, "{query}: {load}");

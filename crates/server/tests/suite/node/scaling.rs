@@ -82,9 +82,14 @@ pub(crate) async fn next(stream: &mut Streaming<IsActiveResponse>) -> Result<Opt
 }
 
 async fn begin(client: &Client, id: &str) {
+    begin_in(client, id, None).await;
+}
+
+async fn begin_in(client: &Client, id: &str, version: Option<&str>) {
     let request = CreateInstanceRequest {
         instance_id: id.to_owned(),
         name: "Order".to_owned(),
+        version: version.map(Into::into),
         ..CreateInstanceRequest::default()
     };
     client.start(request).await.expect("started");
@@ -248,5 +253,38 @@ async fn every_node_of_a_cluster_answers_for_the_whole_task_hub() {
         let found = keda.poll().await.expect("answered");
         assert_eq!(found, (2.0, 0.0, false));
     }
+    futures::future::join_all(nodes.into_iter().map(Server::stop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trigger_for_a_version_sees_only_that_version_on_every_node() {
+    let dirs = [new_dir(), new_dir(), new_dir()];
+    let nodes = start_cluster(&dirs).await;
+    let idle = Keda::connect(&nodes[1], &[("version", "0.9")]).await;
+    let old = Keda::connect(&nodes[2], &[("version", "1.0")]).await;
+    let plain = Keda::connect(&nodes[0], &[("unversioned", "true")]).await;
+    let orders = connect_to(&nodes[0], "orders").await;
+    for id in 0..12 {
+        begin_in(&orders, &format!("new-{id}"), Some("2.0")).await;
+    }
+    begin(&orders, "plain").await;
+    let mut stream = old.stream().await.expect("opened");
+    assert_eq!(next(&mut stream).await.expect("open"), Some(false));
+    for id in ["old-1", "old-2"] {
+        begin_in(&orders, id, Some("1.0")).await;
+    }
+    assert_eq!(next(&mut stream).await.expect("open"), Some(true));
+    for node in &nodes {
+        let new = Keda::connect(node, &[("version", "2.0")]).await;
+        assert_eq!(new.poll().await.expect("answered"), (2.0, 12.0, true));
+    }
+    assert_eq!(old.poll().await.expect("answered"), (2.0, 2.0, true));
+    assert_eq!(plain.poll().await.expect("answered"), (2.0, 1.0, true));
+
+    // Recently finished work also counts only for its own version.
+    let worker = complete(&orders, 15).await;
+    assert!(old.poll().await.expect("answered").2);
+    assert_eq!(idle.poll().await.expect("answered"), (2.0, 0.0, false));
+    drop(worker);
     futures::future::join_all(nodes.into_iter().map(Server::stop)).await;
 }
