@@ -96,7 +96,7 @@ pub use versions::{
 };
 pub use why::{ChainLink, Concern, Reason, ReasonKind, Why, WorkerRef};
 pub use workers::{
-    Backlog, BacklogRow, Load, NameFilter, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails,
+    Backlog, BacklogRow, Load, LoadReport, NameFilter, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails,
     WorkerFilters, Workers,
 };
 pub use zone::{UnknownZone, Zone};

@@ -205,3 +205,15 @@ pub struct Load {
     /// Number of connected workers.
     pub workers: u64,
 }
+
+/// The response to a request for the load.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LoadReport {
+    /// The load.
+    #[serde(flatten)]
+    pub load: Load,
+    /// The query parameters that the server does not know, and has ignored. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignored_parameters: Vec<String>,
+}

@@ -1,8 +1,10 @@
 //! Routes for connected workers and the backlog.
 
+use std::collections::BTreeMap;
+
 use axum::extract::{Path, State};
 use longhaul_dispatch::WorkSelector;
-use longhaul_http_types::{Backlog, BacklogRow, ErrorCode, Load, WorkKind};
+use longhaul_http_types::{Backlog, BacklogRow, ErrorCode, LoadReport, WorkKind};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_work_reports::selected_version;
 use longhaul_work_reports::streams::accepts;
@@ -40,7 +42,6 @@ pub(super) async fn backlog(
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub(super) struct LoadParameters {
     /// Counts only work items of this kind.
     kind: Option<WorkKind>,
@@ -54,10 +55,13 @@ pub(super) struct LoadParameters {
     unversioned: Option<bool>,
 }
 
-/// Returns the number of waiting and running work items, for use by autoscalers. Unknown
-/// parameters are rejected.
+impl LoadParameters {
+    const NAMES: [&str; 4] = ["kind", "name", "version", "unversioned"];
+}
+
+/// Returns the number of waiting and running work items, for use by autoscalers.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/load", tag = "hubs", params(("hub" = String, Path), LoadParameters),
-    responses((status = 200, body = Load)))]
+    responses((status = 200, body = LoadReport)))]
 pub(super) async fn load(
     State(dashboard): State<Dashboard>,
     Path(hub): Path<String>,
@@ -67,7 +71,8 @@ pub(super) async fn load(
         version,
         unversioned,
     }): Query<LoadParameters>,
-) -> Answer<Load> {
+    Query(mut others): Query<BTreeMap<String, String>>,
+) -> Answer<LoadReport> {
     let hub = dashboard.hub(&hub)?;
     let kind = kind.map(render::kind_to_engine);
     let version = selected_version(kind, version.as_deref(), unversioned == Some(true));
@@ -80,12 +85,17 @@ pub(super) async fn load(
     let work = dashboard.work(Some(hub.id)).await?;
     let partitions = dashboard.partition_count();
     let load = longhaul_work_reports::load(&work, partitions, &selected, dashboard.now());
-    answer(load.ok_or_else(|| {
+    let load = load.ok_or_else(|| {
         Refusal::new(
             ErrorCode::Unavailable,
             "some partitions are not responding, so the load is unknown",
         )
-    })?)
+    })?;
+    others.retain(|name, _| !LoadParameters::NAMES.contains(&name.as_str()));
+    answer(LoadReport {
+        load,
+        ignored_parameters: others.into_keys().collect(),
+    })
 }
 
 fn row(waiting: &admin::WaitingWork, streams: &[admin::WorkerStream]) -> BacklogRow {

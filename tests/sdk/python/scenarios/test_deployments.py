@@ -233,7 +233,9 @@ def test_the_load_of_each_version_is_available_to_autoscalers(nodes: list[Node],
     selections = [{}, {"version": "1.0"}, {"version": "2.0"}, {"version": "0.9"}, {"unversioned": "true"}]
     eventually(lambda: [api.get("load", **it)["total"] for it in selections] == [23, 2, 20, 0, 1])
     eventually(lambda: metrics() == {"1.0": 2, "2.0": 20, "": 1}, what=lambda: str(metrics()))
-    for wrong in ({"verson": "1.0"}, {"version": ""}, {"version": "1.0", "unversioned": "true"}, {"version": "1.0", "kind": "entity"}):
+    misspelled = api.get("load", verson="1.0", kind="orchestration")
+    assert (misspelled["total"], misspelled["ignoredParameters"]) == (23, ["verson"])
+    for wrong in ({"version": ""}, {"version": "1.0", "unversioned": "true"}, {"version": "1.0", "kind": "entity"}):
         with pytest.raises(HTTPError, match="400") as refused:
             api.get("load", **wrong)
         assert "version" in refused.value.read().decode()

@@ -17,7 +17,7 @@ use crate::session::Session;
 use crate::target::InHub;
 use crate::text::or_dash;
 
-const EARLIER_RELEASE: &str = "the server runs release 0.4, which cannot count activities; upgrade it to see whether a version has drained";
+const EARLIER_RELEASE: &str = "the server runs release 0.4, which counts only instances; activities of this version may still be queued or running";
 
 /// Arguments of `longhaul instance versions`.
 #[derive(Debug, Args)]
@@ -106,20 +106,22 @@ async fn until_drained(
     session: &mut Session<'_>,
 ) -> Result<Versions, Failure> {
     let (mut has_answered, mut is_known, mut was_drained) = (false, args.allow_unknown, false);
+    let mut counts_activities = false;
     loop {
         let pending = match find(api, args).await {
             // During a rolling upgrade, a load balancer may send the next request to an upgraded node.
-            Ok(Versions { summary: None, .. }) if has_answered => Some(EARLIER_RELEASE.to_owned()),
+            Ok(Versions { summary: None, .. }) if counts_activities => Some(EARLIER_RELEASE.to_owned()),
             Ok(found) => {
                 let summary = found.summary.as_ref();
-                let summary =
-                    summary.ok_or_else(|| Failure::new(FailureKind::Refused, EARLIER_RELEASE))?;
-                has_answered = true;
-                is_known |= !summary.versions.is_empty();
-                let pending = remaining(summary);
+                (has_answered, counts_activities) = (true, summary.is_some());
+                is_known |= summary.map_or(found.items.len(), |it| it.versions.len()) > 0;
+                let pending = summary.map_or_else(|| remaining_instances(&found), remaining);
                 if pending.is_none() && was_drained {
                     if !is_known {
                         check_stored(api, args).await?;
+                    }
+                    if !counts_activities {
+                        session.tell(format!("warning: {EARLIER_RELEASE}"));
                     }
                     return Ok(found);
                 }
@@ -191,4 +193,14 @@ fn remaining(summary: &VersionSummary) -> Option<String> {
             false => work,
         },
     )
+}
+
+/// Does the same for the response of release 0.4, which has no summary.
+fn remaining_instances(found: &Versions) -> Option<String> {
+    if !found.complete {
+        let because = or_dash(found.incomplete_because.as_deref());
+        return Some(format!("the count is incomplete: {because}"));
+    }
+    let open: u64 = found.items.iter().map(|it| it.open).sum();
+    (open > 0).then(|| format!("{open} open"))
 }

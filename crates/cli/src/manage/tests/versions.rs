@@ -67,11 +67,12 @@ async fn the_wait_continues_while_activities_remain_or_cannot_be_counted() {
 }
 
 #[tokio::test]
-async fn a_server_that_cannot_count_activities_is_not_waited_for() {
+async fn a_server_that_cannot_count_activities_is_believed_with_a_warning() {
     let api = FakeApi::start().await;
-    api.answer(200, without_summary());
+    (0..2).for_each(|_| api.answer(200, without_summary()));
     let ended = typed(&api, &[&WAIT[..], &["--version", "1.0"]].concat()).await;
-    assert_eq!((ended.code, &*ended.results), (5, ""), "{ended:?}");
+    assert_eq!((ended.code, ended.results.trim()), (0, "drained"), "{ended:?}");
+    assert!(ended.progress.contains("counts only instances"), "{ended:?}");
 }
 
 #[tokio::test]
