@@ -30,8 +30,8 @@ impl CommandTarget {
         }
     }
 
-    /// Adjusts the target to the state to which the command will be applied. The first turn after a rewind is never
-    /// idle, even if it consumes nothing and has no results, because the worker would not complete it in the same way
+    /// Adjusts the target to the state to which the command will be applied. A forced turn or the first turn after a rewind
+    /// is never idle, even if it consumes nothing and has no results, because the worker would not complete it in the same way
     /// again.
     pub fn before(self, tables: &mut dyn Tables) -> Result<Self, TableFault> {
         Ok(match self {

@@ -78,6 +78,7 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
             terminate::request(context, &key, request)?
         }
         Command::CompleteTurn(turn) => turn::complete(context, *turn)?,
+        Command::ForceTurn { key } => turn::force(context, &key)?,
         Command::CompleteActivity {
             key,
             execution,

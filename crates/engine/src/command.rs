@@ -158,6 +158,11 @@ pub enum Command {
         /// Their action ids.
         timer_ids: Vec<i32>,
     },
+    /// A client asks for a turn of a running instance, even if no message waits. Needs [`longhaul_types::Feature::ForcedTurns`].
+    ForceTurn {
+        /// The instance.
+        key: InstanceKey,
+    },
     /// Messages from another partition, numbered without a gap from `first`.
     Deliver {
         /// The sending partition.

@@ -94,6 +94,7 @@ pub fn may_reach(command: &Command, key: &InstanceKey, instance: &Instance) -> b
         Command::RaiseEvent { key: named, .. }
         | Command::CompleteActivity { key: named, .. }
         | Command::FireEarly { key: named, .. }
+        | Command::ForceTurn { key: named }
         | Command::Suspend { key: named, .. }
         | Command::Resume { key: named, .. } => named == key,
         Command::FireTimers(timers) => timers.iter().any(|it| it.key == *key),

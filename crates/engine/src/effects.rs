@@ -36,7 +36,7 @@ pub enum Reply {
     NotEnded(Status),
     /// Only a failed instance can be rewound, and this one is in another state; nothing changed.
     NotFailed(Status),
-    /// The instance has ended, is in a critical section, or lacks the step to rewind from; nothing changed.
+    /// The instance has ended, is in a critical section, lacks the step to rewind from, or cannot take a forced turn; nothing changed.
     Refused,
     /// The partition was split, and does not own all that the command is for; nothing changed.
     Moved,

@@ -110,7 +110,8 @@ pub struct Instance {
     pub history: History,
     /// Whether the history holds an ExecutionRewound, which workers must not be shown.
     pub rewound: bool,
-    /// Whether a turn is due even if the inbox is empty, because a rewound execution has not been replayed yet.
+    /// Whether a turn is due even if the inbox is empty, because a rewound execution has not been replayed yet, or a client has asked
+    /// for a replay.
     pub replay_pending: bool,
 }
 

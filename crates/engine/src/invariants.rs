@@ -109,9 +109,9 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-14",
-            "only a live, rewound instance waits for its replay; only such an instance regains or postpones locks",
-            (!instance.replay_pending || (instance.rewound && !terminal))
-                && (!instance.regains_locks() || instance.replay_pending)
+            "only a live instance that has begun waits for a replay; it regains or postpones locks only before the replay after a rewind",
+            (!instance.replay_pending || (instance.status != Status::Pending && !terminal))
+                && (!instance.regains_locks() || (instance.rewound && instance.replay_pending))
                 && (!postpones || instance.regains_locks()),
         ),
         (

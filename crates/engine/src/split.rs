@@ -144,6 +144,7 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         | Command::RewindFrom { key, .. }
         | Command::Restart { key, .. }
         | Command::FireEarly { key, .. }
+        | Command::ForceTurn { key }
         | Command::ForceTerminate { key, .. }
         | Command::SignalEntity { key, .. } => key,
         Command::Remove { .. }

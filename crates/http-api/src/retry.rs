@@ -1,4 +1,4 @@
-//! Retries now: fires the timers with which steps back off, and offers parked work to workers.
+//! Retries now: fires the timers with which steps back off, offers parked work to workers, and forces a turn on request.
 
 use bytes::Bytes;
 use longhaul_engine::{Command, InstanceKey, Reply};
@@ -28,6 +28,47 @@ pub(crate) async fn now(
     key: &InstanceKey,
     timers: Timers,
 ) -> Result<Retried, Refusal> {
+    match hasten(dashboard, key, timers).await? {
+        (retried, uncertain) if retried.steps + retried.parked == 0 => {
+            Err(nothing_waits(uncertain))
+        }
+        (retried, _) => Ok(retried),
+    }
+}
+
+/// Has a worker replay a running instance, and also retries any of its work that waits for another attempt.
+///
+/// # Errors
+/// `failed_precondition` if the instance cannot take a turn without new events.
+pub(crate) async fn with_replay(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    timers: Timers,
+) -> Result<Retried, Refusal> {
+    dashboard.router().require(Feature::ForcedTurns)?;
+    let force = Command::ForceTurn { key: key.clone() };
+    if dashboard.router().client(key).propose(force).await? != Reply::Done {
+        let id = key.id.as_str();
+        let message = format!(
+            "cannot replay instance {id:?}: only running instances can be replayed, and not those of Durable Functions"
+        );
+        return Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+            .about("replay")
+            .hint("run `longhaul instance why` to see what the instance is waiting for"));
+    }
+    let (retried, _) = hasten(dashboard, key, timers).await?;
+    Ok(Retried {
+        replay: Some(true),
+        ..retried
+    })
+}
+
+/// Fires the timers and offers the parked work. Also returns the name of a step whose timer is not known to be one of a policy.
+async fn hasten(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    timers: Timers,
+) -> Result<(Retried, Option<Phrase>), Refusal> {
     dashboard.router().require(Feature::RetryNow)?;
     let client = dashboard.router().client(key);
     let (mut steps, mut uncertain) = (0, None);
@@ -47,14 +88,13 @@ pub(crate) async fn now(
         }
     }
     let parked = u64::from(client.offer_parked(key).await?);
-    if steps + parked == 0 {
-        return Err(nothing_waits(uncertain));
-    }
-    Ok(Retried {
+    let retried = Retried {
         instance_id: key.id.as_str().to_owned(),
         steps,
         parked,
-    })
+        replay: None,
+    };
+    Ok((retried, uncertain))
 }
 
 /// Returns the action ids of the timers to fire, and the name of a step whose timer is not known to be one of a policy.

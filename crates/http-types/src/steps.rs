@@ -135,9 +135,13 @@ pub struct RetryRequest {
     /// delays. The code may have handled that failure and be waiting for something else. Default:
     /// `false`.
     pub force: Option<bool>,
+    /// Whether to also have a worker replay the instance, even if it has no new events. This resumes
+    /// an instance that stalled under code that has since been rolled back. Default: `false`.
+    pub replay: Option<bool>,
 }
 
 /// Result of a request to retry immediately.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Retried {
@@ -147,4 +151,6 @@ pub struct Retried {
     pub steps: u64,
     /// Number of parked work items that were offered to workers.
     pub parked: u64,
+    /// `true` if a replay was requested and is now waiting for a worker. Absent otherwise.
+    pub replay: Option<bool>,
 }

@@ -32,6 +32,8 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::Rewind { .. }
         | Command::RewindFrom { .. }
         | Command::By { .. }
+        // A repetition would force a second turn, or be refused because the first one has ended the instance.
+        | Command::ForceTurn { .. }
         // The repetition finds no timer, but the caller needs the reply to the first attempt.
         | Command::FireEarly { .. }
         // An entity remembers only a few ids of requests, and other signals may arrive between the attempts.

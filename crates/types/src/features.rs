@@ -162,6 +162,8 @@ features! {
         "The write-ahead log is not compressed.";
     CompressedSnapshots: 8, Catalog, "compress snapshots",
         "Snapshots are sent uncompressed, so replacing a node takes longer.";
+    ForcedTurns: 8, Catalog, "replay an instance on request",
+        "[`instance retry --replay`](../operate/attention.md#replay-a-stalled-instance) is unavailable.";
     SearchIndex: 8, Catalog, "index instances by name and tag",
         "Searches by name or tag scan all instances.";
     CodeMismatchHolds: 8, Catalog, "hold work on a code mismatch",

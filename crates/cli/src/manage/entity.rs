@@ -5,7 +5,7 @@ use std::cell::Cell;
 use clap::{Args, Subcommand};
 use longhaul_http_types::{
     CleanRequest, Cleaned, EntitiesDeleted, Entity, EntityDeletion, FailedOperations, InstanceRef,
-    Page, SignalRequest, StateSize,
+    Page, RetryRequest, SignalRequest, StateSize,
 };
 
 use super::input::{Input, time};
@@ -151,7 +151,9 @@ pub(super) async fn execute(
             );
             session.say(named.target.target.output, shown(&signaled, table))?;
         }
-        EntityCommand::Retry(named) => return retry(named, "entities", false, session).await,
+        EntityCommand::Retry(named) => {
+            return retry(named, "entities", RetryRequest::default(), session).await;
+        }
         EntityCommand::Delete(args) => delete(args, session).await?,
         EntityCommand::Clean(target) => {
             let api = Api::open_hub(&target)?;

@@ -1,5 +1,5 @@
 //! Commits a turn: consumes its messages, appends its events to the history, and starts what it asked for, all or
-//! nothing.
+//! nothing. Also lets a client ask for a turn.
 
 use bytes::{Bytes, BytesMut};
 use longhaul_types::{ExecutionId, Feature, limits};
@@ -18,6 +18,23 @@ use crate::key::InstanceKey;
 use crate::lists::{self, map, queue};
 use crate::message::{Creation, Message, MessageBody};
 use crate::tables::TableFault;
+
+/// Makes a turn of a running instance due, so that a worker replays its history and sends any actions that are missing from it.
+///
+/// Refuses an instance whose history is written by clients, because these only run a turn that has a new event.
+pub(crate) fn force(context: &mut Context<'_>, key: &InstanceKey) -> Result<Reply, TableFault> {
+    let Some(instance) = context.tables.instance(key)? else {
+        return Ok(Reply::NotFound);
+    };
+    if instance.effective_status() != Status::Running || instance.dialect.is_written_by_clients() {
+        return Ok(Reply::Refused);
+    }
+    let instance = context.tables.instance_mut(key)?.expect("just read");
+    instance.replay_pending = true;
+    instance.touch(context.real);
+    context.offer_turn(key)?;
+    Ok(Reply::Done)
+}
 
 pub(crate) fn complete(
     context: &mut Context<'_>,

@@ -24,6 +24,7 @@ mod early_timers;
 mod entity_failures;
 mod event_bytes;
 mod event_reading;
+mod forced_turns;
 mod framing;
 mod history_rules;
 mod mismatches;

@@ -107,7 +107,11 @@ fn every_broken_invariant_is_named() {
         entities: vec![InstanceId::trusted("@a@1")],
         hold,
     };
-    check("INV-14", running(), |it| it.replay_pending = true);
+    check("INV-14", pending(), |it| it.replay_pending = true);
+    check("INV-14", running(), |it| {
+        it.replay_pending = true;
+        _ = it.locks.insert("section".into(), locks(Hold::Regained));
+    });
     check("INV-14", ended(), |it| {
         (it.rewound, it.replay_pending) = (true, true)
     });

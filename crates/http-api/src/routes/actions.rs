@@ -155,7 +155,7 @@ pub(super) async fn rewind(
 }
 
 /// Retries immediately: skips the delay of steps waiting for their next attempt, and offers parked
-/// work to workers.
+/// work to workers. On request, also has a worker replay the instance.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/retry", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RetryRequest,
     responses((status = 200, body = Retried)))]
@@ -171,7 +171,10 @@ pub(super) async fn retry(
     } else {
         Timers::OfPolicies(None)
     };
-    answer(retry::now(&dashboard, &key, timers).await?)
+    answer(match how.replay {
+        Some(true) => retry::with_replay(&dashboard, &key, timers).await?,
+        _ => retry::now(&dashboard, &key, timers).await?,
+    })
 }
 
 /// Deletes a finished instance.

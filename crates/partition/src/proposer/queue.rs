@@ -198,6 +198,7 @@ fn weight(command: &Command) -> usize {
         Command::AckOutbox { .. }
         | Command::AckOutboxes(_)
         | Command::Restart { .. }
+        | Command::ForceTurn { .. }
         | Command::RaiseFeatureLevel(_)
         | Command::NoteUpload(_)
         | Command::Seal(_)

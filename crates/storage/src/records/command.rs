@@ -177,6 +177,7 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
         Command::FireTimers(due) => Body::FireTimers(c::FireTimers {
             timers: due.iter().map(due_timer_to_wire).collect(),
         }),
+        Command::ForceTurn { key } => Body::ForceTurn(key_to_wire(key)),
         Command::FireEarly {
             key,
             execution,
@@ -315,6 +316,9 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
             let timers = fire.timers.into_iter().map(due_timer);
             Command::FireTimers(timers.collect::<Result<_, _>>()?)
         }
+        Body::ForceTurn(target) => Command::ForceTurn {
+            key: key(Some(target))?,
+        },
         Body::FireEarly(fire) => Command::FireEarly {
             key: key(fire.key)?,
             execution: execution(&fire.execution_id)?,

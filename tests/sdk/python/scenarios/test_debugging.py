@@ -169,6 +169,39 @@ def test_retry_now_offers_parked_work(nodes: list[Node], hub: Hub):
     assert hub.completed("parked") == 7
 
 
+def test_a_replay_resumes_an_instance_that_stalled_under_code_that_returned_early(nodes: list[Node], hub: Hub):
+    is_broken, steps = threading.Event(), []
+
+    def note(_, step: str) -> None:
+        steps.append(step)
+
+    def shipment(ctx: task.OrchestrationContext, _):
+        if is_broken.is_set():
+            return "skipped"
+        yield ctx.call_activity(note, input="reserve")
+        ctx.set_custom_status("waiting")
+        yield ctx.wait_for_external_event("paid")
+        yield ctx.call_activity(note, input="ship")
+        return "shipped"
+
+    api = Api(nodes[1])
+    hub.start("shipment", instance_id="stalled")
+    assert "only running instances" in api.refused("orchestrations/stalled/retry", replay=True)
+    hub.worker(orchestrators=[shipment], activities=[note], filters="auto")
+    eventually(lambda: hub.state("stalled").customStatus.value == '"waiting"', what="the wait for the event")
+    before = len(hub.history("stalled"))
+    assert api.post("orchestrations/stalled/retry", replay=True) == {"instanceId": "stalled", "steps": 0, "parked": 0, "replay": True}
+    eventually(lambda: len(hub.history("stalled")) == before + 1, what="a turn that changes nothing")
+
+    is_broken.set()
+    hub.client.raise_orchestration_event("stalled", "paid")
+    eventually(lambda: any(it.HasField("eventRaised") for it in hub.history("stalled")), what="the turn of the broken code")
+    is_broken.clear()
+    assert "no step waiting" in api.refused("orchestrations/stalled/retry")
+    assert "replay requested" in nodes[2].prints("instance retry stalled --replay")
+    assert hub.completed("stalled") == "shipped" and steps == ["reserve", "ship"]
+
+
 def test_the_timeout_after_a_policy_has_given_up_is_not_fired(nodes: list[Node], hub: Hub):
     api = Api(nodes[1])
     hub.start("escalate", instance_id="escalated")

@@ -123,13 +123,10 @@ pub(super) async fn rewind(
 pub(in super::super) async fn retry(
     named: Identified,
     kind: &str,
-    force: bool,
+    request: RetryRequest,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&named.target)?;
-    let request = RetryRequest {
-        force: force.then_some(true),
-    };
     let retried: Retried = api
         .post(&api.in_hub(&[kind, &named.id, "retry"]), &request)
         .await?;
@@ -141,10 +138,11 @@ pub(in super::super) async fn retry(
         .iter()
         .filter(|(count, _)| *count > 0)
         .map(|(count, what)| format!("{what}: {count}"));
+    let replay = (retried.replay == Some(true)).then(|| "replay requested".to_owned());
     let table = format!(
         "{}: {}",
         one_line(&retried.instance_id),
-        Vec::from_iter(done).join(", ")
+        Vec::from_iter(done.chain(replay)).join(", ")
     );
     session.say(named.target.target.output, shown(&retried, table))?;
     Ok(Outcome::Done)

@@ -8,7 +8,7 @@ pub(super) mod tables;
 mod versions;
 
 use clap::{Args, Subcommand, ValueEnum};
-use longhaul_http_types::Status;
+use longhaul_http_types::{RetryRequest, Status};
 
 use super::input::{Input, tag};
 use super::selection::Selection;
@@ -113,6 +113,10 @@ pub enum InstanceCommand {
         /// be a sleep or timeout in your code
         #[arg(long)]
         force: bool,
+        /// Also have a worker replay the instance, even if it has no new events. Use this for an instance that has stalled since
+        /// you rolled back a deployment
+        #[arg(long)]
+        replay: bool,
     },
     /// Delete a finished instance and its history
     Purge {
@@ -304,8 +308,16 @@ pub(super) async fn execute(
         InstanceCommand::Rewind { reasoned, from, .. } => {
             change::rewind(reasoned, from, session).await
         }
-        InstanceCommand::Retry { named, force } => {
-            change::retry(named, "orchestrations", force, session).await
+        InstanceCommand::Retry {
+            named,
+            force,
+            replay,
+        } => {
+            let request = RetryRequest {
+                force: force.then_some(true),
+                replay: replay.then_some(true),
+            };
+            change::retry(named, "orchestrations", request, session).await
         }
         InstanceCommand::Attention(args) => attention::show(args, session).await,
         InstanceCommand::Versions(args) => versions::execute(args, session).await,

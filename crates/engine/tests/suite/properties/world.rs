@@ -366,6 +366,9 @@ impl World {
                 key: key.clone(),
                 reason: Some("enough".into()),
             },
+            Management::ForceTurn => {
+                return self.once(Command::ForceTurn { key: key.clone() }, key);
+            }
             Management::Purge | Management::PurgeTree => return self.purge(key, None),
             Management::PurgeAnother => return self.purge(key, Some(now)),
         };

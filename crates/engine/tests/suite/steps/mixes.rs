@@ -349,7 +349,7 @@ fn busy(choice: impl Strategy<Value = Choice> + 'static) -> BoxedStrategy<Step> 
 }
 
 /// Adds to a mix what the model does not describe: clocks that go back, refused actions, answers that consume nothing,
-/// and starts without an id.
+/// forced turns, and starts without an id.
 pub(crate) fn beyond_the_model(mix: BoxedStrategy<Step>) -> BoxedStrategy<Step> {
     let refused = work_of(prop_oneof![Just(Choice::Refused), choice()].boxed());
     let idle_turn = turn_work().prop_map(|work| TurnWork {
@@ -365,6 +365,7 @@ pub(crate) fn beyond_the_model(mix: BoxedStrategy<Step>) -> BoxedStrategy<Step> 
     let batch = prop_oneof![idle_batch, unnamed];
     prop_oneof![
         75 => mix,
+        2 => pick().prop_map(|pick| Step::Manage { pick, how: Management::ForceTurn }),
         1 => (0..65_000_u32).prop_map(|millis| Step::ClockBack { millis }),
         2 => (pick(), turn).prop_map(|(pick, work)| Step::Turn { pick, work }),
         2 => (pick(), batch).prop_map(|(pick, work)| Step::Batch { pick, work }),

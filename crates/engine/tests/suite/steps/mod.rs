@@ -133,6 +133,7 @@ pub(crate) enum Management {
     Rewind,
     Restart,
     ForceTerminate,
+    ForceTurn,
     Purge,
     /// Purge the instance and those of its children that have ended.
     PurgeTree,

@@ -367,6 +367,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
                 }),
             },
         ),
+        ("command-force-turn", Command::ForceTurn { key: key() }),
         (
             "command-fire-early",
             Command::FireEarly {

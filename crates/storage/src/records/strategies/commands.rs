@@ -312,6 +312,7 @@ fn any_lifecycle_command() -> impl Strategy<Value = Command> {
                 timer_ids
             }
         ),
+        any_instance_key().prop_map(|key| Command::ForceTurn { key }),
         super::any_map().prop_map(Command::Route),
         super::any_seal().prop_map(Command::Seal),
         super::any_upload_mark().prop_map(|mark| Command::NoteUpload(Box::new(mark))),

@@ -234,6 +234,7 @@ impl World {
                 let expected = self.model.force_terminate(&id, Some("enough".to_owned()));
                 told(self, &expected, &seen)
             }
+            Management::ForceTurn => unreachable!("the model does not describe forced turns"),
             Management::Purge => self.purge(&id),
             Management::PurgeTree => self.purge_tree(&id),
             Management::PurgeAnother => self.purge_another(&id),
