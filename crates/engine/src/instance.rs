@@ -5,7 +5,7 @@
 //! PENDING       ExecutionStarted empty     none           first committed turn, or terminate
 //! RUNNING       any              grows     none           committed turns
 //! SUSPENDED     any              grows     none           resume or terminate (other messages wait)
-//! FAILED        late results     sealed    set            start again, rewind, purge
+//! FAILED        late messages    sealed    set            start again, rewind, purge
 //! other ends    empty            sealed    set            start again, purge
 //! ```
 
@@ -113,6 +113,39 @@ pub struct Instance {
     /// Whether a turn is due even if the inbox is empty, because a rewound execution has not been replayed yet, or a client has asked
     /// for a replay.
     pub replay_pending: bool,
+    /// The external events that a failed instance has not processed. All zero in any other state.
+    pub late_events: LateEvents,
+}
+
+/// Counts of the external events that were waiting when an instance failed, or arrived afterwards.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LateEvents {
+    /// Number of events that are kept in the inbox for a rewind.
+    pub kept: u64,
+    /// Their encoded size.
+    pub bytes: u64,
+    /// Number of events that were dropped because of the limits.
+    pub dropped: u64,
+}
+
+impl LateEvents {
+    /// Maximum number of events that are kept. All replicas must agree on it, so another value needs a [`longhaul_types::Feature`].
+    pub const COUNT_MAX: u64 = 5_000;
+    /// Maximum size of these events. Another value also needs a feature.
+    pub const BYTES_MAX: u64 = 16 << 20;
+
+    /// Counts an event of this size, and returns whether it is kept. Once one is dropped, so are all later ones, so that the
+    /// orchestrator never sees a gap among them.
+    pub(crate) fn admit(&mut self, bytes: usize) -> bool {
+        let bytes = self.bytes + bytes as u64;
+        let fits = self.dropped == 0 && self.kept < Self::COUNT_MAX && bytes <= Self::BYTES_MAX;
+        if fits {
+            (self.kept, self.bytes) = (self.kept + 1, bytes);
+        } else {
+            self.dropped += 1;
+        }
+        fits
+    }
 }
 
 /// A critical section as recorded in its owner.

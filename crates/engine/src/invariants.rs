@@ -2,7 +2,7 @@
 
 use crate::commands::rewind::late;
 use crate::entity::{Entity, Queued};
-use crate::instance::{Hold, InboxKind, InboxMessage, Instance, Status};
+use crate::instance::{Hold, InboxKind, InboxMessage, Instance, LateEvents, Status};
 use crate::lists::Queue;
 
 /// A broken invariant.
@@ -78,8 +78,18 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         instance.timers.inline.keys().next_back(),
         instance.children.inline.keys().next_back(),
     ];
-    let is_late_result =
-        |it: &InboxMessage| instance.status == Status::Failed && late::is_success(&it.event);
+    let has_failed = instance.status == Status::Failed;
+    let is_event = |it: &&InboxMessage| late::is_raised(&it.event);
+    let is_late = |it: &InboxMessage| has_failed && (late::is_success(&it.event) || is_event(&it));
+    let counts_late_events = if has_failed {
+        let inline = instance.inbox.head.iter().filter(is_event).count() as u64;
+        let LateEvents { kept, bytes, .. } = instance.late_events;
+        (inline..=inline + instance.inbox.spilled_counts().all).contains(&kept)
+            && kept <= LateEvents::COUNT_MAX
+            && bytes <= LateEvents::BYTES_MAX
+    } else {
+        instance.late_events == LateEvents::default()
+    };
     let mut sections = instance.locks.values();
     let postpones = sections.any(|locks| locks.hold == Hold::Postponed);
     let tail_bytes: u64 = instance
@@ -88,7 +98,7 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         .iter()
         .map(|run| run.len() as u64)
         .sum();
-    let rules: [(&'static str, &'static str, bool); 12] = [
+    let rules: [(&'static str, &'static str, bool); 13] = [
         (
             "INV-1",
             "an instance has a completion time exactly if it has ended",
@@ -96,11 +106,16 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-2",
-            "an ended instance has no timers or children, and no messages but the late results of a failed one",
+            "an ended instance has no timers or children, and no messages but the late results and events of a failed one",
             !terminal
-                || (instance.inbox.head.iter().all(is_late_result)
+                || (instance.inbox.head.iter().all(is_late)
                     && instance.timers.is_empty()
                     && instance.children.is_empty()),
+        ),
+        (
+            "INV-16",
+            "only a failed instance has late events; they are counted, and within the limits",
+            counts_late_events,
         ),
         (
             "INV-13",

@@ -49,7 +49,7 @@ pub use commands::rewind::late::activities as late_activities;
 pub use commands::rewind::{ChildFate, PlannedChild, Restart, RewindPlan, plan as plan_rewind};
 pub use effects::{Effect, Outcome, Reply};
 pub use entity::Entity;
-pub use instance::{Dialect, Instance, Status};
+pub use instance::{Dialect, Instance, LateEvents, Status};
 pub use key::InstanceKey;
 pub use longhaul_types::FeatureLevel;
 pub use now::Now;

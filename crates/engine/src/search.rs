@@ -335,6 +335,7 @@ mod tests {
             history: History::default(),
             rewound: false,
             replay_pending: false,
+            late_events: Default::default(),
             answered: 0,
             dialect: Dialect::default(),
         }

@@ -70,10 +70,11 @@ pub use json_text::JsonText;
 pub use live::{InstanceChanged, ListChanged, LiveHello, LiveOverview};
 pub use non_determinism::is_non_determinism_error;
 pub use orchestrations::{
-    Actions, Ancestor, ChildRow, Field, InstanceRef, Intervention, InterventionAction, Name, Names,
-    Orchestration, OrchestrationRow, Orchestrations, Pending, PendingItem, PendingKind,
-    PendingState, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest, RestartRequest,
-    RewindPlan, RewoundActivity, RewoundChild, StartRequest, StatusCounts, Term, TerminateRequest,
+    Actions, Ancestor, ChildRow, Field, InstanceRef, Intervention, InterventionAction, LateEvents,
+    Name, Names, Orchestration, OrchestrationRow, Orchestrations, Pending, PendingItem,
+    PendingKind, PendingState, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest,
+    RestartRequest, RewindPlan, RewoundActivity, RewoundChild, StartRequest, StatusCounts, Term,
+    TerminateRequest,
 };
 pub use overview::{
     FailingName, Finding, Health, NameSummary, OldestWork, Overview, OverviewPoint, Series,

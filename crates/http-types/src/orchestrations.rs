@@ -151,10 +151,22 @@ pub struct Orchestration {
     pub partition: u16,
     /// Number of events in the history.
     pub history_events: Option<u64>,
+    /// External events that a failed instance has not processed. Absent if there are none.
+    pub late_events: Option<LateEvents>,
     /// Actions that the instance currently allows.
     pub actions: Actions,
     /// CLI command that shows the instance.
     pub cli: String,
+}
+
+/// Counts of the external events that were waiting when an instance failed, or were sent to it
+/// afterwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LateEvents {
+    /// Number of events that a rewind will deliver.
+    pub kept: u64,
+    /// Number of events that were dropped because the instance had reached its limit.
+    pub dropped: u64,
 }
 
 /// A change made to an instance from outside its code.
@@ -302,6 +314,9 @@ pub struct RaiseEventRequest {
     pub input: Option<JsonText>,
     /// Payload as text, passed through unchanged. Use instead of `input`.
     pub input_text: Option<String>,
+    /// Whether a failed instance should keep the event until it is rewound. Otherwise, a request
+    /// for a failed instance is rejected. Default: `false`.
+    pub keep_for_rewind: Option<bool>,
 }
 
 /// A request with an optional reason.
@@ -364,6 +379,9 @@ pub struct RewindPlan {
     /// ID of the topmost orchestration that failed along with this one. Rewinding that ancestor
     /// also rewinds this instance; otherwise, the ancestor remains failed.
     pub failed_ancestor: Option<String>,
+    /// External events that the instance and its rewound sub-orchestrations have not processed.
+    /// Absent if there are none.
+    pub late_events: Option<LateEvents>,
 }
 
 /// An activity that runs again after a rewind.

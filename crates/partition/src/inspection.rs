@@ -15,7 +15,9 @@ use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
 use longhaul_engine::seal::Seal;
-use longhaul_engine::{Entity, InstanceKey, Now, ReadBudget, Status, TableFault, Tables};
+use longhaul_engine::{
+    Entity, InstanceKey, LateEvents, Now, ReadBudget, Status, TableFault, Tables,
+};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
 
 use crate::errors::ReadError;
@@ -41,6 +43,8 @@ pub struct Inspection {
     pub is_sealed: bool,
     /// Action ids of the activities that have succeeded too late for a failed instance. A rewind uses their results.
     pub late_activities: Vec<i32>,
+    /// The external events that a failed instance has kept for a rewind, or dropped.
+    pub late_events: LateEvents,
     /// The streams to which the leader does not give its queued work, although they accept it.
     pub blocked: Vec<BlockedWork>,
 }
@@ -358,6 +362,7 @@ impl Here<'_> {
             more,
             is_sealed: self.is_sealed,
             late_activities: lists.late_activities.clone(),
+            late_events: instance.late_events,
             blocked: Vec::new(),
         };
         let (name, version) = (instance.name.clone(), instance.version.clone());
@@ -395,6 +400,7 @@ impl Here<'_> {
             more: 0,
             is_sealed: self.is_sealed,
             late_activities: Vec::new(),
+            late_events: LateEvents::default(),
             blocked: Vec::new(),
         };
         self.with_blocked(key, (WorkKind::Entity, Class::of_entity(key)), inspection)

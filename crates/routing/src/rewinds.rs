@@ -40,6 +40,10 @@ pub struct Descendants {
     pub activity_count: usize,
     /// Number of the results that those keep, without the results that their children may give.
     pub kept: usize,
+    /// Number of the external events that those have kept for the rewind.
+    pub kept_events: u64,
+    /// Number of the external events that they have dropped since they failed.
+    pub dropped_events: u64,
 }
 
 /// An activity that runs again after a rewind.
@@ -127,7 +131,10 @@ impl Router {
             all.found.extend(found);
             if let Some(key) = rewound.pop_front() {
                 let inspection = self.client(&key).inspect(&key).await?;
-                let late = inspection.map(|it| it.late_activities).unwrap_or_default();
+                let late = inspection.map(|it| (it.late_activities, it.late_events));
+                let (late, late_events) = late.unwrap_or_default();
+                all.kept_events += late_events.kept;
+                all.dropped_events += late_events.dropped;
                 let events = self.events(&key).await?;
                 let plan = self.plan_rewind(&events, None, &late).unwrap_or_default();
                 let room = ACTIVITIES_MAX - all.activities.len();

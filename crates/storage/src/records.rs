@@ -48,7 +48,7 @@ pub(crate) use history_run::encode_history_run;
 pub use history_run::{decode_history_run, put_history_run};
 pub use incarnation::{decode_incarnation, encode_incarnation};
 pub(crate) use instance::encode_instance;
-pub use instance::{decode_instance, put_instance};
+pub use instance::{decode_instance, late_events_from_wire, late_events_to_wire, put_instance};
 pub use instance_counts::InstanceCounts;
 pub use list::{decode_list_row, put_list_row};
 pub use message::{decode_message, put_message};

@@ -162,6 +162,8 @@ features! {
         "The write-ahead log is not compressed.";
     CompressedSnapshots: 8, Catalog, "compress snapshots",
         "Snapshots are sent uncompressed, so replacing a node takes longer.";
+    LateEvents: 8, Catalog, "keep events for the rewind of a failed instance",
+        "Failed instances drop external events instead of [keeping them for a rewind](../develop/rewinding.md#events-sent-after-the-failure).";
     ForcedTurns: 8, Catalog, "replay an instance on request",
         "[`instance retry --replay`](../operate/attention.md#replay-a-stalled-instance) is unavailable.";
     SearchIndex: 8, Catalog, "index instances by name and tag",

@@ -3,6 +3,7 @@ import { Link } from "@tanstack/react-router";
 import type { Orchestration } from "../api/types";
 import { Tags } from "../list/columns";
 import { readable } from "../logic/json";
+import { count } from "../logic/numbers";
 import { displayName } from "../logic/steps";
 import { Crumbs } from "../parts/Crumbs";
 import { Sign, StatusSign, toneOf } from "../parts/Status";
@@ -68,6 +69,12 @@ export function InstanceHead({ hub, instance }: { hub: string; instance: Orchest
           {expiresAt && (
             <Fact name="Expires">
               <Time at={expiresAt} />
+            </Fact>
+          )}
+          {instance.lateEvents && (
+            <Fact name="Late events">
+              {count(instance.lateEvents.kept)} kept for a rewind
+              {instance.lateEvents.dropped > 0 && `, ${count(instance.lateEvents.dropped)} dropped`}
             </Fact>
           )}
           {customStatus !== undefined && (

@@ -4,7 +4,7 @@ import { count, plural } from "../logic/numbers";
 import { InstanceLink } from "../parts/Links";
 
 export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) {
-  const { activities, subOrchestrations, kept, more, unchecked, failedAncestor } = plan;
+  const { activities, subOrchestrations, kept, more, unchecked, failedAncestor, lateEvents } = plan;
   const again = activities.length + subOrchestrations.length + (more ?? 0);
   return (
     <div className="stack" role="group" aria-label="What runs again">
@@ -15,7 +15,13 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
             : `${plural(again, "step")} will run again.`}
         </strong>{" "}
         {kept > 0 && `${plural(kept, "result")} will be kept.`}
+        {lateEvents && lateEvents.kept > 0 && ` ${plural(lateEvents.kept, "late event")} will be delivered.`}
       </p>
+      {lateEvents && lateEvents.dropped > 0 && (
+        <div className="note warning">
+          Dropped over the limit: {plural(lateEvents.dropped, "event")}. Resend dropped events after the rewind.
+        </div>
+      )}
       {subOrchestrations.some((one) => one.startsAgain !== undefined) && (
         <div className="note warning">A sub-orchestration that starts again repeats its successful steps, too.</div>
       )}

@@ -108,7 +108,7 @@ impl<'a> Context<'a> {
     }
 
     /// Puts a message that is not for a particular execution into the inbox of a live instance, such as a client's
-    /// event.
+    /// event. A failed instance may keep the message for a rewind.
     pub(crate) fn push_from_client(
         &mut self,
         key: &InstanceKey,
@@ -119,13 +119,15 @@ impl<'a> Context<'a> {
         let Some(instance) = self.tables.instance_mut(key)? else {
             return Ok(Reply::NotFound);
         };
-        if !instance.status.is_terminal() {
+        let message = InboxMessage {
+            kind,
+            execution: None,
+            event,
+        };
+        if instance.status.is_terminal() {
+            late::arrive(self, key, message)?;
+        } else {
             instance.touch(real);
-            let message = InboxMessage {
-                kind,
-                execution: None,
-                event,
-            };
             queue::push_back(self.tables, key, message)?;
             self.offer_turn(key)?;
         }
@@ -148,13 +150,11 @@ impl<'a> Context<'a> {
         let Some(instance) = target else {
             return Ok(());
         };
-        let status = instance.status;
-        if !status.is_terminal() {
-            instance.touch(real);
-        } else if !late::are_kept(self, status) || !late::is_success(&event) {
-            return Ok(());
-        }
         let result = InboxMessage::result(execution.clone(), event);
+        if instance.status.is_terminal() {
+            return late::arrive(self, key, result);
+        }
+        instance.touch(real);
         queue::push_back(self.tables, key, result)?;
         self.offer_turn(key)
     }

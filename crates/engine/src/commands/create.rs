@@ -158,6 +158,7 @@ pub(crate) fn insert(
         history: History::default(),
         rewound: false,
         replay_pending: false,
+        late_events: Default::default(),
     };
     context
         .effects

@@ -50,7 +50,8 @@ pub(crate) fn receive(
     Ok(Reply::Received { through })
 }
 
-/// Delivers one message. It is dropped if its target does not exist, has ended or runs another execution.
+/// Delivers one message. It is dropped if its target does not exist or runs another execution, or has ended and does not keep it
+/// for a rewind.
 pub(crate) fn deliver(context: &mut Context<'_>, message: Message) -> Result<(), TableFault> {
     let Message { target, body } = message;
     match body {

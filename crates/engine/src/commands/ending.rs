@@ -37,7 +37,7 @@ pub(crate) struct Recursion {
 }
 
 /// Makes the instance terminal: stores the result, clears its inbox and timers, releases its locks, and notifies its
-/// parent and children. A failed instance keeps its [`late`] results. The caller has already appended the last events to
+/// parent and children. A failed instance keeps its [`late`] messages. The caller has already appended the last events to
 /// the history.
 pub(crate) fn end(
     context: &mut Context<'_>,
@@ -60,9 +60,7 @@ pub(crate) fn end(
     // No execution waits for these activities, and a termination is meant to stop the instance's work.
     let drops_activities = end.status == Status::Terminated && !instance.activities.is_empty();
     if late::are_kept(context, end.status) {
-        for result in late::take(context, key)? {
-            queue::push_back(context.tables, key, result)?;
-        }
+        late::sift(context, key)?;
     } else {
         blobs::bury_inbox(context, key, &[])?;
         queue::clear::<InboxMessage>(context.tables, key)?;

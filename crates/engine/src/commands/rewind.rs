@@ -14,7 +14,8 @@
 //!
 //! An activity that is still running continues, and is completed under the execution that scheduled it. Its result goes
 //! to the new execution only if the remaining history has the activity without a result; otherwise it is dropped.
-//! Activities and calls that have succeeded after the end of the failed execution keep their results: see [`late`].
+//! Activities and calls that have succeeded after the end of the failed execution keep their results, and external events
+//! that it has not processed are delivered: see [`late`].
 //!
 //! The failed execution released its locks when it ended, but in the replay of its history the orchestrator is still
 //! inside its critical sections. The entities are therefore locked again before the first turn. SDKs also unlock
@@ -115,7 +116,7 @@ fn rewind(
     let events = undone.renumbering.apply(events);
     let mut past = Past::of(&events, undone.places);
     past.renumbering = undone.renumbering;
-    let late_results = late::take(context, key)?;
+    let late = late::release(context, key, &mut past, &execution)?;
     // Now the inbox is empty, as are the timers and children. The lists are filled in the record, and spill at the end.
     map::load::<Activity>(context.tables, key)?;
 
@@ -156,9 +157,8 @@ fn rewind(
     let rewound = context.name_caller(event::execution_rewound(at, reason.as_deref()));
     write_history(context, key, &execution, kept.chain([rewound]))?;
 
-    let results = late::close(&mut past, late_results, &execution);
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
-    instance.inbox.head.extend(results);
+    instance.inbox.head.extend(late);
     waiting::for_activities(context, key, &old_execution, &events, &mut past)?;
     waiting::for_timers(context, key, &past)?;
     let undo = extent.in_children();

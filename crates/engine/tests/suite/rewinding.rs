@@ -1,6 +1,7 @@
 //! Rewinds, with checks of the rows that transcripts do not show.
 
 mod children;
+mod events;
 
 use bytes::Bytes;
 use longhaul_engine::command::Undo;

@@ -96,6 +96,11 @@ fn every_broken_invariant_is_named() {
     check("INV-8", running(), |it| it.failure = Some("early".into()));
     check("INV-9", running(), |it| it.created_at = later);
     check("INV-9", ended(), |it| it.completed_at = Some(later));
+    check("INV-16", running(), |it| it.late_events.dropped = 1);
+    check("INV-16", ended(), |it| {
+        it.status = longhaul_engine::Status::Failed;
+        it.late_events.kept = 1;
+    });
     check("INV-13", ended(), |it| {
         let locks = SectionLocks {
             entities: vec![InstanceId::trusted("@a@1")],

@@ -6,7 +6,7 @@ mod rows;
 
 use longhaul_dispatch::WorkKind as Kind;
 use longhaul_engine::Status as Stored;
-use longhaul_http_types::{Status, Time, WorkKind};
+use longhaul_http_types::{LateEvents, Status, Time, WorkKind};
 use longhaul_types::Timestamp;
 
 pub(crate) use failure::{cause, decoded, failure, in_short};
@@ -15,6 +15,11 @@ pub(crate) use rows::row;
 
 pub(crate) fn time(at: Timestamp) -> Time {
     Time::new(at.seconds, at.nanos)
+}
+
+/// Returns the counts of late events; `None` if there are no events.
+pub(crate) fn late_events(kept: u64, dropped: u64) -> Option<LateEvents> {
+    (kept + dropped > 0).then_some(LateEvents { kept, dropped })
 }
 
 pub(crate) fn timestamp(time: Time) -> Timestamp {

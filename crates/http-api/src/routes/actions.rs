@@ -2,11 +2,12 @@
 //! SDKs. The change is durable when the response is sent.
 
 use axum::extract::{Path, State};
-use longhaul_engine::InstanceKey;
+use longhaul_engine::{InstanceKey, LateEvents};
 use longhaul_http_types::{
-    ActionPermit, Actions, InstanceRef, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest,
-    RestartRequest, Retried, RetryRequest, TerminateRequest,
+    ActionPermit, Actions, ErrorCode, InstanceRef, PurgeRequest, Purged, RaiseEventRequest,
+    ReasonRequest, RestartRequest, Retried, RetryRequest, Status, TerminateRequest,
 };
+use longhaul_types::Feature;
 
 use super::instance::{key, view};
 use super::orchestrations::input;
@@ -16,6 +17,7 @@ use crate::allowed_actions;
 use crate::audit;
 use crate::json::Body;
 use crate::refusal::Refusal;
+use crate::render;
 use crate::retry::{self, Timers};
 use crate::state::{Dashboard, Hub};
 
@@ -30,14 +32,18 @@ async fn permitted(
     let (hub, key) = key(dashboard, hub, id)?;
     let view = view(dashboard, &hub, &key).await?;
     let status = allowed_actions::read_status(dashboard, &view).await?;
-    allowed_actions::check(&of(allowed_actions::of(status))).map_err(|refusal| {
+    check(&of(allowed_actions::of(status)), verb, id)?;
+    Ok((hub, key))
+}
+
+fn check(permit: &ActionPermit, verb: &str, id: &str) -> Result<(), Refusal> {
+    allowed_actions::check(permit).map_err(|refusal| {
         let reason = refusal.message();
         Refusal::new(
             refusal.code(),
             format!("cannot {verb} instance {id:?}: {reason}"),
         )
-    })?;
-    Ok((hub, key))
+    })
 }
 
 fn done(key: &InstanceKey) -> Answer<InstanceRef> {
@@ -62,16 +68,51 @@ pub(super) async fn raise_event(
     Path((hub, id)): Path<(String, String)>,
     Body(event): Body<RaiseEventRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, "send an event to", |it| {
-        it.raise_event
-    })
-    .await?;
+    let (hub, key) = key(&dashboard, &hub, &id)?;
+    let status = render::status(view(&dashboard, &hub, &key).await?.status);
+    let has_failed = status == Status::Failed;
+    let is_late = has_failed && event.keep_for_rewind == Some(true);
+    let before = if is_late {
+        dashboard.router().require(Feature::LateEvents)?;
+        late_events(&dashboard, &key).await?
+    } else {
+        let refusal = check(
+            &allowed_actions::of(status).raise_event,
+            "send an event to",
+            &id,
+        );
+        refusal.map_err(|refusal| match has_failed {
+            true => refusal.hint(
+                "to deliver the event when the instance is rewound, add --keep-for-rewind, or \"keepForRewind\": true",
+            ),
+            false => refusal,
+        })?;
+        LateEvents::default()
+    };
     let input = input(event.input, event.input_text)?;
-    let id = key.id.as_str().to_owned();
     dashboard
-        .raise_event(&hub.name, id, event.name, input)
+        .raise_event(&hub.name, id.clone(), event.name, input)
         .await?;
+    // The event may be stored, so a failed read must not make the caller send it again.
+    if is_late
+        && let Ok(after) = late_events(&dashboard, &key).await
+        && after.kept == before.kept
+        && after.dropped > before.dropped
+    {
+        let message = format!(
+            "cannot keep the event for instance {id:?}: a failed instance keeps at most {} events or {} MiB",
+            LateEvents::COUNT_MAX,
+            LateEvents::BYTES_MAX >> 20
+        );
+        return Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+            .hint("rewind the instance, and then send the event again"));
+    }
     done(&key)
+}
+
+async fn late_events(dashboard: &Dashboard, key: &InstanceKey) -> Result<LateEvents, Refusal> {
+    let inspection = dashboard.router().client(key).inspect(key).await?;
+    Ok(inspection.map(|it| it.late_events).unwrap_or_default())
 }
 
 /// Suspends an instance until it is resumed.

@@ -79,7 +79,7 @@ pub(super) async fn get(
     let view = view(&dashboard, &hub, &key).await?;
     let client = dashboard.router().client(&key);
     let (ancestors, inspection) = tokio::join!(ancestors(&dashboard, &view), client.inspect(&key));
-    // Only the number of history events and a queued suspension come from it, so an error is ignored.
+    // Only the numbers of events and a queued suspension come from it, so an error is ignored.
     let inspection = inspection.ok().flatten();
     let path = path(&hub.name, key.id.as_str());
     let payload = |text: &Option<Bytes>, which: &str| -> Option<Payload> {
@@ -93,6 +93,7 @@ pub(super) async fn get(
     let status = allowed_actions::status(&view, inspection.as_ref());
     let mut actions = allowed_actions::of(status);
     caller.restrict(&mut actions, &hub.name);
+    let late = inspection.as_ref().map(|it| it.late_events);
     let history_events = inspection.map(|it| it.record.history_events);
     let summary = summary(&dashboard, &view, history_events)
         .await
@@ -110,6 +111,7 @@ pub(super) async fn get(
         expires_at,
         partition: client.id().0,
         history_events,
+        late_events: late.and_then(|it| render::late_events(it.kept, it.dropped)),
         actions,
         cli: longhaul_http_types::command_for("instance get", key.id.as_str(), &hub.name),
         row: attention::rows(&dashboard, std::slice::from_ref(&view))

@@ -72,7 +72,8 @@ pub(super) async fn rewind_plan(
     let events: Vec<Bytes> = history::encoded(history.runs).collect();
     let router = dashboard.router();
     let inspection = router.client(&key).inspect(&key).await?;
-    let late = inspection.map(|it| it.late_activities).unwrap_or_default();
+    let late = inspection.map(|it| (it.late_activities, it.late_events));
+    let (late, late_events) = late.unwrap_or_default();
     let plan = router.plan_rewind(&events, from.as_deref(), &late);
     let plan = plan.ok_or_else(|| {
         Refusal::invalid(
@@ -122,6 +123,10 @@ pub(super) async fn rewind_plan(
         more: (more > 0).then_some(more as u64),
         unchecked: (descendants.unchecked > 0).then_some(descendants.unchecked as u64),
         failed_ancestor: failed_ancestor.map(|id| id.as_str().to_owned()),
+        late_events: render::late_events(
+            late_events.kept + descendants.kept_events,
+            late_events.dropped + descendants.dropped_events,
+        ),
     })
 }
 

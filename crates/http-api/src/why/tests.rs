@@ -62,6 +62,7 @@ fn running() -> Inspection {
         more: 0,
         is_sealed: false,
         late_activities: Vec::new(),
+        late_events: Default::default(),
         blocked: Vec::new(),
     }
 }

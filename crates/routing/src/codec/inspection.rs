@@ -6,7 +6,9 @@ use longhaul_dispatch::{
 use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_partition::{Awaited, Inspection, Recorded};
 use longhaul_proto::routing::v1 as wire;
-use longhaul_storage::records::{failures_from_wire, failures_to_wire};
+use longhaul_storage::records::{
+    failures_from_wire, failures_to_wire, late_events_from_wire, late_events_to_wire,
+};
 use longhaul_types::NodeId;
 use wire::awaited::{self as a, What};
 use wire::blocked_work::Reason;
@@ -43,6 +45,7 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
         more: inspection.more,
         sealed: inspection.is_sealed,
         late_activities: inspection.late_activities,
+        late_events: late_events_to_wire(inspection.late_events),
         blocked: inspection.blocked.iter().map(blocked_to_wire).collect(),
         execution_id: record.execution.as_ref().map(execution_to_wire),
     }
@@ -78,6 +81,7 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
         more: inspection.more,
         is_sealed: inspection.sealed,
         late_activities: inspection.late_activities,
+        late_events: late_events_from_wire(inspection.late_events),
         blocked: inspection.blocked.iter().filter_map(blocked).collect(),
     })
 }

@@ -67,6 +67,7 @@ fn records_keep_their_bytes() {
         ("instance", samples::instance()),
         ("instance-plain", samples::plain_instance()),
         ("instance-rewound", samples::rewound_instance()),
+        ("instance-late-events", samples::instance_with_late_events()),
         ("instance-computed", samples::computed_instance()),
     ] {
         let record = encoded(|out| put_instance(&instance, out));

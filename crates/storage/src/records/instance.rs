@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 use longhaul_engine::history::History;
-use longhaul_engine::instance::{Activity, Child, Hold, Instance, SectionLocks, Timer};
+use longhaul_engine::instance::{Activity, Child, Hold, Instance, LateEvents, SectionLocks, Timer};
 use longhaul_engine::lists::Map;
 use longhaul_proto::storage::v1 as wire;
 
@@ -81,7 +81,28 @@ fn to_wire(instance: &Instance) -> wire::Instance {
         spilled_activities: instance.activities.spilled,
         spilled_timers: instance.timers.spilled,
         spilled_children: instance.children.spilled,
+        late_events: late_events_to_wire(instance.late_events),
     }
+}
+
+/// Encodes the counts of late events. Returns `None` if there are no events.
+#[must_use]
+pub fn late_events_to_wire(events: LateEvents) -> Option<wire::LateEvents> {
+    (events != LateEvents::default()).then_some(wire::LateEvents {
+        kept: events.kept,
+        bytes: events.bytes,
+        dropped: events.dropped,
+    })
+}
+
+/// Decodes the counts of late events.
+#[must_use]
+pub fn late_events_from_wire(events: Option<wire::LateEvents>) -> LateEvents {
+    events.map_or_else(LateEvents::default, |it| LateEvents {
+        kept: it.kept,
+        bytes: it.bytes,
+        dropped: it.dropped,
+    })
 }
 
 fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
@@ -124,6 +145,7 @@ fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
         history: history(required(instance.history, "history")?),
         rewound: instance.rewound,
         replay_pending: instance.kicked,
+        late_events: late_events_from_wire(instance.late_events),
         answered: instance.answered,
         dialect: dialect(instance.dialect)?,
     })

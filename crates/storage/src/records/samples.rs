@@ -181,6 +181,7 @@ pub(crate) fn instance() -> Instance {
         locks: BTreeMap::new(),
         rewound: false,
         replay_pending: false,
+        late_events: Default::default(),
         answered: 0,
         dialect: Dialect::Portable,
     }
@@ -230,6 +231,19 @@ pub(crate) fn computed_instance() -> Instance {
     }
 }
 
+/// Returns a failed instance that has kept and dropped events.
+pub(crate) fn instance_with_late_events() -> Instance {
+    Instance {
+        status: Status::Failed,
+        late_events: longhaul_engine::LateEvents {
+            kept: 2,
+            bytes: 90,
+            dropped: 1,
+        },
+        ..plain_instance()
+    }
+}
+
 /// Returns an instance with only the required fields.
 pub(crate) fn plain_instance() -> Instance {
     Instance {
@@ -262,6 +276,7 @@ pub(crate) fn plain_instance() -> Instance {
         history: History::default(),
         rewound: false,
         replay_pending: false,
+        late_events: Default::default(),
         answered: 0,
         dialect: Dialect::Portable,
     }

@@ -246,7 +246,7 @@ prop_compose! {
         children in map_of(any_child()),
         locks in btree_map(any_text(), any_locks(), 0..3),
         (history, rewound, replay_pending) in (any_history(), any::<bool>(), any::<bool>()),
-        (answered, dialect) in (any::<u64>(), any_dialect()),
+        (answered, dialect, (kept, bytes, dropped)) in (any::<u64>(), any_dialect(), any::<(u64, u64, u64)>()),
     ) -> Instance {
         Instance {
             name, version, execution, status, turns, last_seq, created_at, updated_at,
@@ -254,6 +254,7 @@ prop_compose! {
             custom_status_inherited, tags, parent, parent_trace, trace, request_fingerprint,
             inbox, activities, timers, children, locks, history, rewound, replay_pending,
             answered, dialect,
+            late_events: longhaul_engine::LateEvents { kept, bytes, dropped },
         }
     }
 }

@@ -202,6 +202,40 @@ def test_a_replay_resumes_an_instance_that_stalled_under_code_that_returned_earl
     assert hub.completed("stalled") == "shipped" and steps == ["reserve", "ship"]
 
 
+def test_a_rewind_delivers_the_events_that_were_sent_after_the_failure(nodes: list[Node], hub: Hub):
+    is_fixed = threading.Event()
+
+    def ledger(ctx: task.OrchestrationContext, entries: list[str] | None):
+        if not is_fixed.is_set():
+            raise ValueError("a bad build")
+        entry = yield ctx.wait_for_external_event("entry")
+        if entry == "end":
+            return entries
+        # One history with all entries would exceed the worker's message size limit.
+        ctx.continue_as_new([*(entries or []), entry[:3]], save_events=True)
+
+    api = Api(nodes[1])
+    hub.worker(orchestrators=[ledger], filters="auto")
+    hub.reaches(hub.start("ledger", instance_id="late"), pb.ORCHESTRATION_STATUS_FAILED)
+    assert "lateEvents" not in api.get("orchestrations/late")
+    hub.client.raise_orchestration_event("late", "entry", data="sdk")
+    assert "--keep-for-rewind" in api.refused("orchestrations/late/raise-event", name="entry", input="no")
+    assert "2 kept for a rewind" in nodes[2].prints("""instance raise-event late entry --input '"cli"' --keep-for-rewind""")
+    for _ in range(17):
+        hub.client.raise_orchestration_event("late", "entry", data="x" * 1_000_000)
+    assert "at most" in api.refused("orchestrations/late/raise-event", name="entry", input="end", keepForRewind=True)
+    assert api.get("orchestrations/late")["lateEvents"] == {"kept": 18, "dropped": 2}
+    for node in nodes:
+        assert "18 kept for a rewind, 2 dropped" in node.prints("instance get late")
+    plan = nodes[2].prints("instance rewind late --dry-run")
+    assert "18 late events will be delivered" in plan and "dropped over the limit: 2" in plan
+
+    is_fixed.set()
+    nodes[0].prints("instance rewind late")
+    api.post("orchestrations/late/raise-event", name="entry", input="end", keepForRewind=True)
+    assert hub.completed("late") == ["sdk", "cli", *["xxx"] * 16]
+
+
 def test_the_timeout_after_a_policy_has_given_up_is_not_fired(nodes: list[Node], hub: Hub):
     api = Api(nodes[1])
     hub.start("escalate", instance_id="escalated")

@@ -74,7 +74,7 @@ def own_fault(ctx: task.OrchestrationContext, key: str):
 def told_first(ctx: task.OrchestrationContext, key: str):
     word = yield ctx.wait_for_external_event("word")
     yield ctx.call_activity(step, input=f"{key}/1")
-    return [word, (yield ctx.wait_for_external_event("word"))]
+    return [word, (yield ctx.wait_for_external_event("word")), (yield ctx.wait_for_external_event("word"))]
 
 
 @program.orchestrator
@@ -213,10 +213,10 @@ def test_events_of_before_are_still_known_and_new_ones_arrive(shared: Hub):
     shared.client.raise_orchestration_event(instance_id, "word", data="before")
     assert shared.ended(instance_id).runtime_status == OrchestrationStatus.FAILED
     _broken.discard(f"{key}/1")
-    shared.client.raise_orchestration_event(instance_id, "word", data="to a failed one: dropped")
+    shared.client.raise_orchestration_event(instance_id, "word", data="while failed")
     shared.client.rewind_orchestration(instance_id)
     shared.client.raise_orchestration_event(instance_id, "word", data="after")
-    assert shared.completed(instance_id) == ["before", "after"]
+    assert shared.completed(instance_id) == ["before", "while failed", "after"]
 
 
 def test_waiting_and_listing_go_by_the_new_end(own_hub: Hub):

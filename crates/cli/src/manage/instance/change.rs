@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::super::input::{Input, time};
 use super::super::wait::until;
+use super::tables::late_events;
 use super::{Api, Goal, Identified, Reasoned, StartArgs, shown};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
@@ -42,15 +43,33 @@ pub(super) async fn raise_event(
     named: Identified,
     event: String,
     input: &Input,
+    keep_for_rewind: bool,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    let done = format!("raised {event}");
+    let mut done = format!("raised {event}");
     let request = RaiseEventRequest {
         name: event,
         input: None,
         input_text: input.text()?,
+        keep_for_rewind: keep_for_rewind.then_some(true),
     };
-    ask(named, "raise-event", &request, &done, session).await
+    let api = Api::open_hub(&named.target)?;
+    let path = api.in_hub(&["orchestrations", &named.id, "raise-event"]);
+    let raised: InstanceRef = api.post(&path, &request).await?;
+    if keep_for_rewind {
+        // The event is stored, even if the caller may not read the instance.
+        let path = api.in_hub(&["orchestrations", &named.id]);
+        let instance: Option<Orchestration> = api.get(&path, &[]).await.ok();
+        if let Some(events) = instance.and_then(|it| it.late_events) {
+            done = format!(
+                "{done}; the instance has failed (late events: {})",
+                late_events(events)
+            );
+        }
+    }
+    let table = format!("{}: {done}", one_line(&raised.instance_id));
+    session.say(named.target.target.output, shown(&raised, table))?;
+    Ok(Outcome::Done)
 }
 
 pub(super) async fn terminate(

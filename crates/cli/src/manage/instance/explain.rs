@@ -178,6 +178,18 @@ fn planned(plan: &RewindPlan) -> Document {
         1 => "1 result is kept.\n".to_owned(),
         kept => format!("{kept} results are kept.\n"),
     });
+    if let Some(events) = plan.late_events {
+        document.push(match events.kept {
+            1 => "1 late event will be delivered.\n".to_owned(),
+            kept => format!("{kept} late events will be delivered.\n"),
+        });
+        if events.dropped > 0 {
+            document.push(format!(
+                "Events dropped over the limit: {}. Send them again after the rewind.\n",
+                events.dropped
+            ));
+        }
+    }
     if !plan.steps.is_empty() {
         let steps = one_line(&plan.steps.join(", "));
         document.push(format!("Steps for --from: {steps}\n"));

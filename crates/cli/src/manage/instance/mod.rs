@@ -69,6 +69,9 @@ pub enum InstanceCommand {
         /// The event's input
         #[command(flatten)]
         input: Input,
+        /// If the instance has failed, keep the event until the instance is rewound, instead of exiting with an error
+        #[arg(long)]
+        keep_for_rewind: bool,
     },
     /// Suspend an instance until it is resumed
     Suspend(Reasoned),
@@ -295,7 +298,8 @@ pub(super) async fn execute(
             named,
             event,
             input,
-        } => change::raise_event(named, event, &input, session).await,
+            keep_for_rewind,
+        } => change::raise_event(named, event, &input, keep_for_rewind, session).await,
         InstanceCommand::Suspend(it) => {
             change::for_reason(it, "suspend", "suspended", session).await
         }

@@ -1,8 +1,8 @@
 //! Formats instances and histories as tables.
 
 use longhaul_http_types::{
-    Failure, HistoryEvent, HistoryEventType, Intervention, InterventionAction, Orchestration,
-    OrchestrationRow, Orchestrations, Payload, Phrase, Time, Why,
+    Failure, HistoryEvent, HistoryEventType, Intervention, InterventionAction, LateEvents,
+    Orchestration, OrchestrationRow, Orchestrations, Payload, Phrase, Time, Why,
 };
 
 use crate::clock::Clock;
@@ -80,6 +80,14 @@ fn tags(row: &OrchestrationRow) -> String {
     tags.collect::<Vec<_>>().join(" ")
 }
 
+/// Says how many external events a failed instance has kept and dropped.
+pub(super) fn late_events(LateEvents { kept, dropped }: LateEvents) -> String {
+    match dropped {
+        0 => format!("{kept} kept for a rewind"),
+        _ => format!("{kept} kept for a rewind, {dropped} dropped over the limit"),
+    }
+}
+
 /// `longhaul instance get`.
 pub(super) fn one(instance: &Orchestration, why: Option<&Why>, clock: &Clock) -> Document {
     let row = &instance.row;
@@ -115,6 +123,7 @@ pub(super) fn one(instance: &Orchestration, why: Option<&Why>, clock: &Clock) ->
         "events",
         instance.history_events.map(|count| count.to_string()),
     );
+    add("late events", instance.late_events.map(late_events));
     let payload = |payload: &Option<Payload>| payload.as_ref().map(payload_text);
     add("input", payload(&instance.input));
     add("custom status", payload(&instance.custom_status_payload));

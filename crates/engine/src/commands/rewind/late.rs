@@ -1,21 +1,22 @@
-//! Keeps the results of activities and calls that succeed too late for a failed execution, so that a rewind does not repeat them.
+//! Keeps the messages that arrive too late for a failed execution, so that a rewind can deliver them.
 //!
-//! They wait in the inbox of the failed instance, because its history ends with ExecutionCompleted. A failure is not kept: its
-//! step runs again. Nor is the result of a child, which the child gives again.
+//! These are external events, and the results of activities and calls that have succeeded. They wait in the inbox of the failed
+//! instance, because its history ends with ExecutionCompleted. A failure is not kept: its step runs again. Nor is the result of a
+//! child, which the child gives again.
 //!
-//! A rewind addresses each result to the new execution, so one command has all of them in memory. It therefore keeps only
-//! the first ones, up to [`RESULTS_MAX`] and [`BYTES_MAX`]. The steps of the others run again.
+//! A rewind addresses the messages to the new execution, so one command has all of them in memory. It therefore keeps only the first
+//! results, up to [`RESULTS_MAX`] and [`BYTES_MAX`], and the steps of the others run again. Events have [limits](LateEvents) of their own.
 
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, Feature};
+use longhaul_types::{ExecutionId, Feature, Timestamp};
 
 use super::super::blobs;
 use super::super::context::Context;
 use super::past::Past;
-use crate::history::read::{Stored, read};
-use crate::instance::{InboxMessage, Status};
+use crate::history::read::{Stored, read, time_of};
+use crate::instance::{Dialect, InboxMessage, LateEvents, Status};
 use crate::key::InstanceKey;
 use crate::lists::queue;
 use crate::tables::{TableFault, Tables};
@@ -26,7 +27,7 @@ const RESULTS_MAX: usize = 5_000;
 /// Bytes of the events of these results. The same holds for it.
 const BYTES_MAX: usize = 16 << 20;
 
-/// Returns whether an instance that has ended with this status keeps results.
+/// Returns whether an instance that has ended with this status keeps messages.
 pub(crate) fn are_kept(context: &Context<'_>, status: Status) -> bool {
     status == Status::Failed && context.has(Feature::RewindKeepsCompletedChildren)
 }
@@ -39,55 +40,149 @@ pub(crate) fn is_success(event: &Bytes) -> bool {
     )
 }
 
-/// Passes the results that are kept to `visitor`, in order. Reads no further than the first one beyond the limits.
+/// Returns whether the event is an EventRaised.
+pub(crate) fn is_raised(event: &Bytes) -> bool {
+    matches!(read(event), Stored::Raised(_))
+}
+
+/// Returns whether a message is an external event. Clients of `BackendService` can address one to an execution, like a result.
+///
+/// In the classic dialect, an entity's reply is also such an EventRaised, whose name is the GUID of the request. It is not kept,
+/// because it may be a failure, and a rewind repeats the request.
+fn is_external(message: &InboxMessage, dialect: Dialect) -> bool {
+    let Stored::Raised(name) = read(&message.event) else {
+        return false;
+    };
+    let is_guid = || {
+        name.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+            && name.bytes().all(|it| it == b'-' || it.is_ascii_hexdigit())
+    };
+    !(dialect == Dialect::ClassicFramework && message.execution.is_some() && is_guid())
+}
+
+/// Handles a message for an instance that has ended: keeps it for a rewind, or drops it.
+pub(crate) fn arrive(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    message: InboxMessage,
+) -> Result<(), TableFault> {
+    let instance = context.tables.instance(key)?.expect("it has ended");
+    let (status, dialect) = (instance.status, instance.dialect);
+    if !are_kept(context, status) {
+        return Ok(());
+    }
+    let is_kept = if context.has(Feature::LateEvents) && is_external(&message, dialect) {
+        let instance = context.tables.instance_mut(key)?.expect("just read");
+        instance.late_events.admit(message.event.len())
+    } else {
+        message.execution.is_some() && is_success(&message.event)
+    };
+    if is_kept {
+        queue::push_back(context.tables, key, message)?;
+        context.touch(key);
+    }
+    Ok(())
+}
+
+/// Passes the messages that are kept to `visitor`, in order. Includes external events only if there are `events` to count them in.
+/// Stops reading once no other message can be kept.
 fn visit_kept(
     tables: &mut dyn Tables,
     key: &InstanceKey,
+    mut events: Option<&mut LateEvents>,
     mut visitor: impl FnMut(&InboxMessage),
 ) -> Result<(), TableFault> {
-    let (mut results, mut bytes) = (0, 0);
+    let Some(instance) = tables.instance(key)? else {
+        return Ok(());
+    };
+    let (mut unread, dialect) = (instance.inbox.counts(), instance.dialect);
+    let (mut results, mut bytes, mut has_room) = (0, 0, true);
     queue::visit(tables, key, |message: &InboxMessage| {
-        if message.execution.is_some() && is_success(&message.event) {
-            results += 1;
-            bytes += message.event.len();
-            if results > RESULTS_MAX || bytes > BYTES_MAX {
-                return ControlFlow::Break(());
+        let takes_results = has_room && unread.results > 0;
+        if !takes_results && events.as_ref().is_none_or(|it| it.dropped > 0) {
+            return ControlFlow::Break(());
+        }
+        if let Some(count) = queue::Entry::count(message, &mut unread) {
+            *count -= 1;
+        }
+        let is_kept = match &mut events {
+            Some(events) if is_external(message, dialect) => events.admit(message.event.len()),
+            _ if message.execution.is_some() && is_success(&message.event) => {
+                results += 1;
+                bytes += message.event.len();
+                has_room = results <= RESULTS_MAX && bytes <= BYTES_MAX;
+                has_room
             }
+            _ => false,
+        };
+        if is_kept {
             visitor(message);
         }
         ControlFlow::Continue(())
-    })
+    })?;
+    if let Some(events) = events {
+        events.dropped += unread.events;
+    }
+    Ok(())
 }
 
-/// Clears an inbox, and returns the results in it that are kept.
-pub(crate) fn take(
+/// Clears an inbox. Returns the messages in it that are kept, and the tally of its external events.
+fn take(
     context: &mut Context<'_>,
     key: &InstanceKey,
-) -> Result<Vec<InboxMessage>, TableFault> {
-    let mut kept = Vec::new();
-    visit_kept(context.tables, key, |result| kept.push(result.clone()))?;
+) -> Result<(Vec<InboxMessage>, LateEvents), TableFault> {
+    let (mut kept, mut events) = (Vec::new(), LateEvents::default());
+    let counted = context.has(Feature::LateEvents).then_some(&mut events);
+    visit_kept(context.tables, key, counted, |it| kept.push(it.clone()))?;
     blobs::bury_inbox(context, key, &kept)?;
     queue::clear::<InboxMessage>(context.tables, key)?;
-    Ok(kept)
+    Ok((kept, events))
 }
 
-/// Returns the messages for the new execution that answer its open activities and calls, and closes these in `past`.
-pub(super) fn close(
+/// Removes the messages that are not kept from the inbox of an instance that has just failed.
+pub(crate) fn sift(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+    let (kept, events) = take(context, key)?;
+    let instance = context.tables.instance_mut(key)?.expect("it has failed");
+    instance.late_events = events;
+    for message in kept {
+        queue::push_back(context.tables, key, message)?;
+    }
+    Ok(())
+}
+
+/// Clears the inbox of an instance that is being rewound, and returns the messages for the new execution in their order of arrival.
+/// Results count only if they answer an open activity or call, which they close in `past`.
+pub(super) fn release(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
     past: &mut Past,
-    results: Vec<InboxMessage>,
     execution: &ExecutionId,
-) -> Vec<InboxMessage> {
-    let events = results.into_iter().map(|it| it.event).collect();
-    let mut events = past.renumbering.apply(events);
-    events.retain(|event| match read(event) {
-        Stored::TaskCompleted(id) => past.activities.get_mut(&id).and_then(Vec::pop).is_some(),
-        Stored::OperationCompleted(id) => past.requests.remove(&id).is_some(),
-        _ => false,
+) -> Result<Vec<InboxMessage>, TableFault> {
+    let (kept, _) = take(context, key)?;
+    let instance = context.tables.instance_mut(key)?.expect("being rewound");
+    instance.late_events = LateEvents::default();
+    let events = kept.iter().map(|it| it.event.clone()).collect();
+    let events = past.renumbering.apply(events);
+    let messages = kept.into_iter().zip(events).filter_map(|(old, event)| {
+        let is_wanted = match read(&event) {
+            Stored::TaskCompleted(id) => past.activities.get_mut(&id).and_then(Vec::pop).is_some(),
+            Stored::OperationCompleted(id) => past.requests.remove(&id).is_some(),
+            // An event with the name of an open request is its reply, and the request is about to be repeated.
+            Stored::Raised(name) => !past.requests.contains_key(&name),
+            _ => false,
+        };
+        is_wanted.then(|| match old.execution {
+            Some(_) => InboxMessage::result(execution.clone(), event),
+            None => InboxMessage::event(event),
+        })
     });
-    let messages = events.into_iter();
-    messages
-        .map(|event| InboxMessage::result(execution.clone(), event))
-        .collect()
+    Ok(messages.collect())
+}
+
+/// Returns whether a message is an external event that was sent after `due`. A timer with that due time must fire before it, or a
+/// rewind would let a late approval beat its timeout.
+pub(super) fn is_event_after(message: &InboxMessage, due: Timestamp) -> bool {
+    is_raised(&message.event) && time_of(&message.event) > Some(due)
 }
 
 /// Returns the action ids of the activities that have succeeded too late for a failed instance, and whose
@@ -101,7 +196,7 @@ pub fn activities(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Vec<i32>
         .instance(key)?
         .is_some_and(|it| it.status == Status::Failed)
     {
-        visit_kept(tables, key, |result| {
+        visit_kept(tables, key, None, |result| {
             if let Stored::TaskCompleted(id) = read(&result.event) {
                 ids.push(id);
             }

@@ -9,6 +9,7 @@ use longhaul_types::{ExecutionId, Feature, InstanceId, Timestamp};
 use super::super::context::Context;
 use super::super::{locks, timers};
 use super::children::Calls;
+use super::late;
 use super::past::{Past, Request, Scheduled};
 use crate::command::Undo;
 use crate::effects::Effect;
@@ -86,7 +87,8 @@ pub(super) fn for_activities(
     Ok(())
 }
 
-/// Arms the pending timers again. Those that are due already fire immediately, in the order of their due times.
+/// Arms the pending timers again. Those that are due already fire immediately, in the order of their due times, and ahead
+/// of the external events that were sent after those times.
 pub(super) fn for_timers(
     context: &mut Context<'_>,
     key: &InstanceKey,
@@ -99,10 +101,17 @@ pub(super) fn for_timers(
     let waiting = past.timers.iter().map(|(id, due)| (*due, *id));
     let mut waiting: Vec<(Timestamp, i32)> = waiting.collect();
     waiting.sort_unstable();
+    let mut place = 0;
     for (fire_at, timer_id) in waiting {
         if fire_at <= at {
             let fired = timers::fired(at, execution.clone(), timer_id, fire_at);
-            instance.inbox.head.push_back(fired);
+            let inbox = &mut instance.inbox.head;
+            let later = inbox.range(place..);
+            place += later
+                .take_while(|it| !late::is_event_after(it, fire_at))
+                .count();
+            inbox.insert(place, fired);
+            place += 1;
             continue;
         }
         let seq = instance.next_seq();

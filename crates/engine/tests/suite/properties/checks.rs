@@ -10,7 +10,7 @@ use longhaul_engine::mem::MemTables;
 use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply, Status, invariants};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
-use longhaul_types::Timestamp;
+use longhaul_types::{Feature, Timestamp};
 
 use crate::support::{decode, decode_framed, kind_name};
 
@@ -38,6 +38,7 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
             history_only_grows(before, after, key, old, instance);
             rewinding_removes_failures_alone(before, key, old, instance, &history);
             episode_is_a_prefix_of_the_inbox(before, after, key, old, instance, command);
+            late_events_are_kept(before, key, old, instance, command);
         }
     }
     assert_eq!(
@@ -70,7 +71,7 @@ fn refusal_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply)
 }
 
 /// SYS-6: the instance has ended, its last event is ExecutionCompleted, it has a completion time, and nothing waits
-/// but late results. Either all of this is true or none.
+/// but late results and events. Either all of this is true or none.
 fn end_is_final(instance: &Instance, history: &[HistoryEvent]) {
     let ends = history
         .iter()
@@ -91,9 +92,50 @@ fn end_is_final(instance: &Instance, history: &[HistoryEvent]) {
         for message in &instance.inbox.head {
             let kind = kind_name(&decode(&message.event));
             assert_eq!(instance.status, Status::Failed);
-            assert!(matches!(kind, "TaskCompleted" | "EntityOperationCompleted"));
+            assert!(matches!(
+                kind,
+                "TaskCompleted" | "EntityOperationCompleted" | "EventRaised"
+            ));
         }
     }
+}
+
+/// SYS-21: the external events that an instance has not processed stay in its inbox, in order, from its failure through its rewind.
+fn late_events_are_kept(
+    before: &MemTables,
+    key: &InstanceKey,
+    old: &Instance,
+    new: &Instance,
+    command: &Command,
+) {
+    let events = |instance: &Instance, consumed: usize| -> Vec<Bytes> {
+        let messages = instance.inbox.head.iter().skip(consumed);
+        let events = messages.map(|it| it.event.clone());
+        events
+            .filter(|it| kind_name(&decode(it)) == "EventRaised")
+            .collect()
+    };
+    let stays_failed = new.status == Status::Failed && new.execution == old.execution;
+    let is_rewound = old.status == Status::Failed && new.rewound && new.turns == old.turns + 1;
+    if !stays_failed && !is_rewound {
+        return;
+    }
+    let kept = events(new, 0);
+    if !before.partition.level.has(Feature::LateEvents) {
+        assert!(
+            is_rewound || kept.is_empty(),
+            "{key:?}: kept before the upgrade"
+        );
+        return;
+    }
+    let consumed = match command {
+        Command::CompleteTurn(turn) if turn.key == *key && old.status != Status::Failed => {
+            turn.consumed
+        }
+        _ => 0,
+    };
+    let waiting = events(old, consumed as usize);
+    assert!(kept.starts_with(&waiting), "{key:?}: events were lost");
 }
 
 /// SYS-9: the clock runs forwards from turn to turn, and no timer is seen before it is due.

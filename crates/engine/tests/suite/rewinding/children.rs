@@ -374,7 +374,12 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
     let new: Vec<_> = turn.new.iter().map(|it| kind_name(&decode(it))).collect();
     assert_eq!(
         new,
-        ["TaskCompleted", "TaskCompleted", "EntityOperationCompleted"]
+        [
+            "TaskCompleted",
+            "EventRaised",
+            "TaskCompleted",
+            "EntityOperationCompleted"
+        ]
     );
 }
 

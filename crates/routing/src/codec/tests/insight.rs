@@ -260,18 +260,23 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
         option::of(any_standing()),
         vec(any_awaited(), 0..3),
         any::<(u64, bool)>(),
-        vec(any::<i32>(), 0..3),
+        (vec(any::<i32>(), 0..3), any::<(u64, u64, u64)>()),
         vec(any_blocked(), 0..3),
     );
     parts.prop_map(
-        |(at, record, work, awaited, (more, is_sealed), late_activities, blocked)| Inspection {
+        |(at, record, work, awaited, (more, is_sealed), late, blocked)| Inspection {
             at,
             record,
             work,
             awaited,
             more,
             is_sealed,
-            late_activities,
+            late_activities: late.0,
+            late_events: longhaul_engine::LateEvents {
+                kept: late.1.0,
+                bytes: late.1.1,
+                dropped: late.1.2,
+            },
             blocked,
         },
     )

@@ -61,6 +61,8 @@ pub(super) struct Pending {
     pub(super) event: Event,
     /// The only execution that may get it; `None` for any.
     pub(super) execution: Option<Id>,
+    /// When it was sent, if it is an external event.
+    pub(super) sent: Option<Timestamp>,
 }
 
 /// An orchestration that is about to start.
@@ -244,11 +246,12 @@ impl Model {
         instance.inbox.push_back(Pending {
             event: instance.started(id, instance.start),
             execution: Some(instance.execution.clone()),
+            sent: None,
         });
         self.instances.insert(id.to_owned(), instance);
     }
 
-    /// RaiseEvent: adds an event to the inbox of a live instance. An ended one ignores it.
+    /// RaiseEvent: adds an event to the inbox of a live or failed instance. Other instances ignore it.
     pub(crate) fn raise(&mut self, id: &str, name: &str, input: Text) -> Reply {
         if !self.instances.contains_key(id) {
             return Reply::NotFound;
@@ -256,15 +259,29 @@ impl Model {
         let name = name.to_owned();
         let event = Event::inbound(What::EventRaised { name, input });
         if self.slips(Slip::EventsArriveTwice) {
-            self.event_arrives(id, event.clone());
+            self.event_arrives(id, event.clone(), self.now);
         }
-        self.event_arrives(id, event);
+        self.event_arrives(id, event, self.now);
         Reply::Done
     }
 
-    /// Delivers an external event to the current generation. It is dropped if the instance does not exist.
-    pub(super) fn event_arrives(&mut self, id: &str, event: Event) {
-        self.tell(id, None, event);
+    /// Delivers an external event to the current generation. A failed instance keeps it for a rewind. It is dropped if the
+    /// instance has ended in another way, or does not exist.
+    pub(super) fn event_arrives(&mut self, id: &str, event: Event, sent: Timestamp) {
+        let (now, keeps_events) = (self.now, self.keeps_events());
+        let Some(instance) = self.instances.get_mut(id) else {
+            return;
+        };
+        if instance.is_live() {
+            instance.updated = now;
+        } else if instance.status != Status::Failed || !keeps_events {
+            return;
+        }
+        instance.inbox.push_back(Pending {
+            event,
+            execution: None,
+            sent: Some(sent),
+        });
     }
 
     /// Adds a message to an inbox. It is dropped if it is for another execution than the current one, or if the
@@ -283,6 +300,7 @@ impl Model {
         instance.inbox.push_back(Pending {
             event,
             execution: execution.map(|_| instance.execution.clone()),
+            sent: None,
         });
     }
 

@@ -6,6 +6,8 @@
 
 use std::rc::Rc;
 
+use longhaul_types::Timestamp;
+
 use super::Model;
 use super::children::{ChildEnd, NewChild};
 use super::entities::Operation;
@@ -33,8 +35,8 @@ pub(super) enum Says {
     Child(NewChild),
     /// Start an orchestration without a parent.
     Start(super::orchestrations::Beginning),
-    /// An external event.
-    Event(Event),
+    /// An external event, and when it was sent.
+    Event(Event, Timestamp),
     /// Terminate the instance, with this output.
     Terminate { output: Text, recurse: bool },
     /// Terminate the instance if it is still this child.
@@ -121,7 +123,7 @@ impl Model {
         match says {
             Says::Child(child) => self.start_child(&to, child),
             Says::Start(beginning) => self.start_for_an_entity(&to, beginning),
-            Says::Event(event) => self.event_arrives(&to, event),
+            Says::Event(event, sent) => self.event_arrives(&to, event, sent),
             Says::Terminate { output, recurse } => {
                 self.terminate_now_or_later(&to, output, recurse);
             }

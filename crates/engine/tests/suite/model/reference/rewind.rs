@@ -3,14 +3,14 @@
 //! The failures that ended the orchestration are removed from its history. Results and handled failures stay. The
 //! orchestrator schedules failed activities again, and failed children are rewound, too.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use longhaul_engine::FeatureLevel;
 
 use super::Model;
 use super::children::{ChildEnd, ParentLink, Waiting, may_be_an_instance};
 use super::failures::{Undone, every_failure, undone};
-use super::orchestrations::{Beginning, Instance};
+use super::orchestrations::{Beginning, Instance, Pending};
 use super::post::Says;
 use super::slip::Slip;
 use super::time::Timer;
@@ -71,7 +71,7 @@ impl Model {
         instance.completed = None;
         instance.updated = now;
         instance.episode = episode;
-        instance.inbox.clear();
+        let events = std::mem::take(&mut instance.inbox);
         instance.replay_pending = true;
         let made_after = self.number();
         for timer in unfired(&self.instances[id].history) {
@@ -79,12 +79,35 @@ impl Model {
             self.instance(id).timers.insert(number, timer);
         }
         self.fire_if_due(id, made_after);
+        self.deliver_late_events(id, events);
         for (action, created) in children {
             let failed = failed_children.contains(&action)
                 && (!keeps_children || has_failed_itself(&old_history, &created));
             let ids = (action, undone.new_id(action));
             self.wait_again(id, ids, created, &old_execution, &reason, failed);
         }
+    }
+
+    /// Merges the events that a failed instance has kept with the timers that have just fired. The events stay in order, and each
+    /// timer comes before the first event that was sent after it was due.
+    fn deliver_late_events(&mut self, id: &str, events: VecDeque<Pending>) {
+        let inbox = &mut self.instance(id).inbox;
+        let mut events = events.into_iter().peekable();
+        for timer in std::mem::take(inbox) {
+            let What::TimerFired { due, .. } = timer.event.what else {
+                unreachable!("only timers have fired since the rewind");
+            };
+            while let Some(event) = events.next_if(|it| it.sent <= Some(due)) {
+                inbox.push_back(event);
+            }
+            inbox.push_back(timer);
+        }
+        inbox.extend(events);
+    }
+
+    /// Returns whether a failed instance keeps external events, as it does since release 0.5.
+    pub(super) fn keeps_events(&self) -> bool {
+        self.level >= FeatureLevel::V0_5 && !self.slips(Slip::LateEventsAreForgotten)
     }
 
     /// Returns whether the rules of release 0.4 for the children of a rewound parent hold.

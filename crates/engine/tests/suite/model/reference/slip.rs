@@ -39,6 +39,8 @@ pub(crate) enum Slip {
     RewindKeepsLastTimers,
     /// Actions after a timer that a rewind removes keep their ids.
     RewindLeavesGapsInIds,
+    /// A failed instance drops external events.
+    LateEventsAreForgotten,
     /// A child does not inherit tags.
     ChildrenForgetTags,
     /// Operations without a result in the worker's answer are lost.
@@ -48,7 +50,7 @@ pub(crate) enum Slip {
 }
 
 impl Slip {
-    pub(crate) const ALL: [Self; 21] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::RepeatedSignalsCount,
         Self::EventsArriveTwice,
         Self::LocksOutliveTheirOwner,
@@ -67,6 +69,7 @@ impl Slip {
         Self::RewindForgetsWhatWasHandled,
         Self::RewindKeepsLastTimers,
         Self::RewindLeavesGapsInIds,
+        Self::LateEventsAreForgotten,
         Self::ChildrenForgetTags,
         Self::PartialBatchesLoseTheRest,
         Self::CustomStatusEndsWithItsGeneration,

@@ -148,7 +148,7 @@ impl Model {
                 // The timers of a generation are dropped at its end.
                 Deed::Timer { .. } if goes_on => {}
                 Deed::Send { to, name, input } if goes_on && to == id => {
-                    sent_on.push((name.clone(), input.clone()));
+                    sent_on.push((name.clone(), input.clone(), self.decided_at(id)));
                 }
                 _ => self.do_one(id, act),
             }
@@ -176,7 +176,8 @@ impl Model {
                 },
             )) => {
                 // The events that it sends to itself are older than those that it carries over.
-                sent_on.extend(carried.iter().cloned());
+                let carried = carried.iter().cloned();
+                sent_on.extend(carried.map(|(name, input)| (name, input, self.now)));
                 self.continue_as_new(id, input.clone(), version.clone(), &sent_on);
             }
             _ => {}
@@ -225,7 +226,7 @@ impl Model {
                     },
                 );
                 if may_be_an_instance(&to) {
-                    self.send(id, &to, Says::Event(raised));
+                    self.send(id, &to, Says::Event(raised, at));
                 }
             }
             Deed::Terminate {
@@ -384,7 +385,8 @@ impl Model {
     }
 
     /// Ends the execution for good. The parent is told, and children are terminated if the termination says so. Locks
-    /// are released, and the inbox is cleared. Scheduled activities still run, except those of a terminated instance,
+    /// are released, and the inbox is cleared, except for the events of a failed instance.
+    /// Scheduled activities still run, except those of a terminated instance,
     /// but their results are dropped.
     fn complete(
         &mut self,
@@ -419,6 +421,7 @@ impl Model {
     pub(super) fn after_the_end(&mut self, id: &str) {
         let now = self.now;
         let keeps_tasks = self.slips(Slip::ActivitiesOutliveTermination);
+        let keeps_events = self.keeps_events() && self.instances[id].status == Status::Failed;
         self.tell_parent(id);
         self.leave_all_sections(id);
         let episode = self.number();
@@ -426,7 +429,9 @@ impl Model {
         instance.episode = episode;
         instance.updated = now;
         instance.completed = Some(now);
-        instance.inbox.clear();
+        instance
+            .inbox
+            .retain(|it| keeps_events && it.sent.is_some());
         instance.replay_pending = false;
         instance.timers.clear();
         instance.children.clear();
@@ -444,7 +449,7 @@ impl Model {
         id: &str,
         input: Text,
         version: Text,
-        carried: &[(String, Text)],
+        carried: &[(String, Text, Timestamp)],
     ) {
         self.leave_all_sections(id);
         let execution = self.made_up();
@@ -459,6 +464,7 @@ impl Model {
         old.children = BTreeMap::new();
         let timers = std::mem::take(&mut old.timers);
         old.inbox.push_back(Pending {
+            sent: None,
             event: old.started(id, None),
             execution: Some(execution),
         });
@@ -468,7 +474,8 @@ impl Model {
         if self.slips(Slip::CustomStatusEndsWithItsGeneration) {
             self.instance(id).custom_status = None;
         }
-        let carried = carried.iter().cloned().map(|(name, input)| Pending {
+        let carried = carried.iter().cloned().map(|(name, input, sent)| Pending {
+            sent: Some(sent),
             event: Event::inbound(What::EventRaised { name, input }),
             execution: None,
         });

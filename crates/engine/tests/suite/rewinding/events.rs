@@ -1,0 +1,257 @@
+//! A failed instance keeps external events, and its rewind delivers them.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use longhaul_engine::blobs::{self, BlobChange};
+use longhaul_engine::command::PurgeTarget;
+use longhaul_engine::dispatch::Turn;
+use longhaul_engine::history::event;
+use longhaul_engine::instance::InboxMessage;
+use longhaul_engine::lists::queue;
+use longhaul_engine::message::{Message, MessageBody};
+use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::{Command, Dialect, FeatureLevel, LateEvents, Reply, Status};
+use longhaul_proto::sidecar::history_event::EventType;
+
+use super::{complete, rewind};
+use crate::support::{Cluster, START, decode, kind_name};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Creates the instance `x`, and returns its first turn.
+fn leased(level: FeatureLevel) -> (Cluster, Turn) {
+    let mut cluster = Cluster::new(1);
+    cluster.set_level(level);
+    cluster.create("x", "Job");
+    let turn = cluster.take("x").expect("it has started");
+    (cluster, turn)
+}
+
+fn end(cluster: &mut Cluster, turn: &Turn, status: Status) {
+    let action = complete(status);
+    let answer = Answer {
+        actions: vec![Decided { id: 9, action }],
+        ..Answer::default()
+    };
+    assert_eq!(cluster.answer(turn, answer).reply, Reply::Done);
+}
+
+fn failed() -> Cluster {
+    let (mut cluster, turn) = leased(FeatureLevel::CURRENT);
+    end(&mut cluster, &turn, Status::Failed);
+    cluster
+}
+
+fn raise_with(cluster: &mut Cluster, name: &str, input: &[u8]) {
+    let (key, event) = (
+        Cluster::key("x"),
+        event::event_raised(cluster.now, name, Some(input)),
+    );
+    let outcome = cluster.apply(0, Command::RaiseEvent { key, event });
+    assert_eq!(outcome.reply, Reply::Done);
+}
+
+fn raise(cluster: &mut Cluster, name: &str) {
+    raise_with(cluster, name, b"1");
+}
+
+/// Sends an event that only the current execution may get.
+fn raise_for_execution(cluster: &mut Cluster, name: &str) {
+    let body = MessageBody::Answer {
+        execution: cluster.live("x").execution.clone(),
+        event: event::event_raised(cluster.now, name, None),
+    };
+    let target = Cluster::key("x");
+    cluster.apply(0, Command::Send(Box::new(Message { target, body })));
+}
+
+/// Returns the whole inbox: the names of events, the ids of timers, and the kinds of other messages.
+fn inbox(cluster: &mut Cluster) -> Vec<String> {
+    let mut names = Vec::new();
+    let note = |message: &InboxMessage| {
+        let event = decode(&message.event);
+        names.push(match &event.event_type {
+            Some(EventType::EventRaised(it)) => it.name.clone(),
+            Some(EventType::TimerFired(it)) => format!("timer {}", it.timer_id),
+            _ => kind_name(&event).to_owned(),
+        });
+        ControlFlow::Continue(())
+    };
+    queue::visit(&mut cluster.partitions[0], &Cluster::key("x"), note).expect("readable");
+    names
+}
+
+fn counts(cluster: &Cluster) -> (u64, u64) {
+    let events = cluster.live("x").late_events;
+    (events.kept, events.dropped)
+}
+
+#[test]
+fn events_from_before_and_after_the_failure_are_delivered_once_and_in_order() {
+    let (mut cluster, turn) = leased(FeatureLevel::CURRENT);
+    raise(&mut cluster, "during");
+    end(&mut cluster, &turn, Status::Failed);
+    let ended = cluster.live("x").updated_at;
+    cluster.pass(MINUTE);
+    raise_for_execution(&mut cluster, "addressed");
+    cluster.create("sender", "Job");
+    let send = Action::SendEvent {
+        instance: "x".to_owned(),
+        name: "sent".to_owned(),
+        data: None,
+    };
+    cluster.turn("sender", vec![(1, send)]);
+    raise(&mut cluster, "after");
+    assert!(cluster.take("x").is_none());
+    assert_eq!(
+        (counts(&cluster), cluster.live("x").updated_at),
+        ((4, 0), ended)
+    );
+
+    rewind(&mut cluster, "x");
+    assert_eq!(
+        inbox(&mut cluster),
+        ["during", "addressed", "sent", "after"]
+    );
+    assert_eq!(cluster.live("x").late_events, LateEvents::default());
+    cluster.turn("x", vec![(9, complete(Status::Failed))]);
+    rewind(&mut cluster, "x");
+    assert!(inbox(&mut cluster).is_empty());
+}
+
+#[test]
+fn events_are_dropped_after_other_ends_and_before_the_upgrade() {
+    for (level, status) in [
+        (FeatureLevel::CURRENT, Status::Completed),
+        (FeatureLevel::CURRENT, Status::Terminated),
+        (FeatureLevel::V0_4, Status::Failed),
+    ] {
+        let (mut cluster, turn) = leased(level);
+        raise(&mut cluster, "during");
+        end(&mut cluster, &turn, status);
+        raise(&mut cluster, "after");
+        raise_for_execution(&mut cluster, "addressed");
+        assert!(inbox(&mut cluster).is_empty(), "{level:?}, {status:?}");
+        assert_eq!(counts(&cluster), (0, 0));
+    }
+}
+
+#[test]
+fn each_timer_fires_between_the_events_from_before_and_after_its_due_time() {
+    let (mut cluster, _) = leased(FeatureLevel::CURRENT);
+    let timers = [(1, 4), (2, 2), (3, 6), (4, 60)].map(|(id, minutes)| {
+        let fire_at = START + MINUTE * minutes;
+        (id, Action::CreateTimer { fire_at })
+    });
+    cluster.turn("x", timers.into());
+    raise(&mut cluster, "wake");
+    cluster.turn("x", vec![(9, complete(Status::Failed))]);
+    cluster.pass(MINUTE);
+    for name in ["at 1", "at 3", "at 5"] {
+        raise(&mut cluster, name);
+        cluster.pass(MINUTE * 2);
+    }
+    rewind(&mut cluster, "x");
+    assert_eq!(
+        inbox(&mut cluster),
+        ["at 1", "timer 2", "at 3", "timer 1", "at 5", "timer 3"]
+    );
+}
+
+/// Raises events of these sizes, the first `early` of them during the turn that fails, and rewinds the instance. Checks that it gets
+/// the first ones, and returns how many were kept and dropped.
+fn kept_and_dropped(sizes: &[usize], early: usize) -> (u64, u64) {
+    let (mut cluster, turn) = leased(FeatureLevel::CURRENT);
+    let names: Vec<String> = (0..sizes.len()).map(|it| it.to_string()).collect();
+    let mut events = names.iter().zip(sizes);
+    for (name, size) in events.by_ref().take(early) {
+        raise_with(&mut cluster, name, &vec![b'x'; *size]);
+    }
+    end(&mut cluster, &turn, Status::Failed);
+    for (name, size) in events {
+        raise_with(&mut cluster, name, &vec![b'x'; *size]);
+    }
+    let (kept, dropped) = counts(&cluster);
+    rewind(&mut cluster, "x");
+    assert_eq!(inbox(&mut cluster), names[..kept as usize]);
+    (kept, dropped)
+}
+
+#[test]
+fn events_beyond_the_first_5000_are_dropped_and_counted() {
+    for early in [0, 2_500, 5_003] {
+        assert_eq!(kept_and_dropped(&[1; 5_003], early), (5_000, 3), "{early}");
+    }
+}
+
+#[test]
+fn once_an_event_exceeds_16_mib_smaller_ones_are_dropped_too() {
+    let sizes = [vec![1_000_000; 17], vec![1; 2]].concat();
+    for early in [0, 10, 18, 19] {
+        assert_eq!(kept_and_dropped(&sizes, early), (16, 3), "{early}");
+    }
+}
+
+#[test]
+fn the_reply_of_a_classic_entity_is_not_kept_as_an_event() {
+    const REQUEST: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
+    for (dialect, expected) in [
+        (Dialect::ClassicFramework, &["approved"][..]),
+        (Dialect::Framework, &[REQUEST, "approved"]),
+    ] {
+        let mut cluster = failed();
+        for instance in cluster.partitions[0].instances.values_mut() {
+            instance.dialect = dialect;
+        }
+        raise_for_execution(&mut cluster, REQUEST);
+        raise_for_execution(&mut cluster, "approved");
+        rewind(&mut cluster, "x");
+        assert_eq!(inbox(&mut cluster), expected);
+    }
+}
+
+#[test]
+fn a_restart_begins_without_the_events() {
+    let mut cluster = failed();
+    for _ in 0..1_000 {
+        raise(&mut cluster, "late");
+    }
+    assert!(!cluster.partitions[0].lists.is_empty());
+    let (key, execution) = (Cluster::key("x"), cluster.fresh());
+    cluster.apply(0, Command::Restart { key, execution });
+    assert_eq!(inbox(&mut cluster), ["ExecutionStarted"]);
+    assert!(cluster.partitions[0].lists.is_empty());
+}
+
+#[test]
+fn the_blob_of_a_kept_event_survives_the_failure_and_the_rewind_but_not_a_purge() {
+    let (mut cluster, turn) = leased(FeatureLevel::CURRENT);
+    let key = Cluster::key("x");
+    let (hub, change) = (key.hub, BlobChange::Enable(true));
+    cluster.apply(0, Command::Blobs { hub, change });
+    let tombstones = |cluster: &mut Cluster| {
+        let due = blobs::due(&mut cluster.partitions[0], hub, cluster.now, 10);
+        due.expect("readable").len()
+    };
+    raise_with(
+        &mut cluster,
+        "during",
+        b"blob:v2:https://account.example/payloads/1",
+    );
+    end(&mut cluster, &turn, Status::Failed);
+    raise_with(
+        &mut cluster,
+        "after",
+        b"blob:v2:https://account.example/payloads/2",
+    );
+    let mut rewound = cluster.clone();
+    rewind(&mut rewound, "x");
+    assert_eq!(tombstones(&mut rewound), 0);
+    let targets = vec![PurgeTarget {
+        key,
+        completed_at: None,
+    }];
+    cluster.apply(0, Command::Purge { targets });
+    assert_eq!(tombstones(&mut cluster), 2);
+}
