@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use longhaul_types::excerpt;
+use longhaul_types::{WorkKind, excerpt};
 
 use crate::batch::{BatchAnswer, BatchContext, OperationResult};
 use crate::history::failure::Outermost;
@@ -166,9 +166,10 @@ impl CodeMismatch {
         Some(Self::new(MismatchKind::NotRegistered, &first?))
     }
 
-    /// Returns the kind of mismatch that has failed an instance of the orchestration `name`, as far as its own error shows.
+    /// Returns the kind of mismatch that has failed work with this name, as far as its own error shows.
     #[must_use]
-    pub fn kind_of_orchestrator_error(
+    pub fn kind_of_error(
+        work: WorkKind,
         name: &str,
         error_type: &str,
         message: &str,
@@ -178,10 +179,15 @@ impl CodeMismatch {
             message,
             stack: "",
         };
-        if is_nondeterminism(&failure) {
-            return Some(MismatchKind::Nondeterminism);
-        }
-        matches(UNKNOWN_ORCHESTRATOR, name, &failure).then_some(MismatchKind::NotRegistered)
+        let unknown = match work {
+            WorkKind::Orchestration if is_nondeterminism(&failure) => {
+                return Some(MismatchKind::Nondeterminism);
+            }
+            WorkKind::Orchestration => UNKNOWN_ORCHESTRATOR,
+            WorkKind::Activity => UNKNOWN_ACTIVITY,
+            WorkKind::Entity => UNKNOWN_ENTITY,
+        };
+        matches(unknown, name, &failure).then_some(MismatchKind::NotRegistered)
     }
 }
 

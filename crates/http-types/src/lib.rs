@@ -95,7 +95,7 @@ pub use time::{InvalidTime, Time};
 pub use versions::{
     ActivityCount, VersionRow, VersionState, VersionSummary, VersionTotal, Versions,
 };
-pub use why::{ChainLink, Concern, Reason, ReasonKind, Why, WorkerRef};
+pub use why::{ChainLink, Concern, MismatchKind, Reason, ReasonKind, Why, WorkerRef};
 pub use workers::{
     Backlog, BacklogRow, Load, LoadReport, NameFilter, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails,
     WorkerFilters, Workers,

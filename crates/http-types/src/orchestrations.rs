@@ -495,7 +495,7 @@ pub struct PendingItem {
     pub version: Option<String>,
     /// State of the item.
     pub state: PendingState,
-    /// Time at which it was queued or leased.
+    /// Time at which it was queued, leased or first held.
     pub since: Option<Time>,
     /// `true` if the partition's leader changed while a worker held the item. In that case, the
     /// lease began before `since`.
@@ -539,6 +539,9 @@ pub enum PendingState {
     Delayed,
     /// This happened too often in a row, so the work item is retried only rarely.
     Parked,
+    /// The deployed code cannot run the work item, so it is held until a worker with matching code
+    /// connects.
+    Held,
     /// The timer is not due yet.
     Armed,
     /// The sub-orchestration has not ended.

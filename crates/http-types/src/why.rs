@@ -116,11 +116,14 @@ pub struct Reason {
     pub instance_id: Option<String>,
     /// Number of connected workers that the reason refers to.
     pub workers: Option<u64>,
-    /// The error from the failed instance, or from a step's last attempt.
+    /// The error from the failed instance, from a step's last attempt, or from the worker that could
+    /// not run held work.
     pub error: Option<String>,
     /// `true` if the instance failed because the code does not match its history. In that case,
     /// `error` is not truncated.
     pub non_deterministic: Option<bool>,
+    /// Why the deployed code cannot run the work item, if it is held.
+    pub mismatch: Option<MismatchKind>,
     /// Task queue that holds the work item back.
     pub queue: Option<String>,
 }
@@ -169,6 +172,9 @@ pub enum ReasonKind {
     Retrying,
     /// This happened too often in a row, so the work item is retried only rarely.
     Parked,
+    /// The deployed code cannot run the work item, so it is held until a worker with matching code
+    /// connects. Occurs only in task hubs that hold work on a code mismatch.
+    Held,
     /// A limit of its task queue holds the work item back.
     Limited,
     /// The task queue of the work item is paused, or its task hub.
@@ -200,6 +206,18 @@ pub enum ReasonKind {
     NotFound,
     /// Nothing is pending.
     NothingPending,
+}
+
+/// The way in which the deployed code does not match a work item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum MismatchKind {
+    /// The orchestrator took other steps than its history records.
+    Nondeterminism,
+    /// The orchestrator threw an exception while it replayed its history.
+    FailedReplay,
+    /// The worker has no orchestrator, activity or entity with this name.
+    NotRegistered,
 }
 
 /// A worker that holds the lease of a work item.

@@ -66,7 +66,8 @@ fn the_errors_of_each_sdk_are_recognized_in_turns() {
         ("*errors.errorString", "orchestrator named 'Order' is not registered", NotRegistered),
     ] {
         assert_eq!(of_turn(error_type, message), Some(kind), "{message}");
-        assert_eq!(CodeMismatch::kind_of_orchestrator_error("Order", error_type, message), Some(kind));
+        let kinds = WorkKind::ALL.map(|work| CodeMismatch::kind_of_error(work, "Order", error_type, message));
+        assert_eq!(kinds, [Some(kind), None, None], "{message}");
     }
 }
 

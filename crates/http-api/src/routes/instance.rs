@@ -299,6 +299,7 @@ fn item(
         };
     };
     let (state, until, worker) = match &item_status.place {
+        ItemLocation::Queued if item_status.mismatch.is_some() => (PendingState::Held, None, None),
         ItemLocation::Queued => (PendingState::Queued, None, None),
         ItemLocation::Delayed(until) if item_status.parked => {
             (PendingState::Parked, Some(*until), None)
@@ -311,8 +312,12 @@ fn item(
             (PendingState::AtWorker, None, worker)
         }
     };
+    let since = match (&item_status.mismatch, state) {
+        (Some(hold), PendingState::Held) => hold.since,
+        _ => item_status.since,
+    };
     PendingItem {
-        since: Some(render::time(item_status.since)),
+        since: Some(render::time(since)),
         taken_over: item_status.is_taken_over.then_some(true),
         redelivered: item_status.is_redelivered.then_some(true),
         until: until.map(render::time),

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_engine::history::failure::mentions;
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_http_types::{FailedStep, RunStep, StepKind};
 use longhaul_proto::sidecar::TaskFailureDetails;
 use longhaul_routing::{ReadError, Router};
-use longhaul_types::InstanceId;
+use longhaul_types::{InstanceId, WorkKind};
 use prost::Message;
 
 use super::Run;
@@ -29,6 +30,8 @@ pub(crate) struct Origin {
     /// The ids and names of the sub-orchestrations that have failed with it, the topmost first.
     pub(crate) descendants: Vec<(InstanceId, Arc<str>)>,
     pub(crate) step: FailedStep,
+    /// Set if the step failed because the deployed code could not run it.
+    pub(crate) mismatch: Option<MismatchKind>,
 }
 
 /// Finds the origin of an instance's failure; `None` if it has failed in its own code.
@@ -52,7 +55,7 @@ pub(crate) async fn find(router: &Router, root: &InstanceKey) -> Result<Option<O
             .and_then(|it| it.instance_id.as_deref());
         let child = child.filter(|_| step.kind == StepKind::SubOrchestration);
         let child = child.map(|id| InstanceKey::new(key.hub, InstanceId::trusted(id)));
-        deepest = Some(describe(&key.id, step));
+        deepest = Some((code_mismatch(&step), describe(&key.id, step)));
         let Some(child) = child else {
             break;
         };
@@ -66,7 +69,25 @@ pub(crate) async fn find(router: &Router, root: &InstanceKey) -> Result<Option<O
         descendants.push((child.id.clone(), view.name));
         key = child;
     }
-    Ok(deepest.map(|step| Origin { descendants, step }))
+    Ok(deepest.map(|(mismatch, step)| Origin {
+        descendants,
+        step,
+        mismatch,
+    }))
+}
+
+/// Returns the kind of code mismatch that the error of a step's last attempt reports.
+fn code_mismatch(step: &RunStep) -> Option<MismatchKind> {
+    let last = step.attempts.last()?;
+    let (error_type, message) = last.failure.as_deref()?.split_once(": ")?;
+    let target = last.instance_id.as_deref().map(InstanceId::trusted);
+    let (kind, name) = match step.kind {
+        StepKind::Activity => (WorkKind::Activity, &*step.name),
+        StepKind::SubOrchestration => (WorkKind::Orchestration, &*step.name),
+        StepKind::Entity => (WorkKind::Entity, target.as_ref()?.entity_name()?),
+        _ => return None,
+    };
+    CodeMismatch::kind_of_error(kind, name, error_type, message)
 }
 
 fn describe(instance: &InstanceId, mut step: RunStep) -> FailedStep {
@@ -156,4 +177,35 @@ fn repeats(failure: &TaskFailureDetails, message: &str) -> bool {
     let as_cause = format!(": {message}");
     message.len() >= DISTINCT_BYTES_MIN
         || chain.any(|it| it.error_message == message || it.error_message.contains(&as_cause))
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use longhaul_engine::history::{event, frame};
+    use longhaul_engine::instance::Tags;
+    use longhaul_types::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn only_an_activity_that_is_itself_unknown_is_a_code_mismatch() {
+        for (name, expected) in [
+            ("Ship", Some(MismatchKind::NotRegistered)),
+            ("Charge", None),
+        ] {
+            let error = event::failure_details(
+                "ActivityTaskNotFound",
+                "No activity task named 'Ship' was found.",
+            );
+            let (mut run, at) = (BytesMut::new(), Timestamp::EPOCH);
+            frame(
+                &mut run,
+                &event::task_scheduled(1, at, name, None, None, None, &Tags::new()),
+            );
+            frame(&mut run, &event::task_failed(at, 1, &error));
+            let steps = Run::of(vec![run.freeze()]).steps;
+            assert_eq!(code_mismatch(&steps[0]), expected);
+        }
+    }
 }

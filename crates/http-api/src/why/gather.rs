@@ -174,6 +174,7 @@ async fn one(
         places,
         flagged_holders,
         state_limit,
+        holds_mismatches: dashboard.router().partitions().hold_policy().holds(hub.id),
     };
     Ok((explain(&facts), Some(inspection.record.name.to_string())))
 }

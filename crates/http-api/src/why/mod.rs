@@ -8,6 +8,7 @@
 //!
 //! [`gather`] collects the facts, and [`explain`] interprets them.
 
+mod code_mismatch;
 mod entity_failures;
 mod format;
 mod free_slots;
@@ -81,6 +82,8 @@ pub(crate) struct Facts<'a> {
     /// The limit for the state of an entity in bytes. `None` leaves out the entity's size and failures, which are not the reason why
     /// others wait for it.
     pub(crate) state_limit: Option<u64>,
+    /// Whether the task hub holds work on a code mismatch.
+    pub(crate) holds_mismatches: bool,
 }
 
 /// A call of an entity without a result.
@@ -208,7 +211,7 @@ impl Facts<'_> {
         reasons.extend(self.retries());
         if let Some(item_status) = &self.inspection.work {
             let name = (&*record.name, record.version.as_deref());
-            reasons.push(crew.explain(WorkKind::Orchestration, name, item_status));
+            reasons.extend(crew.explain(WorkKind::Orchestration, name, item_status));
         }
         reasons.extend(crew.explain_all(&self.inspection.awaited));
         reasons.extend(self.awaited().flatten());
@@ -363,7 +366,7 @@ impl Facts<'_> {
         };
         if let Some(item_status) = &self.inspection.work {
             let crew = WorkerPool::of(self);
-            return vec![crew.explain(WorkKind::Entity, (&record.name, None), item_status)];
+            return crew.explain(WorkKind::Entity, (&record.name, None), item_status);
         }
         if let Some(owner) = record
             .locked_by
@@ -439,6 +442,7 @@ fn reason(kind: ReasonKind, text: impl Into<Phrase>) -> Reason {
         workers: None,
         error: None,
         non_deterministic: None,
+        mismatch: None,
         queue: None,
     }
 }

@@ -67,6 +67,7 @@ impl Facts<'_> {
             );
         }
         advice += is_mismatch.then_some(non_determinism::PREVENTION);
+        advice += self.recommend_holding();
         Reason {
             severity: Concern::Attention,
             name: origin
@@ -268,8 +269,9 @@ impl Facts<'_> {
                 &[ReasonKind::Limited],
                 "remove the instance limit from its task queue so that it can start",
             ),
+            Flagged::Held => return self.apply_held_flag(flag, reasons),
             // The reasons for these need attention anyway.
-            Flagged::Suspended | Flagged::Held | Flagged::Parked | Flagged::NoWorker => return,
+            Flagged::Suspended | Flagged::Parked | Flagged::NoWorker => return,
         };
         let named = reasons
             .iter()

@@ -1,5 +1,6 @@
 //! Tests of the explanations for each kind of reason.
 
+mod code_mismatches;
 mod entity_failures;
 mod free_slots;
 mod holders;
@@ -173,6 +174,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
         places: BTreeMap::new(),
         flagged_holders: BTreeMap::new(),
         state_limit: Some(1_000),
+        holds_mismatches: false,
     }
 }
 

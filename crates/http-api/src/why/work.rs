@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_dispatch::{Filters, ItemLocation, ItemStatus, StreamAddress};
+use longhaul_dispatch::{Filters, ItemLocation, ItemStatus, MismatchHold, StreamAddress};
 use longhaul_http_types::{
     Concern, Phrase, Reason, ReasonKind, WorkKind, WorkerRef, is_non_determinism_error, phrase,
 };
@@ -60,8 +60,8 @@ impl<'a> WorkerPool<'a> {
         kind: WorkKind,
         class: Class<'_>,
         item_status: &ItemStatus,
-    ) -> Reason {
-        self.reason(&Group::of(kind, class, item_status))
+    ) -> Vec<Reason> {
+        self.reasons(&Group::of(kind, class, item_status))
     }
 
     /// Explains the states of all awaited activities. Queued ones of the same name and version share one reason.
@@ -102,6 +102,7 @@ impl<'a> WorkerPool<'a> {
             let alone = !matches!(group.place, ItemLocation::Queued);
             let key = (
                 alone.then_some(*task_id),
+                group.mismatch.is_some(),
                 class,
                 group.hold.as_ref().map(|it| it.account.queue.clone()),
             );
@@ -110,7 +111,36 @@ impl<'a> WorkerPool<'a> {
                 .and_modify(|known| known.join(&group))
                 .or_insert(group);
         }
-        groups.values().map(|group| self.reason(group)).collect()
+        groups.values().flat_map(|it| self.reasons(it)).collect()
+    }
+
+    fn reasons(&self, group: &Group<'_>) -> Vec<Reason> {
+        match &group.mismatch {
+            Some(hold) => self.held(group, hold),
+            None => vec![self.reason(group)],
+        }
+    }
+
+    /// Explains a hold. The workers' filters and slots are left out, but a pause is not, because it outlasts a rollback.
+    fn held(&self, group: &Group<'_>, hold: &MismatchHold) -> Vec<Reason> {
+        let subject = group.subject("been");
+        let mut held = self.facts.held(&subject, group.class.0, hold);
+        if let ItemLocation::Leased(Some(holder)) = &group.place {
+            let worker = worker_ref(self.facts.streams, holder);
+            let trial = phrase!(
+                " Worker {id} is trying it now.",
+                id = Phrase::name(&worker.id)
+            );
+            let text = held.text_parts.clone() + trial;
+            held = Reason {
+                worker: Some(worker),
+                ..held.with_text(text)
+            };
+        }
+        let blocked = "A rollback alone will not release it".into();
+        let paused = self.facts.paused(&blocked, group.hold.as_ref());
+        let reasons = [held].into_iter().chain(paused);
+        reasons.map(|it| group.describe(it)).collect()
     }
 
     fn reason(&self, group: &Group<'_>) -> Reason {
@@ -145,18 +175,14 @@ impl<'a> WorkerPool<'a> {
             );
         }
         Reason {
-            queue: group.hold.as_ref().map(|it| it.account.queue.to_string()),
-            work: Some(group.kind),
-            name: Some(group.class.0.to_owned()),
-            version: group.class.1.map(str::to_owned),
             since: Some(render::time(group.since)),
             attempt: (group.setbacks > 0).then_some(group.setbacks + 1),
-            ..reason.with_text(text)
+            ..group.describe(reason.with_text(text))
         }
     }
 
     fn queued(&self, group: &Group<'_>) -> Reason {
-        let subject = group.subject();
+        let subject = group.subject("waited");
         let since = self.facts.ago(group.since);
         let (hub, unheard) = (Phrase::name(self.facts.hub), self.unheard());
         let waited = phrase!("{subject} {since}", subject, since);
@@ -449,6 +475,7 @@ struct Group<'a> {
     abandon_reason: Option<String>,
     hold: Option<Hold>,
     ignored_priority: Option<String>,
+    mismatch: Option<MismatchHold>,
     count: u64,
 }
 
@@ -466,6 +493,7 @@ impl<'a> Group<'a> {
             abandon_reason: item_status.abandon_reason.clone(),
             hold: item_status.hold.clone(),
             ignored_priority: item_status.ignored_priority.clone(),
+            mismatch: item_status.mismatch.as_deref().cloned(),
             count: 1,
         }
     }
@@ -474,6 +502,20 @@ impl<'a> Group<'a> {
         self.count += other.count;
         self.since = self.since.min(other.since);
         self.setbacks = self.setbacks.max(other.setbacks);
+        if let (Some(own), Some(other)) = (&mut self.mismatch, &other.mismatch) {
+            own.since = own.since.min(other.since);
+        }
+    }
+
+    /// Fills in the fields of a reason that identify the work.
+    fn describe(&self, reason: Reason) -> Reason {
+        Reason {
+            queue: self.hold.as_ref().map(|it| it.account.queue.to_string()),
+            work: Some(self.kind),
+            name: Some(self.class.0.to_owned()),
+            version: self.class.1.map(str::to_owned),
+            ..reason
+        }
     }
 
     /// Returns kind, name and version, such as `Activity Charge 2.0`.
@@ -489,11 +531,16 @@ impl<'a> Group<'a> {
     }
 
     /// Returns the beginning of a sentence about the wait, such as `Activity Charge 2.0 has waited`.
-    fn subject(&self) -> Phrase {
+    fn subject(&self, participle: &'static str) -> Phrase {
         let called = self.called();
         match self.count {
-            1 => phrase!("{called} has waited", called),
-            count => phrase!("{count} × {called} have waited", count, called),
+            1 => phrase!("{called} has {participle}", called, participle),
+            count => phrase!(
+                "{count} × {called} have {participle}",
+                count,
+                called,
+                participle
+            ),
         }
     }
 }
