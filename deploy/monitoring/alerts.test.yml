@@ -215,6 +215,29 @@ tests:
                 `work_items.park_retry` interval. Run `longhaul backlog` to see their names, and check the server log
                 for the affected instances.
 
+  - name: work items are held for five minutes
+    interval: 10s
+    input_series:
+      - series: longhaul_work_items_held{kind="orchestration", instance="n1:9090"}
+        values: 40x36
+      - series: longhaul_work_items_held{kind="orchestration", instance="n2:9090"}
+        values: 2x36
+      # A rolling deployment brings the new activity to the first workers just in time.
+      - series: longhaul_work_items_held{kind="activity", instance="n1:9090"}
+        values: 1x29 0x6
+    alert_rule_test:
+      - alertname: LonghaulWorkHeld
+        eval_time: 4m50s
+      - alertname: LonghaulWorkHeld
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, kind: orchestration }
+            exp_annotations:
+              summary: "Work items held because of a code mismatch (orchestration): 42"
+              description: >-
+                The deployed code cannot run these items. Roll back the deployment, or start a worker with matching
+                code. `longhaul cluster health` names the task hub and an affected instance.
+
   - name: an activity waits beside an idle worker once
     interval: 10s
     input_series:

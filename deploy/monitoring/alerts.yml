@@ -212,6 +212,16 @@ groups:
             `work_items.park_retry` interval. Run `longhaul backlog` to see their names, and check the server log for
             the affected instances.
 
+      - alert: LonghaulWorkHeld
+        expr: sum by (cluster, namespace, service, kind) (longhaul_work_items_held) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Work items held because of a code mismatch ({{ $labels.kind }}): {{ $value }}"
+          description: >-
+            The deployed code cannot run these items. Roll back the deployment, or start a worker with matching code.
+            `longhaul cluster health` names the task hub and an affected instance.
+
       - alert: LonghaulActivityFailing
         expr: >-
           (sum by (cluster, namespace, service, hub, activity) (increase(longhaul_activity_failures_total[10m])) >= 10)

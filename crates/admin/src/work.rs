@@ -143,6 +143,10 @@ fn add(known: &mut wire::WaitingWork, more: wire::WaitingWork) {
     known.parked += more.parked;
     known.repeated += more.repeated;
     add_held(&mut known.held, more.held);
+    known.held_on_mismatch += more.held_on_mismatch;
+    if known.held_on_mismatch_instance < more.held_on_mismatch_instance {
+        known.held_on_mismatch_instance = more.held_on_mismatch_instance;
+    }
     if known.repeated_instance < more.repeated_instance {
         known.repeated_instance = more.repeated_instance;
     }
@@ -248,6 +252,11 @@ fn waiting(backlog: Backlog) -> wire::WaitingWork {
             .repeated_in
             .map(|id| id.as_str().to_owned())
             .unwrap_or_default(),
+        held_on_mismatch: backlog.mismatched,
+        held_on_mismatch_instance: backlog
+            .mismatched_in
+            .map(|id| id.as_str().to_owned())
+            .unwrap_or_default(),
         oldest_ms,
         oldest_instance,
     }
@@ -323,5 +332,19 @@ mod tests {
         assert_eq!(all.waiting, [row("A", 5, 10), row("B", 2, 0)]);
         assert_eq!(all.silent_nodes, [2]);
         assert_eq!(all.partitions, [0, 3]);
+    }
+
+    #[test]
+    fn held_work_is_added_up_and_keeps_an_example() {
+        let held = |items, instance: &str| wire::WaitingWork {
+            held_on_mismatch: items,
+            held_on_mismatch_instance: instance.to_owned(),
+            ..row("A", 0, 0)
+        };
+        let mut all = held(0, "");
+        for more in [held(2, "order-7"), held(3, "order-1"), held(0, "")] {
+            add(&mut all, more);
+        }
+        assert_eq!(all, held(5, "order-7"));
     }
 }

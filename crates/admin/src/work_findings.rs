@@ -2,6 +2,7 @@
 //! activities that fail, signals that were dropped, and instances that need attention.
 
 mod blocked;
+mod held;
 mod idle_workers;
 mod prefetch;
 
@@ -101,7 +102,10 @@ pub(super) fn findings(
         let found = idle_workers::findings(work, *id, name);
         found.into_iter().chain(prefetch::finding(work, *id, name))
     });
-    found.chain(beside_idle).collect()
+    let held = names
+        .iter()
+        .filter_map(|(id, name)| held::finding(work, *id, name));
+    held.chain(found).chain(beside_idle).collect()
 }
 
 fn accepts(stream: &wire::WorkerStream, work: &wire::WaitingWork) -> bool {

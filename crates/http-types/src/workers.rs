@@ -179,6 +179,9 @@ pub struct BacklogRow {
     /// Number of delayed work items that are retried only occasionally, because they were abandoned
     /// or lost too many times in a row.
     pub parked: u64,
+    /// Number of work items that are held because the deployed code cannot run them; absent if there
+    /// are none. They also count as `out` while a worker tries them.
+    pub held_on_mismatch: Option<u64>,
     /// Time at which the oldest work item was queued.
     pub oldest_since: Option<Time>,
     /// Number of connected workers that accept these work items.
@@ -190,8 +193,11 @@ pub struct BacklogRow {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Load {
-    /// Number of work items waiting for a worker, excluding parked items.
+    /// Number of work items waiting for a worker, excluding parked and held items.
     pub pending: u64,
+    /// Number of work items that are held because the deployed code cannot run them; absent if there
+    /// are none.
+    pub held_on_mismatch: Option<u64>,
     /// Number of work items that workers currently hold.
     pub active: u64,
     /// Average number of work items that workers held during the last 10 to 20 seconds and have
@@ -199,6 +205,7 @@ pub struct Load {
     #[serde(default)]
     pub recent: u64,
     /// The metric to scale on: the sum of `pending` and `active`, or `recent` if that is greater.
+    /// It is at least 1 while work is held, so that a rollback starts a worker.
     pub total: u64,
     /// How long the oldest work item has been waiting, in seconds.
     pub oldest_seconds: Option<u64>,

@@ -84,6 +84,7 @@ const PARTITIONS: &str = "longhaul_partitions";
 const SHARE: &str = "longhaul_partition_hash_ratio";
 const WORK_ITEMS_OUT: &str = "longhaul_work_items_out";
 const WORK_ITEMS_PARKED: &str = "longhaul_work_items_parked";
+const WORK_ITEMS_HELD: &str = "longhaul_work_items_held";
 const WAL_BYTES: &str = "longhaul_wal_bytes";
 const WAL_QUEUED: &str = "longhaul_wal_queued_bytes";
 const DISK: &str = "longhaul_disk_bytes";
@@ -99,6 +100,7 @@ struct Sources {
     wal: Weak<Wal>,
     work_items_out: Gauge,
     work_items_parked: [Gauge; WorkKind::ALL.len()],
+    work_items_held: [Gauge; WorkKind::ALL.len()],
     wal_bytes: Gauge,
     wal_queued: Gauge,
     /// The data directory.
@@ -125,6 +127,8 @@ impl NodeGauges {
             work_items_out: gauge!(WORK_ITEMS_OUT),
             work_items_parked: WorkKind::ALL
                 .map(|kind| gauge!(WORK_ITEMS_PARKED, "kind" => kind.name())),
+            work_items_held: WorkKind::ALL
+                .map(|kind| gauge!(WORK_ITEMS_HELD, "kind" => kind.name())),
             wal_bytes: gauge!(WAL_BYTES),
             wal_queued: gauge!(WAL_QUEUED),
             data: data.to_owned(),
@@ -144,14 +148,16 @@ impl NodeGauges {
         sources.memory.refresh();
         sources.storage.refresh_gauges(&sources.partitions);
         let mut parked = [0; WorkKind::ALL.len()];
+        let mut held = [0; WorkKind::ALL.len()];
         let map = sources.partitions.map();
         gauge!(PARTITIONS).set(map.count());
         for partition in map.all() {
             // A partition without a replica on this node counts as zero.
             let runtime = sources.partitions.hosted(partition);
             let replica = runtime.as_ref().map(Replica::of).unwrap_or_default();
-            for (sum, of_partition) in parked.iter_mut().zip(replica.figures.parked) {
-                *sum += of_partition;
+            for kind in WorkKind::ALL.map(|it| it as usize) {
+                parked[kind] += replica.figures.parked[kind];
+                held[kind] += replica.figures.held[kind];
             }
             let id = partition.to_string();
             for (name, value) in OF_PARTITIONS {
@@ -163,8 +169,9 @@ impl NodeGauges {
         sources
             .work_items_out
             .set(sources.partitions.worker_streams().out() as f64);
-        for (gauge, parked) in sources.work_items_parked.iter().zip(parked) {
-            gauge.set(parked as f64);
+        for kind in WorkKind::ALL.map(|it| it as usize) {
+            sources.work_items_parked[kind].set(parked[kind] as f64);
+            sources.work_items_held[kind].set(held[kind] as f64);
         }
         if let Some(wal) = sources.wal.upgrade() {
             sources.wal_bytes.set(wal.bytes_in_use() as f64);

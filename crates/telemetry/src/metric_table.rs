@@ -118,6 +118,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Work items that are leased to workers, across all task hubs."),
         gauge("longhaul_work_items_parked", &["kind"],
             "Work items parked after repeated failed deliveries. They are redelivered every `work_items.park_retry`."),
+        gauge("longhaul_work_items_held", &["kind"],
+            "Work items that are held because the deployed code cannot run them. They continue after a rollback."),
         counter("longhaul_work_items_dispatched_total", &["kind"],
             "Work items dispatched to workers connected to this node."),
         counter("longhaul_work_items_completed_total", &["hub", "kind"],

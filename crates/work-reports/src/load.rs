@@ -66,6 +66,9 @@ pub fn load(
     for waiting in &rows {
         load.pending += waiting.queued + waiting.delayed.saturating_sub(waiting.parked);
         load.active += waiting.out;
+        if waiting.held_on_mismatch > 0 {
+            *load.held_on_mismatch.get_or_insert(0) += waiting.held_on_mismatch;
+        }
         // 0 stands for no time.
         let since_ms = i64::try_from(waiting.oldest_ms).ok().filter(|it| *it > 0);
         let age = since_ms.map(|since_ms| (now.milliseconds() - since_ms) / 1_000);
@@ -86,6 +89,8 @@ pub fn load(
         load.recent = whole_items(recent.map(|it| it.mean_out).sum());
     }
     load.total = load.recent.max(load.pending + load.active);
+    // Held work needs one worker to notice a rollback. More workers with the same code would not help.
+    load.total = load.total.max(load.held_on_mismatch.is_some().into());
     Some(load)
 }
 
@@ -304,5 +309,22 @@ mod tests {
             without_workers.map(|it| (it.recent, it.total)),
             Some((0, 3))
         );
+    }
+
+    #[test]
+    fn held_work_keeps_one_worker_and_adds_none() {
+        for (queued, total) in [(0, 1), (10, 10)] {
+            let work = admin::Work {
+                waiting: vec![admin::WaitingWork {
+                    queued,
+                    held_on_mismatch: 5_000,
+                    ..admin::WaitingWork::default()
+                }],
+                ..admin::Work::default()
+            };
+            let found = load(&work, 0, &WorkSelector::default(), Time::new(9, 0));
+            let found = found.map(|it| (it.pending, it.held_on_mismatch, it.total));
+            assert_eq!(found, Some((queued, Some(5_000), total)));
+        }
     }
 }

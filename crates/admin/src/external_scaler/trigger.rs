@@ -141,7 +141,9 @@ impl Trigger {
         // Work that was given back has no age. It has waited before.
         let old_enough = |age| Duration::from_secs(age) >= self.activation_age;
         let workers_are_busy = load.active > 0 || load.recent > 0;
-        workers_are_busy || load.pending > 0 && load.oldest_seconds.is_none_or(old_enough)
+        let is_waiting = load.pending > 0 && load.oldest_seconds.is_none_or(old_enough);
+        // Without a worker, held work would not continue after a rollback.
+        workers_are_busy || is_waiting || load.held_on_mismatch.is_some()
     }
 
     /// Returns the name of the metric. It does not have to be unique, because KEDA adds the number of the trigger.
@@ -329,6 +331,14 @@ mod tests {
             };
             assert_eq!(patient.is_active(&load), expected, "{load:?}");
             assert!(patient.is_active(&Load { recent: 1, ..load }), "{load:?}");
+            let held_on_mismatch = Some(1);
+            assert!(
+                patient.is_active(&Load {
+                    held_on_mismatch,
+                    ..load
+                }),
+                "{load:?}"
+            );
         }
     }
 

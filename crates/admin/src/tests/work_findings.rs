@@ -135,6 +135,38 @@ fn work_that_came_back_too_often_is_reported() {
 }
 
 #[test]
+fn held_work_has_one_finding_with_or_without_workers() {
+    let held = |kind, name: &str, items, instance: &str| wire::WaitingWork {
+        hub_id: 1,
+        kind,
+        name: name.to_owned(),
+        held_on_mismatch: items,
+        held_on_mismatch_instance: instance.to_owned(),
+        ..wire::WaitingWork::default()
+    };
+    for streams in [vec![], vec![worker(false)]] {
+        let rows = vec![
+            held(1, "Ship", 2, "order-1"),
+            held(0, "Order", 5, "order-7"),
+        ];
+        assert_eq!(
+            check(rows, streams, &["work-held"]),
+            "task hub orders is holding 7 work items, because the deployed code cannot run Order and Ship; roll back the \
+             deployment or start a worker with matching code; `longhaul instance why order-7 --hub orders` shows the \
+             error for one of them"
+        );
+    }
+    let entities = ["a", "b", "c", "d"].map(|it| held(2, it, 1, &format!("@{it}@1")));
+    let text = check(entities.into(), vec![], &["work-held"]);
+    for part in [
+        "run a, b, c and others;",
+        "`longhaul entity why @a@1 --hub orders`",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
 fn hubs_that_are_being_deleted_are_left_out() {
     let deleted = wire::WaitingWork {
         hub_id: 2,

@@ -154,6 +154,22 @@ async fn the_backlog_shows_a_parked_item_once() {
     assert!(cells.ends_with(&["5", "2", "1"]), "{text}");
 }
 
+#[tokio::test]
+async fn the_backlog_shows_work_that_is_held_on_a_code_mismatch() {
+    let api = FakeApi::start().await;
+    let row = json!({
+        "kind": "activity", "name": "Pay", "queued": 0, "out": 0, "delayed": 0, "parked": 0, "heldOnMismatch": 12, "workers": 1,
+    });
+    api.answer(
+        200,
+        json!({ "asOf": "2026-12-18T12:00:00.000Z", "items": [row], "unreachablePartitions": [] }),
+    );
+    let text = typed(&api, &["backlog"]).await.results;
+    let last_cells = Vec::from_iter(text.lines().map(|it| it.split_whitespace().last()));
+    assert_eq!(last_cells[..2], [Some("HELD"), Some("12")], "{text}");
+    assert!(text.contains("the deployed code cannot run"), "{text}");
+}
+
 #[test]
 fn help_texts() {
     let mut root = <Cli as clap::CommandFactory>::command();

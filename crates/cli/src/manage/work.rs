@@ -200,8 +200,9 @@ fn takes(worker: &Worker) -> String {
 }
 
 fn waiting(found: &Backlog, clock: &Clock) -> Document {
+    let has_holds = found.items.iter().any(|it| it.held_on_mismatch.is_some());
     let rows = found.items.iter().map(|row| {
-        vec![
+        let mut cells = vec![
             row.kind.name().to_owned(),
             or_dash(Some(&row.name)),
             or_dash(row.version.as_deref()),
@@ -215,9 +216,11 @@ fn waiting(found: &Backlog, clock: &Clock) -> Document {
                 0 => "none".to_owned(),
                 workers => workers.to_string(),
             },
-        ]
+        ];
+        cells.extend(has_holds.then(|| row.held_on_mismatch.unwrap_or(0).to_string()));
+        cells
     });
-    let heading = [
+    let mut heading = vec![
         "KIND",
         "NAME",
         "VERSION",
@@ -228,6 +231,7 @@ fn waiting(found: &Backlog, clock: &Clock) -> Document {
         "PARKED",
         "TAKEN BY",
     ];
+    heading.extend(has_holds.then_some("HELD"));
     let mut text = Document::table(
         &heading,
         rows.collect(),
@@ -244,6 +248,12 @@ fn waiting(found: &Backlog, clock: &Clock) -> Document {
             sentence: None,
         },
     );
+    if has_holds {
+        text.push(
+            "HELD: the deployed code cannot run this work; see `longhaul cluster health`.\n"
+                .to_owned(),
+        );
+    }
     if let held @ 1.. = found.items.iter().filter_map(|row| row.held).sum::<u64>() {
         text.push(format!(
             "Limits or pauses hold back {held} more; see `longhaul queue list`.\n"

@@ -29,6 +29,7 @@ const LASTING_WARNINGS: &[&str] = &[
     "work-not-accepted",
     "instances-retrying",
     "work-parked",
+    "work-held",
     "activity-failing",
     "signals-dropped",
     "issuer-down",

@@ -113,6 +113,7 @@ fn row(waiting: &admin::WaitingWork, streams: &[admin::WorkerStream]) -> Backlog
         out: waiting.out,
         delayed: waiting.delayed,
         parked: waiting.parked,
+        held_on_mismatch: Some(waiting.held_on_mismatch).filter(|it| *it > 0),
         oldest_since: render::from_milliseconds(waiting.oldest_ms),
         workers: takers.count() as u64,
     }

@@ -21,6 +21,9 @@ const OLDEST: &str = "longhaul_work_item_oldest_age_seconds";
 const CONNECTED: &str = "longhaul_workers_connected";
 const SLOTS: &str = "longhaul_worker_slots";
 
+/// The minimum load while work is held because of a code mismatch. It keeps one worker, even when added up over all nodes and kinds.
+const HELD_LOAD: f64 = 0.01;
+
 /// Gauges of the partitions that this node leads, and of the workers that are connected to this node.
 pub struct WorkGauges {
     partitions: Partitions,
@@ -41,6 +44,7 @@ struct Counted {
 struct CountedOfKind {
     pending: u64,
     inflight: u64,
+    has_held: bool,
     /// The mean number of items at workers in the last seconds.
     recent: f64,
     oldest: Option<Timestamp>,
@@ -86,6 +90,7 @@ impl WorkGauges {
             let of_kind = &mut hub.by_kind[row.kind as usize];
             of_kind.pending += row.queued;
             of_kind.inflight += row.out;
+            of_kind.has_held |= row.mismatched > 0;
             let since = row.oldest.map(|(since, _)| since);
             of_kind.oldest = [of_kind.oldest, since].into_iter().flatten().min();
         }
@@ -120,7 +125,8 @@ impl Counted {
             // The mean is not rounded, because the values of all nodes and kinds are added.
             let load = counted
                 .recent
-                .max((counted.pending + counted.inflight) as f64);
+                .max((counted.pending + counted.inflight) as f64)
+                .max(if counted.has_held { HELD_LOAD } else { 0.0 });
             gauge!(LOAD, &labels).set(load);
             gauge!(OLDEST, &labels).set(age.unwrap_or(0.0));
             for (state, slots) in [
