@@ -207,7 +207,9 @@ function StepBox({ step, scene, isMember }: { step: RunStep; scene: Scene; isMem
   useEffect(() => {
     if (isShown) box.current?.scrollIntoView({ block: "nearest", inline: "nearest" });
   }, [isShown]);
-  const [state, Icon] = [stateOf(step, isCause), ICONS[step.kind]];
+  const live = run.liveOf(instanceId, step);
+  const [state, Icon] = [stateOf(step, isCause, live), ICONS[step.kind]];
+  const flag = step.state === "failed" ? "Failed here" : live?.state === "held" ? "Held here" : "Waiting here";
   const choose = () => {
     run.select({ instanceId, event: step.index });
     if (child !== undefined) run.toggleChild(child);
@@ -235,7 +237,7 @@ function StepBox({ step, scene, isMember }: { step: RunStep; scene: Scene; isMem
         {isMember && step.input !== undefined && <code className="small soft clip">{readable(step.input)}</code>}
       </span>
       <StateSign state={state} />
-      {isCause && <span className="flag">{step.state === "failed" ? "Failed here" : "Waiting here"}</span>}
+      {isCause && <span className="flag">{flag}</span>}
     </button>
   );
 }

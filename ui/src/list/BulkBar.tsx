@@ -85,8 +85,7 @@ function likelyActions(q: string, rows: OrchestrationRow[]): BatchAction[] {
   const all = (test: (row: OrchestrationRow) => boolean) => rows.length > 0 && rows.every(test);
   if (all((row) => row.status === "Failed")) return ["rewind"];
   if (all((row) => row.status === "Suspended" || row.attention?.reason === "suspended")) return ["resume"];
-  if (all((row) => row.attention?.reason === "retrying" || row.attention?.reason === "parked"))
-    return ["retry", "terminate"];
+  if (all((row) => ["retrying", "parked", "held"].includes(row.attention?.reason ?? ""))) return ["retry", "terminate"];
   // With another filter, the next page may have orchestrations that are fine.
   return hasAttention(q) && rows.length > 0 ? ["terminate"] : [];
 }

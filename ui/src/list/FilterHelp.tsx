@@ -3,7 +3,7 @@ import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "reac
 
 const EXAMPLES: [term: string, finds: string][] = [
   ["attention:any", "All that need attention"],
-  ["attention:no-worker,retrying", "Also: suspended, parked, refused, hanging, ignored-event, deadlocked"],
+  ["attention:no-worker,retrying", "Also: suspended, held, parked, refused, hanging, ignored-event, deadlocked"],
   ["attention:retrying=Charge", "A reason, for one name"],
   ["status:running,pending", "Any of these statuses"],
   ["-error:declined", "A minus negates any term"],

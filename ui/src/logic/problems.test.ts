@@ -16,6 +16,7 @@ test("a finding is left out if a group says the same, or it is of the cluster or
       groups: [
         { reason: "retrying", name: "Crm", q: "a" },
         { reason: "no-worker", name: "Pack", q: "b" },
+        { reason: "held", name: "Order", q: "c" },
       ],
     },
     health: {
@@ -24,13 +25,14 @@ test("a finding is left out if a group says the same, or it is of the cluster or
         finding("activity-failing", "Resize", "shop"),
         finding("work-not-accepted", "Pack", "shop"),
         finding("work-not-accepted", "Ship", "shop"),
+        finding("work-held", "Order", "shop"),
         finding("work-parked", "Pay", "other"),
         finding("node-down", "n2"),
       ],
     },
   } as unknown as Overview;
   const problems = problemsOf(overview, "shop");
-  expect(problems.map(({ key }) => key)).toEqual(["cause:1", "a", "b", "work-not-accepted 0"]);
+  expect(problems.map(({ key }) => key)).toEqual(["cause:1", "a", "b", "c", "work-not-accepted 0"]);
   expect(problems[1]).toMatchObject({ error: "503" });
-  expect(problems[3]).toMatchObject({ finding: { whatParts: [{ text: "Ship" }] } });
+  expect(problems[4]).toMatchObject({ finding: { whatParts: [{ text: "Ship" }] } });
 });

@@ -1,5 +1,11 @@
 /** Short headings for the reasons why an instance waits. Pure functions. */
-import type { Reason } from "../api/types";
+import type { MismatchKind, Reason } from "../api/types";
+
+const MISMATCHES: Record<MismatchKind, string> = {
+  nondeterminism: "the code does not match its history",
+  "failed-replay": "the code fails while replaying its history",
+  "not-registered": "it is not registered",
+};
 
 /** Returns the heading of a reason as the words before and after the name that it refers to. */
 export function headingOf({
@@ -8,6 +14,7 @@ export function headingOf({
   attempt,
   until,
   work,
+  mismatch,
 }: Reason): [before: string, name?: string, after?: string] {
   const named = (before: string, after = "", without = before.trim()): ReturnType<typeof headingOf> =>
     name === undefined ? [without] : [before, name, after];
@@ -26,6 +33,8 @@ export function headingOf({
       return named("A worker abandoned ", "", "A worker abandoned it");
     case "parked":
       return named("", " is parked", "Parked");
+    case "held":
+      return named("", mismatch ? ` is held, because ${MISMATCHES[mismatch]}` : " is held", "Held");
     case "limited":
       return ["Held back by a limit"];
     case "paused":

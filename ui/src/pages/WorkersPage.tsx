@@ -26,7 +26,8 @@ export function WorkersPage() {
         <div className="section-head">
           <h2>Backlog</h2>
           <span className="soft">
-            Work items that are queued, held by a limit or a pause, in progress, or delayed after a failed delivery
+            Work items that are queued, held by a limit, a pause or a code mismatch, in progress, or delayed after a
+            failed delivery
           </span>
         </div>
         <Loaded query={useQuery(backlog(hub))}>
@@ -42,12 +43,12 @@ export function WorkersPage() {
               ) : (
                 <DataTable
                   label="Backlog"
-                  narrow={[["name", "kind"], "queued", "out", "workers"]}
+                  narrow={[["name", "kind"], "queued", "heldOnMismatch", "out", "workers"]}
                   columns={columns}
-                  hidden={items.some(({ held }) => held) ? [] : ["held"]}
+                  hidden={(["held", "heldOnMismatch"] as const).filter((field) => !items.some((row) => row[field]))}
                   rows={items}
                   rowKey={(row) => `${row.kind} ${row.name} ${row.version}`}
-                  rowClass={(row) => (isStuck(row) ? "attention" : undefined)}
+                  rowClass={(row) => (isStuck(row) || row.heldOnMismatch ? "attention" : undefined)}
                 />
               )}
             </>
@@ -123,6 +124,25 @@ const backlogColumns = (hub: string): Column<BacklogRow>[] => [
       held ? (
         <Link to="/hubs/$hub/queues" params={{ hub }} title="Held back by a limit or a pause">
           {compact(held)}
+        </Link>
+      ) : (
+        <Figure value={0} />
+      ),
+  },
+  {
+    id: "heldOnMismatch",
+    title: "Code mismatch",
+    number: true,
+    value: (row) => row.heldOnMismatch ?? 0,
+    cell: ({ heldOnMismatch }) =>
+      heldOnMismatch ? (
+        <Link
+          to="/hubs/$hub/orchestrations"
+          params={{ hub }}
+          search={{ q: "attention:held" }}
+          title="Held because the deployed code cannot run them"
+        >
+          {compact(heldOnMismatch)}
         </Link>
       ) : (
         <Figure value={0} />

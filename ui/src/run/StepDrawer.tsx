@@ -85,7 +85,7 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
   return (
     <section className={isBeside ? "drawer beside" : "drawer"} aria-label="Selected step" ref={frame}>
       <header>
-        <StateSign state={stateOf(step, run.isCause(instanceId, step))} />
+        <StateSign state={stateOf(step, run.isCause(instanceId, step), run.liveOf(instanceId, step))} />
         <h2 className={isBeside ? "clip grow" : "clip"}>
           {titleOf(step)} {step.number !== undefined && `#${step.number}`}
         </h2>
@@ -199,7 +199,7 @@ function Attempts({
             const worker = hasEnded ? attempt.worker : live?.worker?.id;
             const [tone, label] = hasEnded
               ? stateOf({ ...step, state: attempt.failure === undefined ? "completed" : "failed" }, true)
-              : stateOf(step);
+              : stateOf(step, false, live);
             return (
               <tr key={attempt.index} aria-current={attempt === current || undefined}>
                 <td>

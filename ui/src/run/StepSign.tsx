@@ -1,5 +1,5 @@
 /** The shapes for the states of steps and groups. */
-import type { RunStep } from "../api/types";
+import type { PendingItem, RunStep } from "../api/types";
 import type { Tally } from "../logic/steps";
 import { Sign, type Tone } from "../parts/Status";
 
@@ -12,7 +12,8 @@ const STATES: Record<RunStep["state"], [Tone, string]> = {
 };
 
 /** Returns the tone and the words for the state of a step. Only a failure that begins in the step is solid. */
-export function stateOf({ kind, state }: RunStep, isCause = false): [Tone, string] {
+export function stateOf({ kind, state }: RunStep, isCause = false, live?: PendingItem): [Tone, string] {
+  if (live?.state === "held") return ["warn", "Held"];
   if (state === "failed" && kind === "sub-orchestration" && !isCause) return ["passed-on", "Failed"];
   if (state === "pending" && ["timer", "lock", "suspension"].includes(kind)) return ["waiting", "Waiting"];
   return STATES[state];

@@ -45,6 +45,8 @@ function StepRow({ run, row: { step, instanceId, depth, isSlowest }, ...placing 
   const below = run.tree.open.has(child ?? "");
   const [from, to] = [beginOf(step), endOf(step, placing.now)];
   const selected = isSelected(run.selection, instanceId, step);
+  const live = run.liveOf(instanceId, step);
+  const isHeld = live?.state === "held";
   const Title = below || step.state === "failed" ? "b" : "span";
   return (
     <>
@@ -61,7 +63,7 @@ function StepRow({ run, row: { step, instanceId, depth, isSlowest }, ...placing 
           aria-pressed={selected}
           onClick={() => run.select(selected ? undefined : { instanceId, event: step.index })}
         >
-          <StateSign state={stateOf(step, run.isCause(instanceId, step))} />
+          <StateSign state={stateOf(step, run.isCause(instanceId, step), live)} />
           <Title className="clip">{titleOf(step)}</Title>
           {step.displayName !== undefined && <span className="faint small clip">{step.name}</span>}
           {step.kind === "entity" && <span className="faint small clip">{step.attempts[0]?.instanceId}</span>}
@@ -70,10 +72,11 @@ function StepRow({ run, row: { step, instanceId, depth, isSlowest }, ...placing 
         </button>
       </Name>
       <div className="track">
-        <Bars step={step} live={run.liveOf(instanceId, step)} {...placing} />
-        {(step.attempts.length > 1 || isSlowest) && (
+        <Bars step={step} live={live} {...placing} />
+        {(step.attempts.length > 1 || isSlowest || isHeld) && (
           <Remark from={placing.place(from)} to={placing.place(to)}>
             {[
+              isHeld && "held",
               isSlowest && `slowest: ${duration(workOf(step))}`,
               step.attempts.length > 1 && plural(step.attempts.length, "attempt"),
             ]

@@ -39,6 +39,9 @@ export function Failed({ hub, instance, why, steps }: Props) {
   const target = plan?.failedAncestor ?? id;
   const mismatch = why?.reasons.find((reason) => reason.nonDeterministic)?.error;
   const error = mismatch ?? step?.failure ?? instance.cause ?? why?.reasons[0]?.error;
+  const setToHold = why?.reasons[0]?.adviceParts?.find(
+    ({ kind, text }) => kind === "command" && text.endsWith("--on-code-mismatch hold"),
+  );
   const wrappers = Math.max(failureDetails ? causes(failureDetails).length - 1 : 0, chain.length, step ? 1 : 0);
   // A sub-orchestration that has failed in its own code is the last link already.
   const links = chain.filter((link, place) => place < chain.length - 1 || link.instanceId === step?.instanceId);
@@ -70,6 +73,12 @@ export function Failed({ hub, instance, why, steps }: Props) {
           )}
           <br />
           {target !== id ? "Its ancestor also failed." : plan && effectOf(plan, step)}
+          {setToHold && (
+            <>
+              <br />
+              Next time, <Part {...setToHold} /> would hold it until a rollback.
+            </>
+          )}
         </>
       }
       button={

@@ -1,4 +1,4 @@
-/** Ends the pause before the next attempt of a step, or offers parked work. It asks first if the pause may be a sleep of the code. */
+/** Ends the pause before the next attempt of a step, or offers parked or held work. It asks first if the pause may be a sleep of the code. */
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { RotateCw } from "lucide-react";
 import { useState } from "react";
@@ -10,12 +10,14 @@ import { ErrorNote } from "../parts/ErrorNote";
 
 const needsForce = (error: Error | null) => error instanceof ApiError && error.field === "force";
 
+export const retryPath = (hub: string, id: string) =>
+  path("hubs", hub, id.startsWith("@") ? "entities" : "orchestrations", id, "retry");
+
 export function RetryNow({ hub, id }: { hub: string; id: string }) {
   const [isAsking, setAsking] = useState(false);
   const client = useQueryClient();
-  const url = path("hubs", hub, id.startsWith("@") ? "entities" : "orchestrations", id, "retry");
   const retry = useMutation({
-    mutationFn: (force: boolean) => change("POST", url, force ? { force } : {}),
+    mutationFn: (force: boolean) => change("POST", retryPath(hub, id), force ? { force } : {}),
     onSuccess: () => setAsking(false),
     onError: (error) => needsForce(error) && setAsking(true),
     onSettled: () => client.invalidateQueries({ queryKey: [hub] }),

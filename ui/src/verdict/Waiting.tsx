@@ -10,6 +10,7 @@ import { Advice } from "../parts/Advice";
 import { ChangeButton } from "../parts/Button";
 import { InstanceLink, WorkerLink } from "../parts/Links";
 import { Part, Phrase, type Said } from "../parts/Prose";
+import { HeldActions, HeldAdvice, HeldEvidence } from "./Held";
 import { RetryNow } from "./RetryNow";
 import { Verdict } from "./Verdict";
 
@@ -20,6 +21,11 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
   const [cause, causeId] = last?.reason ? [last.reason, last.instanceId] : [first, id];
   const [before, name, after] = headingOf(cause);
   const rest = others.filter((reason) => reason.advice || !why.summary.includes(reason.text));
+  const summary = (
+    <p className="why-summary soft">
+      <Linked hub={hub} text={why.summary} parts={why.summaryParts} reason={first} /> <FurtherError reason={first} />
+    </p>
+  );
   return (
     <Verdict
       label={first.kind === "ended" ? "Why it ended" : "Why it is waiting"}
@@ -31,14 +37,11 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
           {after}
         </>
       }
-      evidence={
-        <p className="why-summary soft">
-          <Linked hub={hub} text={why.summary} parts={why.summaryParts} reason={first} />{" "}
-          <FurtherError reason={first} />
-        </p>
-      }
+      evidence={cause.kind === "held" && cause.error !== undefined ? <HeldEvidence reason={cause} /> : summary}
       effect={
-        last?.advice ? (
+        cause.kind === "held" ? (
+          <HeldAdvice reason={cause} />
+        ) : last?.advice ? (
           <span className="why-advice">
             For <Part kind="name" text={last.instanceId} />:{" "}
             <Advice text={last.advice} parts={last.adviceParts} hub={hub} />
@@ -87,6 +90,7 @@ function FurtherError({ reason: { error, text, textParts } }: { reason: Reason }
 /** The button that makes the instance or entity `id` continue. */
 function Remedy({ hub, id, reason }: { hub: string; id: string; reason: Reason }) {
   const navigate = useNavigate();
+  if (reason.kind === "held") return <HeldActions hub={hub} id={id} />;
   if (reason.kind === "parked" || (reason.kind === "failing" && reason.until !== undefined))
     return <RetryNow hub={hub} id={id} />;
   if (reason.kind === "suspended") {
@@ -112,7 +116,8 @@ function Remedy({ hub, id, reason }: { hub: string; id: string; reason: Reason }
 function Chain({ hub, links }: { hub: string; links: ChainLink[] }) {
   const last = links.at(-1)!;
   const isCircle = links.findIndex(({ instanceId }) => instanceId === last.instanceId) < links.length - 1;
-  const text = <Phrase text={last.text} parts={last.textParts} />;
+  // The verdict already shows the error of held work.
+  const text = last.reason?.kind === "held" ? "Held" : <Phrase text={last.text} parts={last.textParts} />;
   return (
     <>
       {links.map((link, index) => (
