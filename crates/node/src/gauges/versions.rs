@@ -7,6 +7,8 @@ use longhaul_dispatch::{Backlog, RecentWork, WorkKind};
 use longhaul_types::HubName;
 use metrics::gauge;
 
+use super::work::HELD_LOAD;
+
 const LOAD: &str = "longhaul_version_load";
 
 /// Maximum number of series in a task hub that have their own version.
@@ -25,11 +27,14 @@ struct Counted {
     now: u64,
     /// The mean number of items at workers in the last seconds.
     recent: f64,
+    has_held: bool,
 }
 
 impl VersionLoads {
     pub(super) fn add_backlog(&mut self, row: &Backlog) {
-        self.entry(row.kind, row.version.clone()).now += row.queued + row.out;
+        let counted = self.entry(row.kind, row.version.clone());
+        counted.now += row.queued + row.out;
+        counted.has_held |= row.mismatched > 0;
     }
 
     pub(super) fn add_recent(&mut self, work: &RecentWork) {
@@ -59,8 +64,10 @@ impl VersionLoads {
     /// Returns the loads above zero. If there are too many, the smallest are added up.
     #[allow(clippy::cast_precision_loss)]
     fn series(&self) -> BTreeMap<(WorkKind, &str), f64> {
-        let loads = self.0.iter();
-        let loads = loads.map(|(key, it)| (key, it.recent.max(it.now as f64)));
+        let loads = self.0.iter().map(|(key, it)| {
+            let least = if it.has_held { HELD_LOAD } else { 0.0 };
+            (key, it.recent.max(it.now as f64).max(least))
+        });
         let mut loads = Vec::from_iter(loads.filter(|(_, load)| *load > 0.0));
         loads.sort_by(|a, b| b.1.total_cmp(&a.1));
         let mut series = BTreeMap::new();
@@ -88,5 +95,12 @@ mod tests {
         assert_eq!(series.len(), SERIES_MAX + 1);
         let found = ["0", "2", "3", "4", OTHER].map(|it| series.get(&(kind, it)).copied());
         assert_eq!(found, [None, None, Some(3.5), Some(4.0), Some(3.0)]);
+    }
+
+    #[test]
+    fn a_version_with_only_held_work_keeps_a_series() {
+        let (mut loads, kind) = (VersionLoads::default(), WorkKind::Activity);
+        loads.entry(kind, Some("1".into())).has_held = true;
+        assert_eq!(loads.series(), BTreeMap::from([((kind, "1"), HELD_LOAD)]));
     }
 }

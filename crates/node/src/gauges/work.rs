@@ -22,7 +22,7 @@ const CONNECTED: &str = "longhaul_workers_connected";
 const SLOTS: &str = "longhaul_worker_slots";
 
 /// The minimum load while work is held because of a code mismatch. It keeps one worker, even when added up over all nodes and kinds.
-const HELD_LOAD: f64 = 0.01;
+pub(super) const HELD_LOAD: f64 = 0.01;
 
 /// Gauges of the partitions that this node leads, and of the workers that are connected to this node.
 pub struct WorkGauges {
