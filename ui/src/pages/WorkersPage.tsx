@@ -43,7 +43,12 @@ export function WorkersPage() {
               ) : (
                 <DataTable
                   label="Backlog"
-                  narrow={[["name", "kind"], "queued", "heldOnMismatch", "out", "workers"]}
+                  narrow={[
+                    ["name", "kind"],
+                    "queued",
+                    items.some((row) => row.heldOnMismatch) ? "heldOnMismatch" : "out",
+                    "workers",
+                  ]}
                   columns={columns}
                   hidden={(["held", "heldOnMismatch"] as const).filter((field) => !items.some((row) => row[field]))}
                   rows={items}

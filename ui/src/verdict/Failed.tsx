@@ -76,7 +76,7 @@ export function Failed({ hub, instance, why, steps }: Props) {
           {setToHold && (
             <>
               <br />
-              Next time, <Part {...setToHold} /> would hold it until a rollback.
+              To hold such work until a rollback, run <Part {...setToHold} />
             </>
           )}
         </>

@@ -15,7 +15,9 @@ import { ErrorText } from "./Verdict";
 export function HeldEvidence({ reason: { error = "", since } }: { reason: Reason }) {
   return (
     <>
-      <ErrorText error={error} />
+      <div className="whole">
+        <ErrorText error={error} />
+      </div>
       {since !== undefined && (
         <p className="soft small">
           Held for <Lasted from={since} />. Events and signals that arrive meanwhile are kept.

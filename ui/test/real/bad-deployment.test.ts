@@ -65,7 +65,7 @@ test("a bad deployment is explained, and the rollback repairs it", ONCE, async (
   await expect.poll(() => rows("Backlog").getByTitle("deployed code cannot run").innerText()).toBe("2");
   await check("Code mismatch");
 
-  await follow(page, "/hubs/default");
+  await follow(page, "/");
   await page.getByRole("link", { name: "order is held because of a code mismatch" }).click({ timeout: 60_000 });
   const explanation =
     /order is held, because the code does not match its history.*NonDeterminismError.*'reserve'.*Roll back/s;
@@ -133,6 +133,7 @@ test("a task hub that fails such work recommends holding it", ONCE, async () => 
   await breakCheckouts(["late"], "no activity");
   await world.ask("settings", { onCodeMismatch: "fail" });
   await world.reaches("late.order", "Failed");
-  const { check } = await open("/hubs/default/orchestrations/late.order");
-  await check("longhaul hub set default --on-code-mismatch hold");
+  const { page } = await open("/hubs/default/orchestrations/late.order");
+  const failure = page.getByRole("region", { name: "Why it failed" });
+  await failure.getByText("longhaul hub set default --on-code-mismatch hold").waitFor();
 });
