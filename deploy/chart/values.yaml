@@ -21,8 +21,9 @@ image:
 imagePullSecrets: []
 
 # Server settings; see docs/reference/configuration.md. The chart sets the addresses, peers and certificates for you. Changing a
-# setting triggers a rolling restart.
-# Example: {hubs: {create: [orders]}, retention: {default_after: 7days}}
+# setting triggers a rolling restart. In production, set hubs.on_code_mismatch to `hold`, so that rolling back a bad deployment of
+# your workers repairs it; see docs/operate/bad-deployments.md.
+# Example: {hubs: {create: [orders], on_code_mismatch: hold}, retention: {default_after: 7days}}
 config: {}
 
 # Task queues, keyed by task hub and queue name; see docs/operate/task-queues.md. The listed task hubs are created automatically.

@@ -33,6 +33,7 @@ REFUSED = {
     "tls.mode=on": "value must be one of 'none', 'optional', 'required'",
     "auth.anonymous=everyone": "value must be one of 'none', 'reader'",
     "config.hubs=orders": "got string, want object",
+    "config.hubs.on_code_mismatch=park": "value must be one of 'fail', 'hold'",
     "persistence.size=big": "/persistence/size",
     "image.digest=0.3.0": "/image/digest",
     "extraContainers[0].name=agent": "missing property 'image'",

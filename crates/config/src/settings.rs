@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use longhaul_bucket::Credentials;
-use longhaul_types::{HubName, PartitionCount};
+use longhaul_types::{HubName, OnCodeMismatch, PartitionCount};
 
 use crate::keys::settings;
 use crate::limit::{at_least, at_most, that_is, within, zero_or_at_least};
@@ -189,7 +189,7 @@ settings! {
         searches_per_second: u32 = 50, at_least(1);
     }
 
-    /// How task hubs are created and deleted.
+    /// How task hubs are created and deleted, and how they handle a bad deployment.
     hubs: Hubs {
         /// Task hubs to create at startup if they do not exist. Calls that do not specify a task hub use `default`. If
         /// `default` is not listed and `hubs.dynamic` is off, they use the first task hub in the list. In an
@@ -202,6 +202,11 @@ settings! {
         /// `false`, these calls fail with PERMISSION_DENIED, as do the corresponding `longhaul hub` commands for
         /// unauthenticated callers.
         manage_over_rpc: bool = false;
+        /// How to handle work that the deployed code cannot run, because of nondeterminism or an unknown orchestration,
+        /// activity or entity. `fail` fails the work, as Azure does. `hold` keeps it until a worker with matching code
+        /// connects, so that a rollback repairs a bad deployment. Use the same value on every node. To override it for
+        /// one task hub, run `longhaul hub set`.
+        on_code_mismatch: OnCodeMismatch = "fail";
     }
 
     /// How long to keep finished instances and their histories before purging them automatically. The period starts

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use longhaul_types::{HubName, duration};
+use longhaul_types::{HubName, OnCodeMismatch, duration};
 use toml::de::DeValue;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -254,6 +254,18 @@ impl Value for Vec<HubName> {
     fn to_toml(&self) -> String {
         let names: Vec<String> = self.iter().map(quoted).collect();
         format!("[{}]", names.join(", "))
+    }
+}
+
+impl Value for OnCodeMismatch {
+    const EXPECTED: &'static str = "fail or hold";
+
+    fn from_text(text: &str) -> Option<Self> {
+        Self::parse(text)
+    }
+
+    fn to_toml(&self) -> String {
+        quoted(self.name())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::RequestExt;
+use axum::body::HttpBody;
 use axum::extract::{DefaultBodyLimit, FromRequest, FromRequestParts, RawPathParams, Request};
 use http::request::Parts;
 use longhaul_frontend::BodyPermit;
@@ -16,6 +17,9 @@ use crate::state::Dashboard;
 /// Extracts a JSON body.
 pub(crate) struct Body<T>(pub(crate) T);
 
+/// Extracts a JSON body, or the default value if the body is empty.
+pub(crate) struct OptionalBody<T>(pub(crate) T);
+
 /// Extracts query parameters.
 pub(crate) struct Query<T>(pub(crate) T);
 
@@ -26,6 +30,19 @@ impl<T: DeserializeOwned> FromRequest<Dashboard> for Body<T> {
         let request = buffer(request, state).await?;
         let axum::Json(body) = axum::Json::from_request(request, state).await?;
         Ok(Self(body))
+    }
+}
+
+impl<T: DeserializeOwned + Default> FromRequest<Dashboard> for OptionalBody<T> {
+    type Rejection = Refusal;
+
+    async fn from_request(request: Request, state: &Dashboard) -> Result<Self, Refusal> {
+        let request = buffer(request, state).await?;
+        if request.body().size_hint().exact() == Some(0) {
+            return Ok(Self(T::default()));
+        }
+        let axum::Json(body) = axum::Json::<Option<T>>::from_request(request, state).await?;
+        Ok(Self(body.unwrap_or_default()))
     }
 }
 

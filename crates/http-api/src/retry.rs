@@ -1,13 +1,19 @@
-//! Retries now: fires the timers with which steps back off, offers parked work to workers, and forces a turn on request.
+//! Retries now: fires the timers with which steps back off, offers parked and held work to workers, and forces a turn on request.
 
 use bytes::Bytes;
+use longhaul_dispatch::{ItemStatus, NextMismatch};
+use longhaul_engine::attention::Reason;
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_http_types::{ErrorCode, Phrase, Retried, Time, phrase};
+use longhaul_partition::Awaited;
 use longhaul_types::Feature;
 
 use crate::refusal::Refusal;
 use crate::state::Dashboard;
 use crate::steps::Run;
+
+/// The action in the audit log when a caller gives up on held work.
+pub(crate) const GIVE_UP: &str = "retry without holding";
 
 /// The timers that may fire before they are due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,11 +35,106 @@ pub(crate) async fn now(
     timers: Timers,
 ) -> Result<Retried, Refusal> {
     match hasten(dashboard, key, timers).await? {
-        (retried, uncertain) if retried.steps + retried.parked == 0 => {
-            Err(nothing_waits(uncertain))
+        (retried, uncertain)
+            if retried.steps + retried.parked == 0 && retried.mismatched.is_none() =>
+        {
+            let for_entity = waits_for_held_entity(dashboard, key).await;
+            Err(for_entity
+                .filter(|_| uncertain.is_none())
+                .unwrap_or_else(|| nothing_waits(uncertain)))
         }
         (retried, _) => Ok(retried),
     }
+}
+
+/// Retries only the work that is held because of a code mismatch. The status of the instance does not matter, because activities
+/// still run after it has been suspended or has ended.
+///
+/// # Errors
+/// `failed_precondition` if it has no such work.
+pub(crate) async fn held(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    next: NextMismatch,
+) -> Result<Retried, Refusal> {
+    dashboard.router().require(Feature::CodeMismatchHolds)?;
+    let Some(mismatched) = redeliver_held(dashboard, key, next).await? else {
+        let for_entity = waits_for_held_entity(dashboard, key).await;
+        return Err(for_entity.unwrap_or_else(|| nothing_is_held(key)));
+    };
+    Ok(Retried {
+        instance_id: key.id.as_str().to_owned(),
+        steps: 0,
+        parked: 0,
+        mismatched: Some(mismatched),
+        no_hold: (next == NextMismatch::Fails).then_some(true),
+        replay: None,
+    })
+}
+
+/// Returns whether an instance has held work, or has too many activities to tell.
+pub(crate) async fn may_have_held_work(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+) -> Result<bool, Refusal> {
+    if !hub_holds(dashboard, key) {
+        return Ok(false);
+    }
+    let Some(inspection) = dashboard.router().client(key).inspect(key).await? else {
+        return Ok(false);
+    };
+    let is_held = |it: &Option<ItemStatus>| it.as_ref().is_some_and(|it| it.mismatch.is_some());
+    let mut awaited = inspection.awaited.iter();
+    Ok(inspection.more > 0
+        || is_held(&inspection.work)
+        || awaited.any(|it| matches!(it, Awaited::Activity { standing, .. } if is_held(standing))))
+}
+
+fn hub_holds(dashboard: &Dashboard, key: &InstanceKey) -> bool {
+    dashboard.router().partitions().hold_policy().holds(key.hub)
+}
+
+/// Returns the number of held items that are delivered again; `None` if there are none.
+async fn redeliver_held(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    next: NextMismatch,
+) -> Result<Option<u64>, Refusal> {
+    if !dashboard.router().has(Feature::CodeMismatchHolds) {
+        return Ok(None);
+    }
+    let items = dashboard.router().client(key).retry_held(key, next).await?;
+    Ok((items > 0).then_some(items.into()))
+}
+
+/// Returns the error for an instance without held work of its own, if it waits for an entity that has some.
+async fn waits_for_held_entity(dashboard: &Dashboard, key: &InstanceKey) -> Option<Refusal> {
+    if key.id.is_entity() || !hub_holds(dashboard, key) {
+        return None;
+    }
+    let mut flags = dashboard.router().flags(std::slice::from_ref(key)).await;
+    let flag = flags.remove(key).filter(|it| it.reason == Reason::Held)?;
+    let message =
+        "nothing is held in this instance, but it waits for an entity whose operations are held";
+    Some(Refusal::new(ErrorCode::FailedPrecondition, message).hint(phrase!(
+        "run `longhaul instance why` to see the ID of the {name} entity, and pass that to `longhaul entity retry`",
+        name = Phrase::name(&flag.name)
+    )))
+}
+
+fn nothing_is_held(key: &InstanceKey) -> Refusal {
+    let (noun, hint) = match key.id.is_entity() {
+        true => (
+            "entity",
+            "run `longhaul entity why` to see what the entity is waiting for",
+        ),
+        false => (
+            "instance",
+            "run `longhaul instance why` to see what the instance is waiting for; if a sub-orchestration is held, retry that one",
+        ),
+    };
+    let message = format!("nothing is held in {noun} {:?}", key.id.as_str());
+    Refusal::new(ErrorCode::FailedPrecondition, message).hint(hint)
 }
 
 /// Has a worker replay a running instance, and also retries any of its work that waits for another attempt.
@@ -63,7 +164,7 @@ pub(crate) async fn with_replay(
     })
 }
 
-/// Fires the timers and offers the parked work. Also returns the name of a step whose timer is not known to be one of a policy.
+/// Fires the timers and offers the parked and held work. Also returns the name of a step whose timer is not known to be one of a policy.
 async fn hasten(
     dashboard: &Dashboard,
     key: &InstanceKey,
@@ -92,6 +193,8 @@ async fn hasten(
         instance_id: key.id.as_str().to_owned(),
         steps,
         parked,
+        mismatched: redeliver_held(dashboard, key, NextMismatch::Holds).await?,
+        no_hold: None,
         replay: None,
     };
     Ok((retried, uncertain))
@@ -129,7 +232,7 @@ fn nothing_waits(uncertain: Option<Phrase>) -> Refusal {
             "if the code retries {name}, repeat the request with --force, or with \"force\": true",
             name
         )),
-        None => refusal("the instance has no step waiting for a retry, and no parked work")
+        None => refusal("the instance has no step waiting for a retry, and no parked or held work")
             .hint("check what the instance is waiting for; if a sub-orchestration is the cause, retry that one"),
     }
 }

@@ -144,6 +144,10 @@ pub struct OwnSettings {
     pub payload_bytes: u64,
     /// Whether its retention was set for it, and does not come from the configuration.
     pub has_own_retention: bool,
+    /// Its own setting for code mismatches, or else that of the configuration.
+    pub on_code_mismatch: longhaul_types::OnCodeMismatch,
+    /// Whether that was set for it.
+    pub has_own_on_code_mismatch: bool,
 }
 
 /// The reason why a task hub was not created, changed or deleted.

@@ -24,7 +24,7 @@ pub enum BatchAction {
     Rewind,
     /// Delete ended instances.
     Purge,
-    /// End the pauses of steps that fail again and again, and offer parked work.
+    /// End the pauses of steps that fail again and again, and offer parked and held work.
     Retry,
 }
 
@@ -81,6 +81,9 @@ pub struct BatchRequest {
     /// For `rewind`: name of the activity or sub-orchestration from which all steps run again. Instances that have not
     /// called it are skipped.
     pub from: Option<String>,
+    /// For `retry`: whether to give up on work that is held because of a code mismatch. Only that work is retried, and it fails if the
+    /// worker's code still does not match. Instances without such work are skipped. Default: `false`.
+    pub no_hold: Option<bool>,
     /// IDs of the instances, instead of a filter; at most 1,000.
     pub instance_ids: Option<Vec<String>>,
     /// Whether to return only a plan, without changing anything.
@@ -133,6 +136,8 @@ pub struct Batch {
     /// For `rewind`: name of the activity or sub-orchestration from which all steps run again. Instances that have not
     /// called it are skipped.
     pub from: Option<String>,
+    /// For `retry`: `true` if the job gives up on held work. Absent otherwise.
+    pub no_hold: Option<bool>,
     /// Parsed filter that selects the instances; absent if they were listed by ID.
     pub terms: Option<Vec<Term>>,
     /// Number of instances that were listed by ID; absent if a filter selects them.

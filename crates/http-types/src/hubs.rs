@@ -42,11 +42,30 @@ pub struct Hub {
     /// Maximum size of one payload in this task hub. Earlier server releases omit this field.
     #[serde(rename = "payloadBytes", skip_serializing_if = "Option::is_none")]
     pub payload_bytes: Option<u64>,
+    /// How the task hub handles work that the deployed code cannot run. Absent before release 0.5.
+    #[serde(rename = "onCodeMismatch", skip_serializing_if = "Option::is_none")]
+    pub on_code_mismatch: Option<OnCodeMismatch>,
+    /// `true` if `onCodeMismatch` was set for this task hub. Absent if it comes from the nodes' configuration.
+    #[serde(
+        rename = "overridesOnCodeMismatch",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub overrides_on_code_mismatch: Option<bool>,
     /// Whether task hubs can be created and deleted by a caller with the required permissions.
     pub manageable: bool,
     /// Present while the task hub is paused and dispatches no work.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<Pause>,
+}
+
+/// The way in which a task hub handles nondeterminism, and unknown orchestrations, activities and entities.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum OnCodeMismatch {
+    /// The work fails.
+    Fail,
+    /// The work is held until a worker with matching code runs it.
+    Hold,
 }
 
 /// Retention of finished instances.
@@ -98,6 +117,9 @@ pub struct HubChange {
     /// How long finished instances are kept, such as `7days`. Use `never` to keep them
     /// indefinitely.
     pub retention: Option<String>,
+    /// How to handle work that the deployed code cannot run: `fail`, or `hold` to keep it until a worker with matching code
+    /// connects. Changing to `fail` also delivers the held work again, and applies its failures.
+    pub on_code_mismatch: Option<String>,
 }
 
 /// Confirmation of a deletion.

@@ -64,7 +64,8 @@ pub use entities::{
 };
 pub use history::{History, HistoryEvent, HistoryEventType};
 pub use hubs::{
-    Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, Retention, RetentionAge,
+    Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, OnCodeMismatch, Retention,
+    RetentionAge,
 };
 pub use json_text::JsonText;
 pub use live::{InstanceChanged, ListChanged, LiveHello, LiveOverview};
@@ -89,7 +90,8 @@ pub use queues::{
 pub use schedules::{Schedule, ScheduleActions, ScheduleRequest, ScheduleStatus};
 pub use shell::{command_for, shell_word};
 pub use steps::{
-    Attempt, DISPLAY_NAME_TAG, FailedStep, Retried, RetryRequest, RunStep, StepState, Steps,
+    Attempt, DISPLAY_NAME_TAG, EntityRetryRequest, FailedStep, Retried, RetryRequest, RunStep,
+    StepState, Steps,
 };
 pub use time::{InvalidTime, Time};
 pub use versions::{

@@ -129,7 +129,7 @@ pub struct FailedStep {
 /// A request to retry immediately.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RetryRequest {
     /// Whether to also fire a timer that follows a failure but does not match a retry policy's
     /// delays. The code may have handled that failure and be waiting for something else. Default:
@@ -138,6 +138,19 @@ pub struct RetryRequest {
     /// Whether to also have a worker replay the instance, even if it has no new events. This resumes
     /// an instance that stalled under code that has since been rolled back. Default: `false`.
     pub replay: Option<bool>,
+    /// Whether to give up on the work that is held because of a code mismatch. Only that work is retried, and it fails if the
+    /// worker's code still does not match. Cannot be combined with `force` or `replay`. Default: `false`.
+    pub no_hold: Option<bool>,
+}
+
+/// A request to retry an entity's operations immediately.
+#[skip_serializing_none]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EntityRetryRequest {
+    /// Whether to give up on the operations that are held because of a code mismatch. They fail if the worker that gets them does
+    /// not know the entity either. Default: `false`.
+    pub no_hold: Option<bool>,
 }
 
 /// Result of a request to retry immediately.
@@ -151,6 +164,10 @@ pub struct Retried {
     pub steps: u64,
     /// Number of parked work items that were offered to workers.
     pub parked: u64,
+    /// Number of work items that were held because of a code mismatch and are delivered again. Absent if there were none.
+    pub mismatched: Option<u64>,
+    /// `true` if these items fail on another mismatch, instead of being held again. Absent otherwise.
+    pub no_hold: Option<bool>,
     /// `true` if a replay was requested and is now waiting for a worker. Absent otherwise.
     pub replay: Option<bool>,
 }

@@ -1,6 +1,6 @@
 //! The jobs that run for as long as a node: deleting the content of removed hubs, retention, removing purged data
-//! from the disk, limiting held logs, the disk reserve for the next start, and looking for a second cluster and for deadlocks on
-//! the places of task queues.
+//! from the disk, limiting held logs, the disk reserve for the next start, sharing the names of held entities, and looking
+//! for a second cluster and for deadlocks on the places of task queues.
 
 use std::sync::Arc;
 
@@ -78,6 +78,10 @@ impl Background {
             log_dir: data.wal_dir(),
             bytes_max: config.wal.hold_max.set().map(|it| it.0),
         };
+        let sharing = node
+            .router
+            .clone()
+            .share_held_entities(node.machine.clock.clone());
         Self {
             jobs: vec![
                 AbortOnDropHandle::new(tokio::spawn(held_logs.run())),
@@ -86,6 +90,7 @@ impl Background {
                 AbortOnDropHandle::new(tokio::spawn(deletion)),
                 AbortOnDropHandle::new(tokio::spawn(retention)),
                 AbortOnDropHandle::new(tokio::spawn(node.router.clone().resolve_deadlocks())),
+                AbortOnDropHandle::new(tokio::spawn(sharing)),
                 AbortOnDropHandle::new(tokio::spawn(reclaimer.make_room())),
                 AbortOnDropHandle::new(tokio::spawn(erasing)),
                 reserve,

@@ -6,6 +6,7 @@
 
 mod configured;
 pub(crate) mod deletion;
+pub(crate) mod hold_policy;
 pub(crate) mod payload_limits;
 pub(crate) mod retention;
 mod rpc;
@@ -206,7 +207,7 @@ impl HubRegistry {
     /// # Errors
     /// [`HubError`].
     pub async fn set(&self, name: &HubName, setting: HubSetting) -> Result<(), HubError> {
-        self.require(Feature::HubSettings).await?;
+        self.require(setting.feature()).await?;
         self.decide(name, Command::SetHub(name.clone(), setting))
             .await?;
         let seen = self.seen(|catalog| {

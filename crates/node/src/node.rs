@@ -17,7 +17,7 @@ use longhaul_replication::{Group, GroupConfig, Network, NodeId, RolledBack, is_r
 use longhaul_routing::{ClusterSetup, Router, RouterSetup};
 use longhaul_wal::Wal;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::background::Background;
@@ -26,7 +26,7 @@ use crate::component_configs::{Components, RETRY_TIMEOUT, election_wait};
 use crate::data_dir::DataDir;
 use crate::files::Files;
 use crate::gauges::{MemoryGauges, MetricLabels, NodeGauges, WorkGauges};
-use crate::hubs::{Creation, HubError, HubRegistry, payload_limits, task_queues};
+use crate::hubs::{Creation, HubError, HubRegistry, hold_policy, payload_limits, task_queues};
 use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, CatalogDecisions, Connections, Endpoints, Member, MetaParts};
@@ -179,6 +179,7 @@ impl Node {
             randomness: machine.randomness.clone(),
         });
         task_queues::follow(&catalog, partitions.task_queues());
+        let knows_holds = setup.follow_hold_policy(&meta, &catalog, &partitions);
         partitions
             .task_queues()
             .set_transport((components.limiter_transport)(&router));
@@ -203,6 +204,7 @@ impl Node {
         let decisions = CatalogDecisions::new(meta.clone(), catalog.clone());
         let hubs = hubs(config, &member, decisions).await?;
         task_queues::catch_up(&meta, partitions.task_queues()).await;
+        drop(knows_holds.await);
         let seal = KnownSeal::new(&partitions);
         meta.refuse_by({
             let seal = seal.clone();
@@ -374,6 +376,26 @@ impl NodeSetup<'_> {
                 }
             }),
         })
+    }
+
+    /// Must be called before any replica starts. See [`hold_policy::follow`].
+    fn follow_hold_policy(
+        &self,
+        meta: &Meta,
+        catalog: &watch::Receiver<Arc<Catalog>>,
+        partitions: &Partitions,
+    ) -> oneshot::Receiver<()> {
+        let (meta, partitions) = (meta.clone(), partitions.downgrade());
+        hold_policy::follow(
+            catalog.clone(),
+            async move { meta.read().await.ok() },
+            self.config.hubs.on_code_mismatch,
+            move |policy| {
+                if let Some(partitions) = partitions.upgrade() {
+                    partitions.set_hold_policy(policy);
+                }
+            },
+        )
     }
 
     fn replicas(&self, node: NodeId, router: &Router, files: &Files) -> Replicas {

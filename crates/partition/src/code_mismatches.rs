@@ -95,7 +95,8 @@ impl Partition {
     }
 
     /// Returns whether a task hub holds work on a code mismatch.
-    pub(crate) fn holds_mismatches(&self, hub: HubId) -> bool {
+    #[must_use]
+    pub fn holds_mismatches(&self, hub: HubId) -> bool {
         self.shared.code_mismatches.policy.read().holds(hub)
     }
 

@@ -3,6 +3,7 @@
 
 mod attention;
 pub(crate) mod blobs;
+pub(crate) mod code_mismatches;
 pub(crate) mod complete;
 pub(crate) mod entities;
 pub(crate) mod history;
@@ -29,6 +30,7 @@ use longhaul_types::{HashRange, PartitionId};
 use crate::codec::Malformed;
 use crate::completions::{CompletionHandler, ForwardedCompletion};
 use crate::errors::Failure;
+use crate::held_entities::HeldEntityReports;
 
 /// The partition that an attempt at a call is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +46,7 @@ pub(crate) struct Leader<'a> {
     /// See [`Target::halvings`].
     pub(crate) halvings: Option<u8>,
     pub(crate) completions: &'a dyn CompletionHandler,
+    pub(crate) held_entities: &'a HeldEntityReports,
     /// Size limit for the part of a history in one reply, in bytes.
     pub(crate) page_bytes: usize,
 }
@@ -158,6 +161,9 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::ListLeased(it) => of::<holders::ListLeased>(it),
         Request::LendPlace(it) => of::<holders::LendPlace>(it),
         Request::OfferParked(it) => of::<parked::OfferParked>(it),
+        Request::RetryHeld(it) => of::<code_mismatches::RetryHeld>(it),
+        Request::ShareHeldEntities(it) => of::<code_mismatches::ShareHeldEntities>(it),
+        Request::HoldsMismatches(it) => of::<code_mismatches::HoldsMismatches>(it),
     }
 }
 

@@ -23,6 +23,7 @@ mod deadlocks;
 mod errors;
 #[cfg(test)]
 mod faulty_links;
+mod held_entities;
 mod idempotency;
 mod idle_check;
 mod leader_cache;

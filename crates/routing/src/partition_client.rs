@@ -246,6 +246,7 @@ impl PartitionClient {
             partition,
             halvings: target.halvings,
             completions: &*self.router.0.completions,
+            held_entities: &self.router.0.held_entities,
             page_bytes: usize::MAX,
         };
         leader.serve(call).await

@@ -15,6 +15,7 @@ use crate::claims::{self, ClaimEndpoint};
 use crate::codec;
 use crate::completions::CompletionHandler;
 use crate::errors::Failure;
+use crate::held_entities::HeldEntityReports;
 use crate::leader_cache::LeaderCache;
 use crate::workers;
 
@@ -31,6 +32,7 @@ pub(crate) struct RequestHandler {
     partitions: Partitions,
     leaders: Arc<LeaderCache>,
     completions: Arc<dyn CompletionHandler>,
+    held_entities: Arc<HeldEntityReports>,
     claims: ClaimEndpoint,
 }
 
@@ -39,12 +41,14 @@ impl RequestHandler {
         partitions: Partitions,
         leaders: Arc<LeaderCache>,
         completions: Arc<dyn CompletionHandler>,
+        held_entities: Arc<HeldEntityReports>,
         claims: ClaimEndpoint,
     ) -> Self {
         Self {
             partitions,
             leaders,
             completions,
+            held_entities,
             claims,
         }
     }
@@ -68,11 +72,13 @@ impl RequestHandler {
             };
         };
         let (completions, partitions) = (self.completions.clone(), self.partitions.clone());
+        let held_entities = self.held_entities.clone();
         async move {
             let leader = Leader {
                 partition: &partition,
                 halvings,
                 completions: &*completions,
+                held_entities: &held_entities,
                 page_bytes: HISTORY_PAGE_BYTES,
             };
             codec::encode_response(call.serve(&leader).await.map_err(|failure| match failure {

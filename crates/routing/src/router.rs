@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use crate::claims::{ClaimEndpoint, Encoder};
 use crate::completions::CompletionHandler;
 use crate::errors::ProposeError;
+use crate::held_entities::HeldEntityReports;
 use crate::idle_check::IdleRequests;
 use crate::leader_cache::{LeaderCache, Replicas};
 use crate::partition_client::{PartitionClient, Scope};
@@ -64,6 +65,7 @@ pub(crate) struct Inner {
     pub(crate) retry_timeout: Duration,
     pub(crate) randomness: Arc<dyn Randomness>,
     pub(crate) completions: Arc<dyn CompletionHandler>,
+    pub(crate) held_entities: Arc<HeldEntityReports>,
     pub(crate) cluster: Option<Cluster>,
     /// Runs the [`IdleCheck`] until the router is dropped.
     _checking: JoinSet<()>,
@@ -93,8 +95,16 @@ impl Router {
             retry_timeout,
             randomness,
         } = setup;
-        let cluster =
-            cluster.map(|cluster| Cluster::start(node, &partitions, completions.clone(), cluster));
+        let held_entities = Arc::<HeldEntityReports>::default();
+        let cluster = cluster.map(|cluster| {
+            Cluster::start(
+                node,
+                &partitions,
+                completions.clone(),
+                held_entities.clone(),
+                cluster,
+            )
+        });
         let check = IdleCheck {
             node,
             worker_streams: partitions.worker_streams().clone(),
@@ -110,6 +120,7 @@ impl Router {
             retry_timeout,
             randomness,
             completions,
+            held_entities,
             cluster,
             _checking: checking,
         }))
@@ -294,6 +305,7 @@ impl Cluster {
         node: NodeId,
         partitions: &Partitions,
         completions: Arc<dyn CompletionHandler>,
+        held_entities: Arc<HeldEntityReports>,
         setup: ClusterSetup,
     ) -> Self {
         let ClusterSetup {
@@ -309,6 +321,7 @@ impl Cluster {
             partitions.clone(),
             leaders.clone(),
             completions,
+            held_entities,
             claims.clone(),
         );
         let rpc = RpcEndpoint::start(RpcSetup {

@@ -7,12 +7,13 @@ use longhaul_cli::exit_code::Failure;
 use longhaul_cli::manage::Api;
 use longhaul_client::Endpoint;
 use longhaul_config::{ListenAddress, Loaded};
+use longhaul_http_types::Hub;
 use longhaul_types::HubName;
 use serde_json::{Value, json};
 
 use crate::invocation::{Invocation, custom_endpoint};
 
-/// A new cluster refuses task queues until its nodes have agreed on a protocol version, so their creation is repeated.
+/// A new cluster rejects settings and task queues until its nodes have agreed on a protocol version, so the requests are repeated.
 const ATTEMPTS: u32 = 40;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -43,37 +44,43 @@ pub(crate) fn start<'a>(nodes: impl IntoIterator<Item = &'a ListenAddress>) {
             }
             // Errors are ignored, because standard output may be closed.
             let _ = writeln!(std::io::stdout(), "{guide}");
-            tokio::spawn(add_task_queue(url.clone()));
+            tokio::spawn(configure_hub(url.clone()));
         }
         tokio::spawn(longhaul_demo::run(url));
     }
 }
 
-/// Limits the calls of the shop's bank, as its operator would.
-async fn add_task_queue(url: String) {
+/// Holds work on a code mismatch and limits the calls of the shop's bank, as its operator would.
+async fn configure_hub(url: String) {
     let Ok(endpoint) = Endpoint::new(&url) else {
         return;
     };
     let endpoint = endpoint.with_task_hub(longhaul_demo::HUB);
     for attempt in 1..=ATTEMPTS {
-        match create_unless_there(&endpoint).await {
+        match add_missing_settings(&endpoint).await {
             Ok(()) => return,
             Err(error) if attempt == ATTEMPTS => {
-                tracing::warn!(%error, "the demo cannot create its task queue");
+                tracing::warn!(%error, "the demo cannot configure its task hub");
             }
             Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
         }
     }
 }
 
-/// Leaves an existing task queue alone, because the user may have changed it.
-async fn create_unless_there(endpoint: &Endpoint) -> Result<(), Failure> {
+/// Leaves an existing task queue or setting alone, because the user may have changed it.
+async fn add_missing_settings(endpoint: &Endpoint) -> Result<(), Failure> {
     let api = Api::of(endpoint)?;
     let path = api.in_hub(&["queues", "payments"]);
     if api.get::<Value>(&path, &[]).await.is_err() {
         let settings =
             json!({ "activities": ["charge", "refund"], "concurrency": 2, "rate": "5/s" });
         api.post::<Value>(&path, &settings).await?;
+    }
+    let hub: Hub = api.get(&api.in_hub(&[]), &[]).await?;
+    if hub.overrides_on_code_mismatch.is_none() {
+        let change = json!({ "onCodeMismatch": "hold" });
+        api.post::<Value>(&api.in_hub(&["settings"]), &change)
+            .await?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use longhaul_node::Node;
 use longhaul_node::data_dir::hex;
 use longhaul_node::hubs::{HubError, HubRegistry};
 use longhaul_telemetry::logs;
-use longhaul_types::{HubId, HubName, RetentionAges};
+use longhaul_types::{HubId, HubName, OnCodeMismatch, RetentionAges};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -61,6 +61,7 @@ impl ServedApi {
                 managed: config.hubs.manage_over_rpc,
                 payload_max: config.limits.payload,
                 message_max: config.limits.message,
+                on_code_mismatch: config.hubs.on_code_mismatch,
             }),
             accounts: Arc::new(NodeAccounts {
                 gate: gateway.gate.clone(),
@@ -140,6 +141,7 @@ struct ShownHubs {
     managed: bool,
     payload_max: ByteCount,
     message_max: ByteCount,
+    on_code_mismatch: OnCodeMismatch,
 }
 
 impl longhaul_http_api::Hubs for ShownHubs {
@@ -171,6 +173,8 @@ impl longhaul_http_api::Hubs for ShownHubs {
         OwnSettings {
             payload_bytes: own.payload_bytes.unwrap_or(self.payload_max.0),
             has_own_retention: own.retention.is_some(),
+            on_code_mismatch: own.on_code_mismatch.unwrap_or(self.on_code_mismatch),
+            has_own_on_code_mismatch: own.on_code_mismatch.is_some(),
         }
     }
 

@@ -4,7 +4,7 @@ use longhaul_cluster::catalog::{HubSetting, Keep};
 use longhaul_config::{AGE_MAX, Age, ByteCount, Value};
 use longhaul_http_api::HubRefusal;
 use longhaul_http_types::HubChange;
-use longhaul_types::{duration, excerpt};
+use longhaul_types::{OnCodeMismatch, duration, excerpt};
 
 /// The value by which a setting follows the configuration of the nodes again.
 const DEFAULT: &str = "default";
@@ -18,6 +18,15 @@ pub(crate) fn parse(
     message_max: ByteCount,
 ) -> Result<Vec<HubSetting>, HubRefusal> {
     let mut settings = Vec::new();
+    // This comes first, because it needs the latest release. A cluster that rejects it has then changed nothing.
+    if let Some(text) = &change.on_code_mismatch {
+        let choice = unless_default(text, on_code_mismatch);
+        let choice = choice.map_err(|reason| HubRefusal::Invalid {
+            field: "onCodeMismatch",
+            reason,
+        })?;
+        settings.push(HubSetting::OnCodeMismatch(choice));
+    }
     if let Some(text) = &change.payload_limit {
         let bytes = unless_default(text, |text| payload_bytes(text, message_max));
         let bytes = bytes.map_err(|reason| HubRefusal::Invalid {
@@ -37,7 +46,8 @@ pub(crate) fn parse(
     if settings.is_empty() {
         return Err(HubRefusal::Invalid {
             field: "payloadLimit",
-            reason: "the request changes nothing; send payloadLimit or retention".to_owned(),
+            reason: "the request changes nothing; send payloadLimit, retention or onCodeMismatch"
+                .to_owned(),
         });
     }
     Ok(settings)
@@ -63,6 +73,15 @@ fn payload_bytes(text: &str, message_max: ByteCount) -> Result<u64, String> {
         )),
         Some(size) => Ok(size.0),
     }
+}
+
+fn on_code_mismatch(text: &str) -> Result<OnCodeMismatch, String> {
+    OnCodeMismatch::parse(text).ok_or_else(|| {
+        format!(
+            "invalid setting `{}` for code mismatches; use hold, fail or {DEFAULT}",
+            excerpt::of(text)
+        )
+    })
 }
 
 fn retention(text: &str) -> Result<Keep, String> {
@@ -95,6 +114,7 @@ mod tests {
         let change = HubChange {
             payload_limit: payload_limit.map(str::to_owned),
             retention: retention.map(str::to_owned),
+            on_code_mismatch: None,
         };
         parse(&change, ByteCount::mib(64))
     }
@@ -117,6 +137,27 @@ mod tests {
             parsed(Some("default"), Some("Default")),
             Ok(vec![PayloadBytes(None), Retention(None)])
         );
+    }
+
+    #[test]
+    fn the_setting_for_code_mismatches_is_applied_first() {
+        let first = |text: &str| {
+            let change = HubChange {
+                payload_limit: Some("1MiB".to_owned()),
+                retention: Some("0s".to_owned()),
+                on_code_mismatch: Some(text.to_owned()),
+            };
+            parse(&change, ByteCount::mib(64)).map(|settings| settings[0])
+        };
+        for (text, choice) in [
+            ("hold", Some(OnCodeMismatch::Hold)),
+            ("Fail", Some(OnCodeMismatch::Fail)),
+            ("default", None),
+        ] {
+            assert_eq!(first(text), Ok(HubSetting::OnCodeMismatch(choice)));
+        }
+        let refused = first("park").expect_err("unknown").to_string();
+        assert!(refused.contains("use hold, fail or default"), "{refused}");
     }
 
     #[test]

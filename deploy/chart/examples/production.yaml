@@ -7,7 +7,7 @@ resources:
   limits: { memory: 4Gi }
 
 config:
-  hubs: { create: [orders, billing] }
+  hubs: { create: [orders, billing], on_code_mismatch: hold }
   retention: { default_after: 7days, failed_after: 90days }
 
 tls: { mode: required }

@@ -67,6 +67,7 @@ export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: 
         {batch.withParent !== undefined && <span>{count(batch.withParent)} rewound with a parent</span>}
         {unmatched > 0 && <span>{count(unmatched)} no longer matched</span>}
         {batch.newInstanceIds === false && <span>old instances replaced</span>}
+        {batch.noHold && <span>gives up on held work</span>}
         {batch.from !== undefined && <span className="wrap">from step {batch.from}</span>}
         {odd > 0 && (
           <button type="button" className="quiet" aria-expanded={open} onClick={() => setOpen(!open)}>

@@ -1,10 +1,10 @@
-/** The page for task hubs: their figures and retention, with buttons to create, pause and delete them. */
+/** The page for task hubs: their figures and settings, with buttons to create, configure, pause and delete them. */
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { useMemo, useState } from "react";
 import { change, path } from "../api/client";
 import { hubs } from "../api/queries";
-import type { Hub } from "../api/types";
+import type { Hub, OnCodeMismatch } from "../api/types";
 import { countColumn } from "../list/hubColumns";
 import { command } from "../logic/cli";
 import { count } from "../logic/numbers";
@@ -12,7 +12,7 @@ import { ChangeButton } from "../parts/Button";
 import { type Column, DataTable } from "../parts/DataTable";
 import { FormDialog } from "../parts/Dialog";
 import { Loaded } from "../parts/ErrorNote";
-import { TextField } from "../parts/Field";
+import { ChoiceField, TextField } from "../parts/Field";
 import { Figure } from "../parts/Figure";
 import { PauseDialog, PauseState, type PauseVerb, toPause } from "../queues/Pause";
 
@@ -25,7 +25,8 @@ export function HubsPage() {
   const query = useQuery(hubs);
   const [asked, setAsked] = useState<"new" | Hub>();
   const [pausing, setPausing] = useState<Pausing>();
-  const columns = useMemo(() => hubColumns(setAsked, setPausing), []);
+  const [configuring, setConfiguring] = useState<Hub>();
+  const columns = useMemo(() => hubColumns(setAsked, setPausing, setConfiguring), []);
   const close = () => setAsked(undefined);
   const fixed =
     query.data?.items[0]?.manageable === false
@@ -45,7 +46,7 @@ export function HubsPage() {
           <section className="stack">
             <DataTable
               label="Task hubs"
-              narrow={[["name", "state", "retention"], "Running", "Failed", "actions"]}
+              narrow={[["name", "state", "mismatch", "retention"], "Running", "Failed", "actions"]}
               columns={columns}
               rows={items}
               rowKey={(hub) => hub.name}
@@ -57,12 +58,17 @@ export function HubsPage() {
       </Loaded>
       {asked === "new" && <NewHub onClose={close} />}
       {typeof asked === "object" && <DeleteHub hub={asked} onClose={close} />}
+      {configuring && <CodeMismatchSetting hub={configuring} onClose={() => setConfiguring(undefined)} />}
       {pausing && <PauseDialog {...pausing} onClose={() => setPausing(undefined)} />}
     </>
   );
 }
 
-function hubColumns(onDelete: (hub: Hub) => void, onPause: (pausing: Pausing) => void): Column<Hub>[] {
+function hubColumns(
+  onDelete: (hub: Hub) => void,
+  onPause: (pausing: Pausing) => void,
+  onConfigure: (hub: Hub) => void,
+): Column<Hub>[] {
   const figure = (id: string, title: string, value: (hub: Hub) => number): Column<Hub> => ({
     id,
     title,
@@ -92,6 +98,24 @@ function hubColumns(onDelete: (hub: Hub) => void, onPause: (pausing: Pausing) =>
     countColumn("Failed"),
     figure("queued", "Queued", (hub) => hub.queued),
     figure("workers", "Workers", (hub) => hub.workers),
+    {
+      id: "mismatch",
+      title: "Code mismatch",
+      value: (hub) => hub.onCodeMismatch ?? "fail",
+      cell: (hub) => {
+        const setting = hub.onCodeMismatch === "hold" ? "Hold work" : "Fail work";
+        return (
+          <ChangeButton
+            needs={{ right: "own" }}
+            tiny
+            onClick={() => onConfigure(hub)}
+            aria-label={`${setting} on a code mismatch in ${hub.name}`}
+          >
+            {setting}
+          </ChangeButton>
+        );
+      },
+    },
     {
       id: "retention",
       title: "Retention",
@@ -164,6 +188,60 @@ function NewHub({ onClose }: { onClose: () => void }) {
         hint="Task hubs are isolated: applications see only the orchestrations of their own hub."
         autoFocus
       />
+    </FormDialog>
+  );
+}
+
+type MismatchChoice = OnCodeMismatch | "default";
+
+const MISMATCH_CHOICES: [MismatchChoice, string][] = [
+  ["hold", "Hold the work (recommended)"],
+  ["fail", "Fail the work"],
+  ["default", "Use the server’s default"],
+];
+
+function CodeMismatchSetting({ hub, onClose }: { hub: Hub; onClose: () => void }) {
+  const current = hub.onCodeMismatch ?? "fail";
+  const isOverridden = hub.overridesOnCodeMismatch === true;
+  const [choice, setChoice] = useState<MismatchChoice>(isOverridden ? current : "default");
+  const save = useMutation({
+    mutationFn: () => change<Hub>("POST", path("hubs", hub.name, "settings"), { onCodeMismatch: choice }),
+    onSuccess: useHubChange(onClose),
+  });
+  const mayFailHeldWork = current === "hold" && (choice === "fail" || (choice === "default" && isOverridden));
+  const hints: Record<MismatchChoice, string> = {
+    hold: "The work waits for a worker with matching code, so rolling back the deployment repairs it.",
+    fail: "The work fails like any other error, as it does on Azure.",
+    default: `The server setting hubs.on_code_mismatch applies${isOverridden ? "" : `, which is “${current}”`}.`,
+  };
+  return (
+    <FormDialog
+      title={`Code mismatches in ${hub.name}`}
+      verb="Save"
+      danger={mayFailHeldWork}
+      busy={save.isPending}
+      error={save.error}
+      command={command("hub set", [hub.name], { "on-code-mismatch": choice })}
+      onSubmit={() => save.mutate()}
+      onClose={onClose}
+    >
+      <p className="soft">
+        After a bad deployment, a worker’s code may no longer match a running orchestration, or may lack an
+        orchestration, activity or entity.
+      </p>
+      <ChoiceField
+        label="On a code mismatch"
+        value={choice}
+        choices={MISMATCH_CHOICES}
+        onChange={setChoice}
+        hint={hints[choice]}
+      />
+      {mayFailHeldWork && (
+        <p className="failed">
+          {choice === "fail" ? "Any" : "If the default is “fail”, any"} work that is held now is retried immediately,
+          and fails unless the code matches.
+        </p>
+      )}
     </FormDialog>
   );
 }

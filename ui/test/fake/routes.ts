@@ -226,6 +226,7 @@ function asHub(summary: api.HubSummary): api.Hub {
   return {
     ...summary,
     manageable: true,
+    onCodeMismatch: "fail",
     retention: {
       description: "Ended instances are deleted after 30 days, failed ones after 90.",
       byStatus: {

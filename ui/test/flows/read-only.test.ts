@@ -19,7 +19,7 @@ const CHANGES: [path: string, buttons: string[]][] = [
   [`${HUB}/schedules`, ["Pause", "Resume", "Delete"]],
   [`${HUB}/queues`, ["Pause task hub…", "New task queue…", "Pause payments", "Resume mail", "Edit payments"]],
   [`${HUB}/queues/payments`, ["Pause", "Edit", "Delete"]],
-  ["/hubs", ["New hub…", "Pause billing", "Delete billing"]],
+  ["/hubs", ["New hub…", "Fail work on a code mismatch in billing", "Pause billing", "Delete billing"]],
   ["/cluster", ["Drain node-1", "Remove node-1"]],
 ];
 

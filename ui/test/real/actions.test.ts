@@ -1,7 +1,7 @@
 /** Tests all actions of the dashboard with a real server and a worker of the Python SDK. */
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { BatchList, History, HubList, InstanceRef } from "../../src/api/types";
+import type { BatchList, History, Hub, HubList, InstanceRef } from "../../src/api/types";
 import { answerAfterReload, type Visit, visit } from "../support/browser";
 import { openReal, type RealWorld } from "../support/real";
 
@@ -286,6 +286,32 @@ test("make and delete a task hub", async () => {
   await submit(page.getByRole("dialog"), { "Type “staging” to confirm": "staging" }, "Delete");
   await page.getByRole("link", { name: "staging" }).waitFor({ state: "detached" });
   await expect.poll(hubs).not.toContain("staging");
+  calm();
+});
+
+test("hold work on a code mismatch, and return to the default", async () => {
+  const { page } = here;
+  const dialog = page.getByRole("dialog");
+  const open = (setting: string) =>
+    page.getByRole("button", { name: `${setting} on a code mismatch in default` }).click();
+  const stored = async () => {
+    const hub = (await (await page.request.get("/api/v1/hubs/default")).json()) as Hub;
+    return [hub.onCodeMismatch, hub.overridesOnCodeMismatch];
+  };
+  await page.goto("/hubs");
+  await open("Fail work");
+  await dialog.getByText("which is “fail”").waitFor();
+  await dialog.getByLabel("On a code mismatch").selectOption("hold");
+  expect(await dialog.locator(".command code").innerText()).toBe("longhaul hub set default --on-code-mismatch=hold");
+  await submit(dialog, {}, "Save");
+  expect(await stored()).toEqual(["hold", true]);
+
+  await open("Hold work");
+  expect(await dialog.getByLabel("On a code mismatch").inputValue()).toBe("hold");
+  await dialog.getByLabel("On a code mismatch").selectOption("default");
+  await dialog.getByText("work that is held now is retried immediately").waitFor();
+  await submit(dialog, {}, "Save");
+  expect(await stored()).toEqual(["fail", undefined]);
   calm();
 });
 

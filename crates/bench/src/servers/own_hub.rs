@@ -37,6 +37,7 @@ impl OwnHub {
         let path = format!("{HUBS}/{}/settings", encoded(&self.name));
         let change = HubChange {
             payload_limit: None,
+            on_code_mismatch: None,
             retention: Some(format!("{}s", period.as_secs())),
         };
         let _: Hub = self.api.post(&path, &change).await?;

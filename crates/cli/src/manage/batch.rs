@@ -84,6 +84,11 @@ pub struct CreateArgs {
     #[arg(long, value_name = "STEP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,
 
+    /// With --op retry, give up on work that is held because of a code mismatch: retry only that work, and let it fail if the code
+    /// still does not match
+    #[arg(long)]
+    no_hold: bool,
+
     /// Also apply the action to sub-orchestrations of the selected instances
     #[arg(long)]
     recursive: bool,
@@ -125,7 +130,7 @@ enum Op {
     Rewind,
     /// Delete finished instances and their histories
     Purge,
-    /// Immediately retry repeatedly failing steps and parked work items
+    /// Immediately retry repeatedly failing steps, and parked or held work items
     Retry,
 }
 
@@ -217,6 +222,9 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     if args.same_id && args.op != Op::Restart {
         return Err(Failure::mistyped("--same-id requires --op restart"));
     }
+    if args.no_hold && args.op != Op::Retry {
+        return Err(Failure::mistyped("--no-hold requires --op retry"));
+    }
     let listed = args.ids_from.as_deref().map(ids_in).transpose()?;
     let api = Api::open_hub(&args.target)?;
     let output = args.target.target.output;
@@ -235,6 +243,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         zone,
         new_instance_ids: args.same_id.then_some(false),
         from: args.from,
+        no_hold: args.no_hold.then_some(true),
         as_of: None,
         at_most: None,
         dry_run: Some(true),

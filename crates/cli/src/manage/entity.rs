@@ -43,8 +43,15 @@ pub enum EntityCommand {
         #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
         at: Option<String>,
     },
-    /// Retry an entity's parked operations immediately
-    Retry(Identified),
+    /// Retry an entity's parked or held operations immediately
+    Retry {
+        /// The entity
+        #[command(flatten)]
+        named: Identified,
+        /// Give up on operations that are held because of a code mismatch: let them fail if the worker does not know the entity
+        #[arg(long)]
+        no_hold: bool,
+    },
     /// Delete an entity and its state, or all entities with a given name
     Delete(DeleteArgs),
     /// Remove empty entities and release locks held by finished orchestrations
@@ -151,8 +158,12 @@ pub(super) async fn execute(
             );
             session.say(named.target.target.output, shown(&signaled, table))?;
         }
-        EntityCommand::Retry(named) => {
-            return retry(named, "entities", RetryRequest::default(), session).await;
+        EntityCommand::Retry { named, no_hold } => {
+            let request = RetryRequest {
+                no_hold: no_hold.then_some(true),
+                ..RetryRequest::default()
+            };
+            return retry(named, "entities", request, session).await;
         }
         EntityCommand::Delete(args) => delete(args, session).await?,
         EntityCommand::Clean(target) => {

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use longhaul_auth::{HubPattern, Right};
 use longhaul_http_types::{
-    Confirmation, Hub, HubChange, HubCreation, HubList, PauseRequest, encoded,
+    Confirmation, Hub, HubChange, HubCreation, HubList, OnCodeMismatch, PauseRequest, encoded,
 };
 use serde_json::json;
 
@@ -24,7 +24,7 @@ const WORKER_MESSAGE_BYTES: u64 = 4 << 20;
 pub enum HubCommand {
     /// List task hubs with their worker and work item counts
     List(WatchedTarget),
-    /// Show a task hub's instance counts, workers, work items and retention
+    /// Show a task hub's instance counts, workers, work items and settings
     Get {
         /// Task hub name
         name: String,
@@ -40,7 +40,7 @@ pub enum HubCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Change a task hub's payload limit or retention period
+    /// Change a task hub's payload limit, retention period or handling of code mismatches
     ///
     /// The change applies to all nodes. Pass `default` as the value to return to the server configuration.
     #[command(group(clap::ArgGroup::new("settings").required(true).multiple(true)))]
@@ -54,6 +54,10 @@ pub enum HubCommand {
         /// to instances that have already finished
         #[arg(long, value_name = "AGE", group = "settings", value_parser = crate::typed::maybe_duration)]
         retention: Option<String>,
+        /// How to handle work that the deployed code cannot run. `hold` keeps it until you roll back. `fail` fails it, including any
+        /// work that is held now
+        #[arg(long, value_name = "ACTION", group = "settings", value_parser = ["hold", "fail", "default"], ignore_case = true)]
+        on_code_mismatch: Option<String>,
         /// The server
         #[command(flatten)]
         target: Target,
@@ -137,6 +141,7 @@ pub(super) async fn execute(
             name,
             payload_limit,
             retention,
+            on_code_mismatch,
             target,
         } => {
             let path = format!("{HUBS}/{}/settings", encoded(&name));
@@ -144,6 +149,7 @@ pub(super) async fn execute(
             let change = HubChange {
                 payload_limit,
                 retention,
+                on_code_mismatch,
             };
             let hub: Hub = Api::open(&target)?.post(&path, &change).await?;
             let mut facts = vec![("hub", hub.summary.name.clone())];
@@ -277,5 +283,18 @@ fn settings(hub: &Hub) -> impl Iterator<Item = (&'static str, String)> {
         };
         ("payloads", format!("at most {size}"))
     });
-    std::iter::once(("retention", hub.retention.description.clone())).chain(payloads)
+    let mismatches = hub.on_code_mismatch.map(|choice| {
+        let name = match choice {
+            OnCodeMismatch::Fail => "fail",
+            OnCodeMismatch::Hold => "hold",
+        };
+        let origin = match hub.overrides_on_code_mismatch {
+            Some(true) => "",
+            _ => " (the server's default)",
+        };
+        ("on code mismatch", format!("{name}{origin}"))
+    });
+    std::iter::once(("retention", hub.retention.description.clone()))
+        .chain(payloads)
+        .chain(mismatches)
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_limiter::{Change, HubQueues, QUEUES_MAX};
-use longhaul_types::{HubId, HubName, limits};
+use longhaul_types::{Feature, HubId, HubName, OnCodeMismatch, limits};
 
 use super::Refusal;
 
@@ -34,6 +34,8 @@ pub struct HubSettings {
     pub payload_bytes: Option<u64>,
     /// How long ended instances are kept.
     pub retention: Option<Keep>,
+    /// Whether work that the deployed code cannot run fails or is held.
+    pub on_code_mismatch: Option<OnCodeMismatch>,
 }
 
 /// A new value for one of the [`HubSettings`].
@@ -43,6 +45,19 @@ pub enum HubSetting {
     PayloadBytes(Option<u64>),
     /// For [`HubSettings::retention`].
     Retention(Option<Keep>),
+    /// For [`HubSettings::on_code_mismatch`].
+    OnCodeMismatch(Option<OnCodeMismatch>),
+}
+
+impl HubSetting {
+    /// Returns the feature that all nodes need before the catalog may contain this change.
+    #[must_use]
+    pub fn feature(self) -> Feature {
+        match self {
+            Self::PayloadBytes(_) | Self::Retention(_) => Feature::HubSettings,
+            Self::OnCodeMismatch(_) => Feature::CodeMismatchHolds,
+        }
+    }
 }
 
 /// How long ended instances are kept.
@@ -72,6 +87,7 @@ impl HubSettings {
         match setting {
             HubSetting::PayloadBytes(bytes) => self.payload_bytes = bytes,
             HubSetting::Retention(keep) => self.retention = keep,
+            HubSetting::OnCodeMismatch(choice) => self.on_code_mismatch = choice,
         }
         self
     }
@@ -80,7 +96,11 @@ impl HubSettings {
     pub(super) fn changes(self) -> impl Iterator<Item = HubSetting> {
         let payload = self.payload_bytes.map(Some).map(HubSetting::PayloadBytes);
         let retention = self.retention.map(Some).map(HubSetting::Retention);
-        payload.into_iter().chain(retention)
+        let mismatch = self
+            .on_code_mismatch
+            .map(Some)
+            .map(HubSetting::OnCodeMismatch);
+        payload.into_iter().chain(retention).chain(mismatch)
     }
 }
 

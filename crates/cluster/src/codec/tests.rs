@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_auth::{KeyRecord, NewKey, Role};
 use longhaul_replication::{Applied, Position};
-use longhaul_types::HubId;
+use longhaul_types::{HubId, OnCodeMismatch};
 use proptest::{collection, option, prelude::*};
 
 use super::*;
@@ -384,6 +384,11 @@ fn any_setting() -> impl Strategy<Value = HubSetting> {
     prop_oneof![
         option::of(any::<u64>()).prop_map(HubSetting::PayloadBytes),
         option::of(keep).prop_map(HubSetting::Retention),
+        option::of(prop_oneof![
+            Just(OnCodeMismatch::Fail),
+            Just(OnCodeMismatch::Hold)
+        ])
+        .prop_map(HubSetting::OnCodeMismatch),
     ]
 }
 

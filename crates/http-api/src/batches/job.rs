@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::selection::Counted;
 use crate::filter::{Clock, Filter};
-use crate::render;
+use crate::{render, retry};
 
 /// Number of failures that are stored with their reasons. They are part of the job's state, which every step rewrites.
 pub(crate) const FAILURES_MAX: usize = 200;
@@ -37,6 +37,8 @@ pub(crate) enum Operation {
     RewindFrom(String),
     Purge,
     Retry,
+    /// Retries only held work, and applies its next responses.
+    GiveUp,
 }
 
 impl Operation {
@@ -49,6 +51,7 @@ impl Operation {
             BatchAction::Restart => Self::Copy,
             BatchAction::Rewind => request.from.clone().map_or(Self::Rewind, Self::RewindFrom),
             BatchAction::Purge => Self::Purge,
+            BatchAction::Retry if request.no_hold == Some(true) => Self::GiveUp,
             BatchAction::Retry => Self::Retry,
         }
     }
@@ -64,6 +67,7 @@ impl Operation {
             Self::Rewind | Self::RewindFrom(_) => "rewind",
             Self::Purge => "purge",
             Self::Retry => "retry",
+            Self::GiveUp => retry::GIVE_UP,
         }
     }
 
@@ -75,7 +79,7 @@ impl Operation {
             Self::Restart | Self::Copy => BatchAction::Restart,
             Self::Rewind | Self::RewindFrom(_) => BatchAction::Rewind,
             Self::Purge => BatchAction::Purge,
-            Self::Retry => BatchAction::Retry,
+            Self::Retry | Self::GiveUp => BatchAction::Retry,
         }
     }
 }
@@ -278,6 +282,7 @@ impl Job {
                 Operation::Restart => Some(false),
                 _ => None,
             },
+            no_hold: (self.operation == Operation::GiveUp).then_some(true),
             from: match self.operation {
                 Operation::RewindFrom(step) => Some(step),
                 _ => None,

@@ -10,10 +10,12 @@ use longhaul_types::InstanceId;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::job::Operation;
 use crate::allowed_actions;
 use crate::filter::{Clock, Filter};
 use crate::refusal::Refusal;
 use crate::render;
+use crate::retry;
 use crate::search;
 use crate::state::Dashboard;
 
@@ -142,7 +144,7 @@ pub(super) fn has_ended_since(view: &InstanceView, time: Time) -> bool {
 /// Returns whether a job that was planned at the time `as_of` may apply its action to an instance.
 pub(crate) async fn permit(
     dashboard: &Dashboard,
-    action: BatchAction,
+    operation: &Operation,
     view: &InstanceView,
     as_of: Option<Time>,
 ) -> Result<ActionPermit, Refusal> {
@@ -151,13 +153,24 @@ pub(crate) async fn permit(
             "it was created after the instances were selected",
         ));
     }
+    let action = operation.action();
     let status = match action {
         BatchAction::Suspend | BatchAction::Resume => {
             allowed_actions::read_status(dashboard, view).await?
         }
         _ => render::status(view.status),
     };
-    let permit = allowed_actions::in_batch(action, status);
+    let mut permit = match operation {
+        Operation::GiveUp => ActionPermit::no("nothing is held in this instance"),
+        _ => allowed_actions::in_batch(action, status),
+    };
+    // Held work can be retried in any status.
+    if action == BatchAction::Retry
+        && !permit.allowed
+        && retry::may_have_held_work(dashboard, &view.key).await?
+    {
+        permit = ActionPermit::yes();
+    }
     Ok(
         match permit.allowed && as_of.is_some_and(|as_of| has_ended_since(view, as_of)) {
             true => ActionPermit::no("it has ended after the instances were selected"),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt;
+use longhaul_dispatch::NextMismatch;
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::{InstanceKey, InstanceView, Status};
 use longhaul_http_types::{BatchAction, ErrorCode, Time};
@@ -20,6 +21,7 @@ use crate::actions::as_output;
 use crate::allowed_actions;
 use crate::cursor;
 use crate::refusal::Refusal;
+use crate::render;
 use crate::retry::{self, Timers};
 use crate::search::{self, search};
 use crate::state::{Dashboard, Hub};
@@ -361,9 +363,7 @@ impl Change<'_> {
             _ => None,
         };
         let view = fresh.as_ref().unwrap_or(view);
-        allowed_actions::check(
-            &selection::permit(dashboard, operation.action(), view, as_of).await?,
-        )?;
+        allowed_actions::check(&selection::permit(dashboard, &operation, view, as_of).await?)?;
         let id = view.key.id.as_str().to_owned();
         let changed = id.clone();
         match operation {
@@ -386,8 +386,16 @@ impl Change<'_> {
                 let start = || dashboard.copy(hub, &view.key, copy.clone());
                 return retry_on(ErrorCode::TooManyRequests, dashboard, job, start).await;
             }
-            Operation::Retry => {
+            Operation::Retry
+                if allowed_actions::of(render::status(view.status))
+                    .retry
+                    .allowed =>
+            {
                 drop(retry::now(dashboard, &view.key, Timers::OfPolicies(as_of)).await?)
+            }
+            Operation::Retry => drop(retry::held(dashboard, &view.key, NextMismatch::Holds).await?),
+            Operation::GiveUp => {
+                drop(retry::held(dashboard, &view.key, NextMismatch::Fails).await?)
             }
             Operation::Purge => {
                 let recursive = recursive.unwrap_or(false);

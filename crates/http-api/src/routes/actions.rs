@@ -2,6 +2,7 @@
 //! SDKs. The change is durable when the response is sent.
 
 use axum::extract::{Path, State};
+use longhaul_dispatch::NextMismatch;
 use longhaul_engine::{InstanceKey, LateEvents};
 use longhaul_http_types::{
     ActionPermit, Actions, ErrorCode, InstanceRef, PurgeRequest, Purged, RaiseEventRequest,
@@ -196,7 +197,7 @@ pub(super) async fn rewind(
 }
 
 /// Retries immediately: skips the delay of steps waiting for their next attempt, and offers parked
-/// work to workers. On request, also has a worker replay the instance.
+/// and held work to workers. On request, also has a worker replay the instance, or gives up on the held work.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/retry", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RetryRequest,
     responses((status = 200, body = Retried)))]
@@ -205,7 +206,29 @@ pub(super) async fn retry(
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<RetryRequest>,
 ) -> Answer<Retried> {
-    let (_, key) = permitted(&dashboard, &hub, &id, "retry", |it| it.retry).await?;
+    let (found, key) = key(&dashboard, &hub, &id)?;
+    if how.no_hold == Some(true) {
+        if how.force == Some(true) || how.replay == Some(true) {
+            return Err(
+                Refusal::invalid("noHold cannot be combined with force or replay")
+                    .about("noHold")
+                    .hint("send them in separate requests"),
+            );
+        }
+        view(&dashboard, &found, &key).await?;
+        audit::notes().instance(retry::GIVE_UP, key.id.as_str());
+        return answer(retry::held(&dashboard, &key, NextMismatch::Fails).await?);
+    }
+    if let Err(refusal) = permitted(&dashboard, &hub, &id, "retry", |it| it.retry).await {
+        // A suspended or ended instance can still have held activities.
+        let is_for_status =
+            refusal.code() == ErrorCode::FailedPrecondition && how.replay != Some(true);
+        if !is_for_status || !retry::may_have_held_work(&dashboard, &key).await? {
+            return Err(refusal);
+        }
+        audit::notes().instance("retry", key.id.as_str());
+        return answer(retry::held(&dashboard, &key, NextMismatch::Holds).await?);
+    }
     audit::notes().instance("retry", key.id.as_str());
     let timers = if how.force == Some(true) {
         Timers::AfterAnyFailure

@@ -53,11 +53,20 @@ pub(super) async fn create(
     if request.from.is_some() && request.action != BatchAction::Rewind {
         return Err(Refusal::invalid("from is only valid with the rewind action").about("from"));
     }
+    if request.no_hold == Some(true) {
+        if request.action != BatchAction::Retry {
+            return Err(
+                Refusal::invalid("noHold is only valid with the retry action").about("noHold"),
+            );
+        }
+        dashboard.router().require(Feature::CodeMismatchHolds)?;
+    }
     if request.action == BatchAction::Retry {
         dashboard.router().require(Feature::RetryNow)?;
     }
     let (mut target, terms) = target(&dashboard, &request)?;
-    let (mut plan, matches) = plan(&dashboard, &hub, request.action, &target).await?;
+    let operation = Operation::of(&request);
+    let (mut plan, matches) = plan(&dashboard, &hub, &operation, &target).await?;
     plan.terms = terms;
     let respond = |status, value: serde_json::Result<serde_json::Value>| {
         (status, Json(value.expect("API types are serializable")))
@@ -79,7 +88,6 @@ pub(super) async fn create(
     if let Some(shown) = request.at_most {
         selection::check_at_most(&plan, shown)?;
     }
-    let operation = Operation::of(&request);
     audit::notes().object(operation.verb(), format!("a batch job for {selection}"));
     // Until the upgrade is finished, a node of release 0.3 may repeat a step. It would derive other ids, and start second copies.
     let keeps_tenants =
@@ -172,7 +180,7 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<
 async fn plan(
     dashboard: &Dashboard,
     hub: &Hub,
-    action: BatchAction,
+    operation: &Operation,
     target: &Target,
 ) -> Result<(BatchPlan, Vec<InstanceView>), Refusal> {
     let mut plan = BatchPlan {
@@ -221,7 +229,7 @@ async fn plan(
     for lot in matches.chunks(CHECKED_AT_ONCE) {
         let permits = lot
             .iter()
-            .map(|view| selection::permit(dashboard, action, view, as_of));
+            .map(|view| selection::permit(dashboard, operation, view, as_of));
         for permit in join_all(permits).await {
             plan.eligible += u64::from(permit?.allowed);
         }

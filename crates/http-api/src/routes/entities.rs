@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::response::Response;
+use longhaul_dispatch::NextMismatch;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::query::EntityView;
 use longhaul_http_types::{
-    CleanRequest, Cleaned, EntitiesDeleted, Entity, EntityDeletion, ErrorCode, FailedOperations,
-    InstanceRef, Page, Phrase, Retried, SignalRequest, StateSize, Why, encoded, phrase,
+    CleanRequest, Cleaned, EntitiesDeleted, Entity, EntityDeletion, EntityRetryRequest, ErrorCode,
+    FailedOperations, InstanceRef, Page, Phrase, Retried, SignalRequest, StateSize, Why, encoded,
+    phrase,
 };
 use longhaul_proto::sidecar::{
     CleanEntityStorageRequest, EntityMetadata, EntityQuery, InstanceBatch, PurgeInstancesRequest,
@@ -24,7 +26,7 @@ use super::instance::download;
 use super::orchestrations::input;
 use super::{Answer, answer};
 use crate::audit;
-use crate::json::{Body, Query};
+use crate::json::{Body, OptionalBody, Query};
 use crate::refusal::Refusal;
 use crate::render::{self, Cut};
 use crate::retry::{self, Timers};
@@ -236,14 +238,20 @@ pub(super) async fn signal(
     })
 }
 
-/// Offers an entity's parked operations to workers immediately.
+/// Offers an entity's parked or held operations to workers immediately. The request body is optional.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/entities/{id}/retry", tag = "entities",
-    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Retried)))]
+    params(("hub" = String, Path), ("id" = String, Path)), request_body = Option<EntityRetryRequest>,
+    responses((status = 200, body = Retried)))]
 pub(super) async fn retry(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
+    OptionalBody(how): OptionalBody<EntityRetryRequest>,
 ) -> Answer<Retried> {
     let key = InstanceKey::new(dashboard.hub(&hub)?.id, entity_id(&id)?);
+    if how.no_hold == Some(true) {
+        audit::notes().instance(retry::GIVE_UP, key.id.as_str());
+        return answer(retry::held(&dashboard, &key, NextMismatch::Fails).await?);
+    }
     audit::notes().instance("retry", key.id.as_str());
     answer(retry::now(&dashboard, &key, Timers::OfPolicies(None)).await?)
 }

@@ -7,11 +7,11 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_http_types::{
-    Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, Phrase, Retention,
-    RetentionAge, Status, StatusCounts, phrase,
+    Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, OnCodeMismatch, Phrase,
+    Retention, RetentionAge, Status, StatusCounts, phrase,
 };
 use longhaul_proto::admin::v1 as admin;
-use longhaul_types::{HubId, HubName, RetentionAges};
+use longhaul_types::{Feature, HubId, HubName, RetentionAges};
 use longhaul_work_reports::streams::without_placeholders;
 
 use super::{Answer, Done, answer, overview};
@@ -62,7 +62,7 @@ pub(super) async fn get(
     ))
 }
 
-/// Changes a task hub's payload limit or retention on all nodes.
+/// Changes a task hub's payload limit, retention or handling of code mismatches on all nodes.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/settings", tag = "hubs", params(("hub" = String, Path)),
     request_body = HubChange, responses((status = 200, body = Hub)))]
 pub(super) async fn change(
@@ -71,10 +71,21 @@ pub(super) async fn change(
     Path(name): Path<String>,
     Body(change): Body<HubChange>,
 ) -> Answer<Hub> {
-    let found = name_of(&dashboard.hub(&name)?.name)?;
+    let hub = dashboard.hub(&name)?;
+    let found = name_of(&hub.name)?;
     let settings = serde_json::to_string(&change).unwrap_or_default();
     crate::audit::notes().object("change", format!("task hub {found}: {settings}"));
-    dashboard.hubs().change(found, &change).await?;
+    dashboard.hubs().change(found.clone(), &change).await?;
+    if change.on_code_mismatch.is_some() {
+        let choice = dashboard.hubs().settings(&found).on_code_mismatch;
+        if !dashboard
+            .router()
+            .confirm_hold_setting(hub.id, choice)
+            .await
+        {
+            tracing::warn!(hub = %found, "not all partition leaders have confirmed the new setting for code mismatches; they apply it once they are reachable, and `default` needs the same hubs.on_code_mismatch on all nodes");
+        }
+    }
     get(State(dashboard), caller, Path(name)).await
 }
 
@@ -267,6 +278,15 @@ fn hub(
         summary: overview::summary(work, id, name.as_str(), counts),
         retention: retention(dashboard.hubs().retention(id), origin),
         payload_bytes: Some(settings.payload_bytes),
+        on_code_mismatch: Some(match settings.on_code_mismatch {
+            longhaul_types::OnCodeMismatch::Hold
+                if dashboard.router().has(Feature::CodeMismatchHolds) =>
+            {
+                OnCodeMismatch::Hold
+            }
+            _ => OnCodeMismatch::Fail,
+        }),
+        overrides_on_code_mismatch: settings.has_own_on_code_mismatch.then_some(true),
         manageable: manages(dashboard, caller),
         pause: dashboard.queues(id).pause().map(crate::queues::pause),
     }

@@ -45,6 +45,8 @@ def test_the_guide(tmp_path: Path):
         prints(f"{exports}; longhaul instance get order-1 -H demo", "waiting for the event")
         prints(why, "event")
         prints(stuck, "count_shelves")
+        eventually(lambda: json.loads(server.prints("hub get demo -o json"))["onCodeMismatch"] == "hold", what="the demo's setting")
+        assert json.loads(server.prints("hub get default -o json"))["onCodeMismatch"] == "fail"
         prints(limits, "payments")
         prints(failure, "resize")
         prints(agent, "assistant")

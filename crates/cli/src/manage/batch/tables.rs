@@ -114,6 +114,9 @@ pub(super) fn planned(
         BatchAction::Rewind if note.is_some() => {
             text.push("A rewind includes the sub-orchestrations that caused an instance to fail.\n")
         }
+        BatchAction::Retry if request.no_hold == Some(true) => {
+            text.push("Only held work is retried, and it fails if the code still does not match.\n")
+        }
         BatchAction::Purge if request.recursive == Some(true) => {
             text.push("Each instance is purged with its sub-orchestrations.\n")
         }
@@ -204,9 +207,13 @@ fn which(job: &Batch) -> String {
 
 /// `longhaul batch get`.
 pub(super) fn one(job: &Batch) -> Document {
+    let how = match job.no_hold {
+        Some(true) => ", giving up on held work",
+        _ => "",
+    };
     let mut said = vec![
         ("job", job.id.clone()),
-        ("does", format!("{} {}", job.action.name(), which(job))),
+        ("does", format!("{} {}{how}", job.action.name(), which(job))),
         ("state", state(job).to_owned()),
         ("progress", progress(job)),
     ];

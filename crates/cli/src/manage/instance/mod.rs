@@ -107,7 +107,7 @@ pub enum InstanceCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Skip the retry backoff and dispatch parked work immediately
+    /// Skip the retry backoff and dispatch parked or held work immediately
     Retry {
         /// The instance
         #[command(flatten)]
@@ -120,6 +120,10 @@ pub enum InstanceCommand {
         /// you rolled back a deployment
         #[arg(long)]
         replay: bool,
+        /// Give up on work that is held because of a code mismatch: retry only that work, and let it fail if the code still does not
+        /// match
+        #[arg(long, conflicts_with_all = ["force", "replay"])]
+        no_hold: bool,
     },
     /// Delete a finished instance and its history
     Purge {
@@ -316,10 +320,12 @@ pub(super) async fn execute(
             named,
             force,
             replay,
+            no_hold,
         } => {
             let request = RetryRequest {
                 force: force.then_some(true),
                 replay: replay.then_some(true),
+                no_hold: no_hold.then_some(true),
             };
             change::retry(named, "orchestrations", request, session).await
         }
