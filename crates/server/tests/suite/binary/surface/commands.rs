@@ -88,8 +88,14 @@ impl Build {
         }
 
         let mut words = usage.trim_start_matches(name).split_whitespace();
-        let mut arguments = 0;
+        let (mut arguments, mut depth) = (0, 0);
         while let Some(word) = words.next() {
+            // A choice such as `<--a <A>|--b <B>>` is one requirement, however many alternatives it has.
+            let is_alternative = depth > 0;
+            depth = depth + word.matches('<').count() - word.matches('>').count();
+            if is_alternative {
+                continue;
+            }
             if word.starts_with('-') {
                 surface.insert(format!("{name}{REQUIRES}{word}"));
                 words.next();
