@@ -1,5 +1,6 @@
 //! Finds a process by its port, and reads its name, CPU time, memory and threads.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
@@ -26,10 +27,44 @@ impl Process {
         if inodes.is_empty() {
             return None;
         }
-        let entries = fs::read_dir("/proc").ok()?.flatten();
+        Self::all().find(|process| process.socket_inodes().iter().any(|it| inodes.contains(it)))
+    }
+
+    /// Returns all processes of this machine.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         pids.map(|pid| Self { pid })
-            .find(|process| process.has_any_socket(&inodes))
+    }
+
+    /// Returns the members of a process group, and their descendants that have left it.
+    pub fn family_of_group(group: u32) -> Vec<Self> {
+        let mut others = Vec::from_iter(Self::all().filter_map(|it| Some((it, it.stat()?))));
+        let mut family: Vec<Self> = Vec::new();
+        while let Some(index) = others.iter().position(|(_, stat)| {
+            stat.group == u64::from(group)
+                || family.iter().any(|it| u64::from(it.pid) == stat.parent)
+        }) {
+            family.push(others.swap_remove(index).0);
+        }
+        family
+    }
+
+    /// Returns the TCP ports on which these processes listen.
+    pub fn listening_ports(processes: impl Iterator<Item = Self>) -> BTreeSet<u16> {
+        let inodes = BTreeSet::from_iter(processes.flat_map(Self::socket_inodes));
+        let sockets = tcp_table::sockets().into_iter();
+        let listeners = sockets.filter(|it| it.listens && inodes.contains(&it.inode));
+        listeners.map(|it| it.local_port).collect()
+    }
+
+    /// Returns the inodes of its sockets; none if this user may not inspect it.
+    pub fn socket_inodes(self) -> BTreeSet<u64> {
+        let descriptors = fs::read_dir(format!("/proc/{}/fd", self.pid));
+        let descriptors = descriptors.into_iter().flatten().flatten();
+        descriptors
+            .filter_map(|descriptor| tcp_table::inode_behind(&descriptor.path()))
+            .collect()
     }
 
     /// Returns the name of its program.
@@ -86,14 +121,6 @@ impl Process {
         stat::Stat::parse(&self.read("stat")?)
     }
 
-    fn has_any_socket(self, inodes: &[u64]) -> bool {
-        let descriptors = fs::read_dir(format!("/proc/{}/fd", self.pid));
-        let descriptors = descriptors.into_iter().flatten().flatten();
-        descriptors
-            .filter_map(|descriptor| tcp_table::inode_behind(&descriptor.path()))
-            .any(|inode| inodes.contains(&inode))
-    }
-
     fn read(self, file: &str) -> Option<String> {
         fs::read_to_string(format!("/proc/{}/{file}", self.pid)).ok()
     }
@@ -122,6 +149,7 @@ mod tests {
         for listener in listeners.iter().flatten() {
             let port = listener.local_addr().expect("it is bound").port();
             assert_eq!(Process::listening_on(port), Some(Process::own()));
+            assert!(Process::listening_ports([Process::own()].into_iter()).contains(&port));
         }
     }
 

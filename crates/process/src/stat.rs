@@ -5,6 +5,8 @@ use std::time::Duration;
 /// The fields that are in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stat {
+    pub(crate) parent: u64,
+    pub(crate) group: u64,
     user_ticks: u64,
     system_ticks: u64,
     pub(crate) threads: u64,
@@ -18,6 +20,8 @@ impl Stat {
         // The manual counts from 1 and the first field after the command is its third.
         let field = |number: usize| fields.get(number - 3)?.parse().ok();
         Some(Self {
+            parent: field(4)?,
+            group: field(5)?,
             user_ticks: field(14)?,
             system_ticks: field(15)?,
             threads: field(20)?,
@@ -55,6 +59,8 @@ mod tests {
     #[test]
     fn ticks_become_time() {
         let stat = Stat {
+            parent: 1,
+            group: 2,
             user_ticks: 120,
             system_ticks: 30,
             threads: 1,

@@ -1,6 +1,7 @@
 //! Reads the kernel's table of TCP sockets from `/proc`. It is empty on systems without `/proc`.
 
 use std::fs;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::RawFd;
 use std::path::Path;
 
@@ -9,6 +10,8 @@ use std::path::Path;
 pub struct Socket {
     /// The local port.
     pub local_port: u16,
+    /// The address of the peer, which is unspecified for a listener.
+    pub remote: SocketAddr,
     /// Whether it accepts connections.
     pub listens: bool,
     /// Number of consecutive retransmissions that the peer's machine has not acknowledged.
@@ -60,10 +63,28 @@ fn socket(line: &str) -> Option<Socket> {
     let probes: u32 = fields.get(8)?.parse().ok()?;
     Some(Socket {
         local_port: u16::from_str_radix(local_port, 16).ok()?,
+        remote: address(fields.get(2)?)?,
         listens: fields.get(3) == Some(&LISTENING),
         unacknowledged: segments.max(probes),
         inode: fields.get(9)?.parse().ok()?,
     })
+}
+
+/// Parses `ADDRESS:PORT` in hexadecimal. The address consists of 32-bit words in the machine's byte order.
+fn address(field: &str) -> Option<SocketAddr> {
+    let (words, port) = field.split_once(':')?;
+    let mut bytes = Vec::new();
+    for start in (0..words.len()).step_by(8) {
+        let word = u32::from_str_radix(words.get(start..start + 8)?, 16).ok()?;
+        bytes.extend(word.to_ne_bytes());
+    }
+    let ip = match <[u8; 4]>::try_from(&*bytes) {
+        Ok(v4) => IpAddr::from(v4),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(&*bytes).ok()?),
+    };
+    // Many runtimes reach IPv4 addresses through IPv6 sockets.
+    let ip = ip.to_canonical();
+    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
 }
 
 #[cfg(test)]
@@ -91,6 +112,7 @@ mod tests {
         let listening = "   0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1 0";
         let expected = Socket {
             local_port: 8080,
+            remote: "0.0.0.0:0".parse().unwrap(),
             listens: true,
             unacknowledged: 0,
             inode: 4711,
@@ -99,11 +121,16 @@ mod tests {
         let silent = "  12: 0100007F:1F90 0100007F:D5B2 01 00000011:00000000 01:00000A3C 0000000B  1000        3 99 2 0";
         let expected = Socket {
             local_port: 8080,
+            remote: "127.0.0.1:54706".parse().unwrap(),
             listens: false,
             unacknowledged: 11,
             inode: 99,
         };
         assert_eq!(socket(silent), Some(expected));
         assert_eq!(socket("garbage"), None);
+        assert_eq!(
+            address("0000000000000000FFFF00000100007F:1F90"),
+            "127.0.0.1:8080".parse().ok()
+        );
     }
 }
