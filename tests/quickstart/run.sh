@@ -16,8 +16,9 @@
 # A guide's example is its section "Example: ...". It runs once for each of the subsections "C#" and "Python", without the other
 # one, in the project from docs/develop/setup.md and in its own task hub. Every `sh` block that installs no package is part of the run.
 #
-# There is one difference: `localhost:8080` becomes the address of a server that runs for this suite only. The
-# language's own tools download the packages and keep them in their caches. The SDK of .NET is that of
+# The programs get the address of a server that runs for this suite only, in ENDPOINT. Their default address is replaced with an
+# invalid one, so a program fails unless it reads the variable. It also fails if it takes the instance of another application that
+# waits in its task hub. The language's own tools download the packages and keep them in their caches. The SDK of .NET is that of
 # tests/sdk/dotnet/dotnet.sh.
 #
 # LONGHAUL_BIN names the binary (default: this checkout's release build, else its debug build).
@@ -84,6 +85,8 @@ from urllib.request import urlopen
 root, scratch, address, no_tools, *chosen = sys.argv[1:]
 chosen, left_out = ([], chosen[1:]) if chosen[:1] == ["--without"] else (chosen, [])
 
+NO_ADDRESS = "localhost:no-port"
+
 def write(name, steps, expected):
     """Writes the directory of a program."""
     directory = Path(scratch, name)
@@ -101,7 +104,7 @@ def steps_of(name, blocks):
     """Returns shell commands that save the files and run the commands in these blocks."""
     steps = []
     for before, kind, body in blocks:
-        body = body.replace("localhost:8080", address)
+        body = body.replace("localhost:8080", NO_ADDRESS)
         if kind == "sh":
             steps.append(body)
         elif kind != "text":
@@ -195,7 +198,7 @@ for snippet in json.load(urlopen(f"http://{address}/api/v1/connect"))["snippets"
     if snippet["language"] in CONNECT:
         install, path, command = CONNECT[snippet["language"]]
         steps = [f"type {command.split()[0]} >/dev/null || exit {no_tools}\n", install(snippet["install"])]
-        steps += [file(path, snippet["code"]), "exec >../output\n", command + "\n"]
+        steps += [file(path, snippet["code"].replace(address, NO_ADDRESS)), "exec >../output\n", command + "\n"]
         programs.append(f"Connect-{snippet['language']}")
         write(programs[-1], steps, '"Hello Tokyo!"\n')
 
@@ -203,6 +206,15 @@ if unknown := set(chosen + left_out) - set(programs):
     sys.exit(f"there is no program {', '.join(sorted(unknown))}; there are {', '.join(programs)}")
 print("\n".join(name for name in chosen or programs if name not in left_out))
 PYTHON
+}
+
+hub_of() {
+    [[ "$1" == develop/* ]] && echo "${1#*/}" || echo default
+}
+
+# Runs `longhaul instance ARGUMENTS...` in the task hub of a program.
+instance_in_hub_of() {
+    "$(binary)" instance "${@:2}" --endpoint "http://$address" --hub "$(hub_of "$1")"
 }
 
 # Runs the instructions of a section. The file `output` exists as soon as all packages are installed and the program
@@ -223,11 +235,12 @@ follow() {
         ! dotnet="$("$root/tests/sdk/dotnet/dotnet.sh")" || export PATH="${dotnet%/*}:$PATH"
         ;;
     esac
+    export ENDPOINT="http://$address" TASKHUB="$(hub_of "$1")"
+    export DURABLE_TASK_SCHEDULER_CONNECTION_STRING="Endpoint=$ENDPOINT;TaskHub=$TASKHUB;Authentication=None"
     if [[ "$1" == develop/* ]]; then
         mkdir -p "$scratch/bin"
         ln -sf "$(realpath "$(command -v "$(binary)")")" "$scratch/bin/longhaul"
-        export PATH="$scratch/bin:$PATH" LONGHAUL_ENDPOINT="http://$address" LONGHAUL_HUB="${1#*/}" TASKHUB="${1#*/}"
-        unset ENDPOINT
+        export PATH="$scratch/bin:$PATH" LONGHAUL_ENDPOINT="http://$address" LONGHAUL_HUB="$TASKHUB"
     fi
     cd "$scratch/$1/order"
     exec timeout --kill-after=10 "$PROGRAM_WITHIN_S" bash -e ../steps
@@ -244,13 +257,17 @@ start_server
 names="$(read_pages "$@")"
 for name in $names; do
     here="$scratch/$name" status=0 began=$SECONDS
+    bystander="$(instance_in_hub_of "$name" start OtherApplication -o name)"
     follow "$name" </dev/null >"$here/log" 2>&1 &
     program=$!
     wait "$program" || status=$?
     # timeout(1) leads a process group, in which a failed command can leave workers behind.
     kill -- "-$program" 2>/dev/null || true
     program=""
-    if [ "$status" -eq 0 ] && grep -aFxf "$here/expected" "$here/output" | uniq | cmp -s - "$here/expected"; then
+    if ! instance_in_hub_of "$name" list --query "id:$bystander status:pending" -o name | grep -q .; then
+        echo "FAILED: $name took the work of another application"
+        failed=$((failed + 1))
+    elif [ "$status" -eq 0 ] && grep -aFxf "$here/expected" "$here/output" | uniq | cmp -s - "$here/expected"; then
         echo "ok: $name printed $(paste -sd " " "$here/expected") after $((SECONDS - began)) s"
         passed=$((passed + 1))
     elif [ "$status" -eq "$NO_TOOLS" ]; then

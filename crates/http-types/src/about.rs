@@ -91,8 +91,8 @@ pub struct Snippet {
     pub title: String,
     /// Commands that install the required packages.
     pub install: Option<String>,
-    /// Shell commands that set up authentication and trust in the server's certificate; absent if
-    /// the application needs neither.
+    /// Shell commands that set up the task hub, authentication and trust in the server's certificate;
+    /// absent if the application needs none of these.
     pub environment: Option<String>,
     /// Source code of the example.
     pub code: String,

@@ -1,4 +1,5 @@
-//! Places an order, approves it, and prints its result. Needs a server: `longhaul dev`.
+//! Places an order, approves it, and prints its result. Needs a server: `longhaul dev`. Without an argument, it
+//! connects to `$ENDPOINT`, or else to the local server.
 //!
 //! ```text
 //! cargo run --example order [ENDPOINT]
@@ -47,7 +48,7 @@ async fn buy(ctx: Ctx, order: Order) -> Result<String> {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let endpoint = std::env::args().nth(1);
+    let endpoint = std::env::args().nth(1).or(std::env::var("ENDPOINT").ok());
     let client = Client::connect(endpoint.as_deref().unwrap_or("http://localhost:8080")).await?;
     let program = Program::with_state(Shop { carrier: "bicycle" })
         .orchestration(buy)

@@ -12,6 +12,11 @@ use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::state::Dashboard;
 
+/// Languages whose SDK has no work item filters. Their workers would fail other applications' work, so their examples run
+/// in [`SAMPLE_HUB`].
+const UNFILTERED: [&str; 2] = ["java", "go"];
+const SAMPLE_HUB: &str = "greet-sample";
+
 /// Example programs: language, title, install commands and code, in which [`fill`] replaces the names in braces.
 const SNIPPETS: [(&str, &str, Option<&str>, &str); 8] = [
     (
@@ -98,15 +103,23 @@ pub(super) async fn connect(
     HubName::parse(&hub).map_err(|invalid| Refusal::invalid(invalid.to_string()).about("hub"))?;
     let connecting = dashboard.connecting();
     let endpoint = connecting.endpoint(&host, grpc.port);
+    let creates_hubs = dashboard.hubs().is_dynamic();
     let snippets = SNIPPETS.map(|(language, title, install, code)| {
         let connecting = connecting.of(language);
-        let environment = connecting.environment(language, &endpoint, &hub);
+        let has_own_hub = UNFILTERED.contains(&language);
+        let hub = if has_own_hub { SAMPLE_HUB } else { &hub };
+        let mut environment = connecting.environment(language, &endpoint, hub);
+        if has_own_hub && !creates_hubs {
+            let create =
+                format!("# Create the sample's task hub: longhaul hub create {hub}\n{environment}");
+            environment = create.trim_end().to_owned();
+        }
         Snippet {
             language: language.to_owned(),
             title: title.to_owned(),
             install: install.map(str::to_owned),
             environment: (!environment.is_empty()).then_some(environment),
-            code: fill(code, connecting, &endpoint, &hub),
+            code: fill(code, connecting, &endpoint, hub),
         }
     });
     answer(Connect {
@@ -122,9 +135,7 @@ fn fill(code: &str, connecting: Connecting, endpoint: &str, hub: &str) -> String
     let either =
         |condition: bool, yes: &'static str, no: &'static str| if condition { yes } else { no };
     let (signs_in, tls) = (connecting.needs_sign_in, connecting.tls.is_some());
-    let address = endpoint
-        .split_once("://")
-        .map_or(endpoint, |(_, address)| address);
+    let java_connection = connecting.connection_string("\" + endpoint + \"", hub);
     let python_import = "from azure.identity import DefaultAzureCredential\n";
     let go_key = ",\n\t\t\"authorization\", \"Bearer \"+os.Getenv(\"LONGHAUL_KEY\")";
     code.replace("{connection}", &connecting.connection_string(endpoint, hub))
@@ -143,8 +154,7 @@ fn fill(code: &str, connecting: Connecting, endpoint: &str, hub: &str) -> String
             either(tls, "credentials", "credentials/insecure"),
         )
         .replace("{go key}", either(signs_in, go_key, ""))
-        .replace("{go os}", either(signs_in, "\n\t\"os\"", ""))
-        .replace("{address}", address)
+        .replace("{java connection}", &java_connection)
         .replace("{endpoint}", endpoint)
         .replace("{hub}", hub)
         .trim()

@@ -261,7 +261,11 @@ async fn examples_use_tls_and_sign_in() {
         plaintext: true,
         ..issue(files.path(), &authority())
     };
-    let guarded = Guarded::start(|config| config.listen.tls.0 = Some(tls)).await;
+    let guarded = Guarded::start(|config| {
+        config.listen.tls.0 = Some(tls);
+        config.hubs.dynamic = false;
+    })
+    .await;
     let path = "/api/v1/connect?hub=orders&host=example.org";
     let (status, connect) = guarded
         .ask(Some(&guarded.admin), Method::GET, path, None)
@@ -290,5 +294,12 @@ async fn examples_use_tls_and_sign_in() {
         let environment = snippet["environment"].as_str().expect("a text");
         assert!(environment.contains("lh_…"), "{environment}");
         assert!(environment.contains("ca.pem"), "{environment}");
+        // These SDKs have no work item filters, so their samples must stay out of the task hub.
+        if snippet["language"] == "java" || snippet["language"] == "go" {
+            assert!(code.contains("greet-sample") && !code.contains("orders"));
+            for command in ["hub create greet-sample", "--hub greet-sample"] {
+                assert!(environment.contains(command), "{environment}");
+            }
+        }
     }
 }
