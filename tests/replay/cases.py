@@ -46,7 +46,7 @@ CHANGES = {
     "child_removed": Change(ORDER.replace("child:Child", ""), MISSING, 3),
     "timer_moved": Change(ORDER.replace("timer:0 child:Child", "child:Child timer:0"), MISSING, 2),
     "wait_inserted": Change(ORDER.replace("act:Charge", "event:check act:Charge"), MISSING, 4),
-    "ends_earlier": Change("act:Reserve timer:0", "goes-wrong fails fails fails ends stuck", 3),
+    "ends_earlier": Change("act:Reserve timer:0", "goes-wrong fails fails fails fails stuck", 3),
     "made_sequential": Change("act:Ship act:Ship event:go", "fails fails fails repeats crashes stuck", old="fan:2 event:go"),
     "orchestrator_renamed": Change(None, "fails fails fails fails fails not-taken"),
     "throws": Change(ORDER.replace("act:Charge", "throw"), "fails fails fails fails crashes stuck"),
@@ -57,7 +57,8 @@ CHANGES = {
     "last_event_renamed": Change("act:Ship event:went", "ignores-event", old="act:Ship event:go"),
     "wait_removed": Change(ORDER.replace("event:go", ""), "goes-on"),
     "added_before_wait": Change(ORDER.replace("event:go", "act:Audit event:go"), "goes-on"),
-    "inputs_swapped": Change("act:Ship:b act:Ship:a event:go", "moved", old="act:Ship:a act:Ship:b event:go"),
+    # Both calls return "ok".
+    "inputs_swapped": Change("act:Ship:b act:Ship:a event:go", "reordered", old="act:Ship:a act:Ship:b event:go"),
     "input_changed": Change(ORDER.replace("Reserve", "Reserve:2"), "other-input"),
     # Java adds a second timer for the rest of the time, which shifts all later ids.
     "timer_longer": Change(ORDER.replace("timer:0", "timer:7200"), "other-time " * 3 + "goes-wrong other-time other-time"),
@@ -90,6 +91,9 @@ UNCHANGED = {
     "locked": "lock:go",
     "unlocked": "lock:first act:Ship event:go",
 }
+
+# These also run to their end.
+COMPLETING = ["fan", "raced", "racing", "buffered", "anew", "clock", "sent", "entity", "locked", "unlocked"]
 
 # The steps that an SDK does not have. Java can send an event, but fails when it replays that.
 LACKS = {"java": ("entity", "lock", "send"), "go": ("entity", "lock", "send")}

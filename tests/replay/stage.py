@@ -29,9 +29,12 @@ def command(*options: str | Path, program: list[str]) -> list[Any]:
     return tethered([binary(), "replay", *options, *limits, "--", *program], "TERM")
 
 
-def replay(*options: str | Path, program: list[str], plan: Plan, **variables: str) -> subprocess.CompletedProcess[str]:
+def replay(*options: str | Path, program: list[str], plan: Plan, prepare: Callable[[], None] | None = None,
+           **variables: str) -> subprocess.CompletedProcess[str]:
+    """Runs the command. `prepare` runs in its process before it starts."""
     environment = {**os.environ, "PLAN": json.dumps(plan), **variables}
-    return subprocess.run(command(*options, program=program), env=environment, capture_output=True, text=True, check=False)
+    return subprocess.run(command(*options, program=program), env=environment, capture_output=True, text=True, check=False,
+                          preexec_fn=prepare)
 
 
 def report(code: int, *options: str | Path, **rest: Any) -> dict:

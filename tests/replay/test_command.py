@@ -53,11 +53,14 @@ def test_the_report_names_step_cause_and_remedy(stage: Stage):
     assert lines == [
         "Checked 20 of 21 open instances.",
         "1 instance had no turn yet, and so no history to check.",
-        "1 instance that had completed helped to look for renamed events.",
+        "1 instance that had completed helped to look for renamed events, exceptions and changed inputs.",
         "",
         "error  20 of 20 instances of Order would fail at step 1",
         "       The history has activity Reserve. The code now has activity Charge.",
         "       For example order-0. Keep the old code as a version, or let these instances finish first.",
+        "",
+        "Not checked  Activity and entity code, and any orchestration or code path that these histories don't cover.",
+        "Verdict      Failed: this build would break 20 instances.",
     ]
     assert "checking open instances: 0 of 21" in done.stderr and "chatter" not in done.stderr
 
@@ -78,6 +81,39 @@ def test_nothing_runs_and_no_call_is_forwarded(stage: Stage, tmp_path: Path):
 @pytest.mark.parametrize(("steps", "code"), [("act:Reserve act:Audit", 10), ("act:Reserve:2 event:go act:Ship", 0)])
 def test_strict_refuses_warnings_but_not_notes(stage: Stage, steps: str, code: int):
     assert report(code, stage.endpoint, "--strict", program=PYTHON, plan={"Order": steps})["items"]
+
+
+@pytest.mark.parametrize(("steps", "code"), [(OLD["Order"], 0), ("act:Reserve:2 event:go act:Ship", 10), ("act:Reserve event:go act:Ship:2", 10)])
+def test_an_option_refuses_changed_inputs(stage: Stage, steps: str, code: int):
+    checked = report(code, stage.endpoint, "--fail-on-changed-input", program=PYTHON, plan={"Order": steps})
+    assert checked["verdict"] == ("failed" if code else "passed")
+
+
+def test_strict_refuses_an_exception_after_the_wait(stage: Stage):
+    checked = report(10, stage.endpoint, "--strict", program=PYTHON, plan={"Order": "act:Reserve event:go throw"})
+    assert [(it["kind"], it["examples"], it["details"]) for it in checked["items"]] == [
+        ("throws", ["done"], ["The worker says: builtins.ValueError: a bug"])]
+
+
+def test_an_activity_that_the_filters_exclude_is_named(stage: Stage):
+    plan = {"Order": "act:Reserve event:go act:Unknown"}
+    assert report(0, stage.endpoint, program=PYTHON, plan=plan, FILTERS="on")["blindSpots"][-1].endswith("exclude: Unknown.")
+    assert "Unknown" not in str(report(0, stage.endpoint, program=PYTHON, plan=plan)["blindSpots"])
+
+
+def test_an_option_accepts_an_empty_task_hub(stage: Stage, tmp_path: Path):
+    nothing = stage.endpoint, "-q", "name:Refund", "--allow-empty"
+    checked = report(0, *nothing, "--strict", program=PYTHON, plan=OLD)
+    assert (checked["conclusion"], checked["verdict"]) == ("nothing-checked", "passed")
+    assert report(0, *nothing, "--save", tmp_path, program=[], plan=OLD) == {"saved": 0}
+    assert report(0, "--from", tmp_path, "--allow-empty", program=PYTHON, plan=OLD) == checked
+    assert replay(*nothing, "--hub", "ordres", program=PYTHON, plan=OLD).returncode == 3
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_files_from_windows_are_read(stage: Stage, tmp_path: Path, encoding: str):
+    (tmp_path / "order").write_text(stage.server.prints("instance export order-1"), encoding=encoding, newline="\r\n")
+    assert report(0, "--from", tmp_path, program=PYTHON, plan=OLD)["checked"] == 1
 
 
 def test_saved_histories_give_the_same_report(stage: Stage, tmp_path: Path):
@@ -171,10 +207,16 @@ def test_without_a_worker_or_an_instance_it_fails(stage: Stage, options: list[st
     assert done.returncode == 1 and all(it in done.stderr for it in said), done.stderr
 
 
-def test_a_directory_without_an_open_instance_fails(stage: Stage, tmp_path: Path):
+def test_an_empty_directory_fails(tmp_path: Path):
     assert report(1, "--from", tmp_path, program=PYTHON, plan=OLD)["conclusion"] == "nothing-checked"
-    write_export(tmp_path / "done", stage.export("done"))
-    assert report(1, "--from", tmp_path, program=PYTHON, plan=OLD)["conclusion"] == "nothing-checked"
+
+
+def test_a_completed_history_is_checked_strictly_only_if_the_user_added_it(stage: Stage, tmp_path: Path):
+    plan = {"Order": "act:Reserve event:go act:Audit act:Ship"}
+    assert report(0, stage.endpoint, "--strict", "--save", tmp_path, program=PYTHON, plan=plan)["items"] == []
+    write_export(tmp_path / "mine.jsonl", stage.export("done"))
+    [item] = report(10, "--from", tmp_path, program=PYTHON, plan=plan)["items"]
+    assert item["text"] == "1 of 2 completed instances of Order would fail at step 2 if still open"
 
 
 def test_unreadable_files_beside_a_good_one_fail(stage: Stage, tmp_path: Path):

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import pytest
 from builds import worker
-from cases import CHANGES, MISTYPED, NEW, OLD, UNCHANGED, runs_in
+from cases import CHANGES, COMPLETING, MISTYPED, NEW, OLD, ORDER, UNCHANGED, runs_in
 from stage import Stage, kinds, report, staged, until, write_export
 
 
@@ -29,6 +29,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def fill(stage: Stage, sdk: str) -> list[list[dict]]:
     changed, unchanged = ([name for name in names if runs_in(sdk, name)] for names in (CHANGES, UNCHANGED))
     done = [f"{name}.done" for name in changed if "event:go" in OLD[name]]
+    done += [f"{name}.done" for name in COMPLETING if runs_in(sdk, name)]
     with stage.deployed(worker(sdk), OLD):
         for instance in changed + unchanged + done:
             stage.start(instance.removesuffix(".done"), instance)
@@ -36,6 +37,8 @@ def fill(stage: Stage, sdk: str) -> list[list[dict]]:
         for instance in [*changed, *unchanged, *done, "versioned"]:
             assert stage.settle(instance) == ("Failed" if instance == "rewound" else "Running"), instance
         for instance in done:
+            if "first" in OLD[instance.removesuffix(".done")]:
+                stage.send(instance, "first")
             stage.send(instance, "go")
         for instance in done:
             assert stage.settle(instance, after="go") == "Completed", instance
@@ -99,6 +102,38 @@ class EverySdk:
         checked = report(0, "--from", tmp_path, "--strict", program=filled.program, plan=OLD)
         assert checked["items"] == []
         assert checked["checked"] == len(list(tmp_path.iterdir())) > 30
+
+    def test_supplied_completed_histories_pass_with_the_old_build(self, filled: Filled, tmp_path: Path):
+        completed = filled.stage.api.get("orchestrations", q="status:completed", limit=500)["items"]
+        done = [it["instanceId"] for it in completed if it["instanceId"].endswith(".done")]
+        for instance in done:
+            write_export(tmp_path / instance, filled.stage.export(instance))
+        checked = report(0, "--from", tmp_path, "--strict", program=filled.program, plan=OLD)
+        assert checked["items"] == []
+        assert checked["completedChecked"] == len(done) > 25
+
+    @pytest.mark.parametrize(("steps", "code"), [(f"act:Audit {ORDER}", 10), (f"{ORDER} act:Audit", 0)], ids=["first", "last"])
+    def test_a_new_step_breaks_a_supplied_completed_history_unless_it_is_last(self, filled: Filled, tmp_path: Path, steps: str, code: int):
+        write_export(tmp_path / "order", filled.stage.export("same.done"))
+        checked = report(code, "--from", tmp_path, "--strict", program=filled.program, plan={"same": steps})
+        assert [(it["severity"], it["completed"]) for it in checked["items"]] == [("error", True)] * bool(code)
+
+    @pytest.mark.parametrize(("last", "found"), [
+        ("throw", [("throws", 1)]),
+        ("act:Ship throw", [("throws", 1)]),
+        ("act:Ship:2", [("other-input", 1)]),
+        # The code gets the result of another step, which no open instance would.
+        ("act:Audit throw", []),
+    ])
+    def test_completed_instances_show_what_follows_the_wait(self, filled: Filled, last: str, found: list):
+        plan = {"same": ORDER.replace("act:Ship", last)}
+        assert kinds(report(0, filled.stage.endpoint, "-q", "name:same", program=filled.program, plan=plan)) == found
+
+    def test_swapped_results_are_an_error(self, filled: Filled, tmp_path: Path):
+        events = filled.stage.export("inputs_swapped")
+        next(it for it in events if it["type"] == "TaskCompleted")["result"]["text"] = '"no"'
+        write_export(tmp_path / "quote", events)
+        assert kinds(report(10, "--from", tmp_path, program=filled.program, plan=NEW)) == [("moved", 1)]
 
     def test_code_that_hangs_is_found(self, filled: Filled):
         options = filled.stage.endpoint, "-q", "id:versioned", "--turn-timeout", "1s"

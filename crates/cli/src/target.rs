@@ -101,6 +101,11 @@ impl Target {
     pub(crate) fn endpoint(&self) -> Result<Endpoint, Failure> {
         self.server.endpoint()
     }
+
+    /// Returns the selected server, without the credential of variables.
+    pub(crate) fn address(&self) -> Result<Endpoint, Failure> {
+        self.server.address()
+    }
 }
 
 /// A task hub of a cluster.

@@ -1,12 +1,14 @@
 //! Takes histories in batches through both forms, and finds the instance that is to blame for a crash or a silence.
 
+mod completed;
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::mem;
 
 use crate::endpoint::TURNS_MAX;
 use crate::finding::{Difference, Finding, Kind};
-use crate::history::{Form, History, Orchestration, State};
+use crate::history::{Export, Form, History, Orchestration, State};
 use crate::verdict::{self, Bare, Reply};
 use crate::worker::Worker;
 use crate::{Config, Error, Omitted, Report};
@@ -18,14 +20,24 @@ const BATCH_BYTES_MAX: usize = 16 << 20;
 const LOSSES_MAX: usize = 5;
 const CONSEQUENCES_MAX: usize = 1_000;
 
+/// How a history came to be checked, which decides how strictly a completed one is judged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// The command has selected it from a task hub, now or for `--save`.
+    TaskHub,
+    /// The user has put it into the directory.
+    Supplied,
+}
+
 /// A check of one program. Dropping it kills the program.
 pub struct Check {
     worker: Worker,
     report: Report,
     batch: Vec<History>,
     batch_bytes: usize,
-    /// Counted apart for open (`true`) and completed instances, so that the latter keep no open one from its check.
-    losses: BTreeMap<(Orchestration, bool), usize>,
+    losses: BTreeMap<Orchestration, usize>,
+    /// Counted separately, so that completed instances never keep an open one from being checked.
+    completed_losses: BTreeMap<Orchestration, usize>,
     /// The outcome of the whole form for each difference. It runs only once, because Go crashes at it.
     consequences: BTreeMap<(Orchestration, Difference), Finding>,
 }
@@ -42,27 +54,41 @@ impl Check {
             batch: Vec::new(),
             batch_bytes: 0,
             losses: BTreeMap::new(),
+            completed_losses: BTreeMap::new(),
             consequences: BTreeMap::new(),
         })
+    }
+
+    /// Returns a warning if the program's connections to real servers cannot be blocked.
+    pub fn warning(&self) -> Option<String> {
+        self.worker.guard().warning()
     }
 
     /// Checks a history in the format of `longhaul instance export`, now or with later ones. `origin` names it if it is
     /// unreadable.
     ///
     /// # Errors
-    /// If the program does not start or connect.
-    pub async fn add(&mut self, origin: &str, export: &str) -> Result<(), Error> {
-        match History::from_export(export) {
-            Err(reason) => self.add_unreadable(origin, reason),
-            Ok(history) if history.state == State::Ended => self.report.ended += 1,
-            Ok(history) => {
+    /// If the program does not start or connect, or connects to a real server.
+    pub async fn add(&mut self, origin: &str, text: &str, source: Source) -> Result<(), Error> {
+        let export = match Export::parse(text) {
+            Ok(export) => export,
+            Err(reason) => {
+                self.add_unreadable(origin, reason);
+                return Ok(());
+            }
+        };
+        let history = export.history();
+        match history.state {
+            State::Ended => self.report.ended += 1,
+            State::Completed => self.check_completed(&export, &history, source).await?,
+            State::Settled | State::Unsettled => {
                 // An answer without a token names only its instance.
                 let is_twin = self.batch.iter().any(|it| it.instance == history.instance);
                 if is_twin || self.batch.len() == TURNS_MAX || self.batch_bytes >= BATCH_BYTES_MAX {
                     self.run_batch().await?;
                 }
                 self.batch.push(history);
-                self.batch_bytes += export.len();
+                self.batch_bytes += text.len();
             }
         }
         Ok(())
@@ -81,18 +107,20 @@ impl Check {
     /// Checks the remaining histories, and takes the report.
     ///
     /// # Errors
-    /// If the program does not start or connect.
+    /// If the program does not start or connect, or connects to a real server.
     pub async fn finish(&mut self, omitted: Omitted) -> Result<Report, Error> {
         self.run_batch().await?;
+        self.worker.check_connections()?;
         self.report.add_omitted(omitted);
-        self.report.drop_explained_warnings();
+        self.report.drop_explained_findings();
         self.report.held_calls = self.worker.held_calls();
+        self.report.unaccepted_activities = self.worker.unaccepted_activities();
         Ok(mem::take(&mut self.report))
     }
 
     /// Ends the program, and returns what has been found so far.
     pub fn interrupt(mut self) -> Report {
-        self.report.drop_explained_warnings();
+        self.report.drop_explained_findings();
         self.report
     }
 
@@ -167,16 +195,16 @@ impl Check {
 
     /// Returns whether the instance gets no more turns, and reports it if so.
     fn gives_up(&mut self, history: &History) -> bool {
-        match (history.is_open(), *self.losses_like(history)) {
-            (true, LOSSES_MAX..) => self.report.add(history, vec![Finding::new(Kind::GivenUp)]),
-            (false, 1..) => self.report.ended += 1,
-            _ => return false,
+        let gives_up = *self.losses_like(history) >= LOSSES_MAX;
+        if gives_up {
+            self.report.add(history, vec![Finding::new(Kind::GivenUp)]);
         }
-        true
+        gives_up
     }
 
     fn losses_like(&mut self, history: &History) -> &mut usize {
-        let key = (history.orchestration.clone(), history.is_open());
-        self.losses.entry(key).or_default()
+        self.losses
+            .entry(history.orchestration.clone())
+            .or_default()
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::future::ready;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use futures::StreamExt;
@@ -119,6 +119,11 @@ impl Endpoint {
             streamed: service.streamed,
             _servers: servers,
         })
+    }
+
+    /// Returns the addresses at which it listens.
+    pub(crate) fn local_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        self.listeners.iter().map(TcpListener::local_addr).collect()
     }
 
     /// Returns the names of the calls that were held.

@@ -1,13 +1,16 @@
 //! The failures that end a check without a report.
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// The reason why a check cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The port for the worker cannot be opened.
-    #[error("cannot listen on loopback: {0}; free the port, or choose another with --listen")]
+    #[error(
+        "cannot listen on loopback: {0}; free the port, or choose another with --listen. If your server uses it, download the histories with --save, stop the server, and check them with --from"
+    )]
     Listen(io::Error),
     /// The program cannot be started.
     #[error("{0}; put the command that runs your worker after `--`")]
@@ -15,6 +18,14 @@ pub enum Error {
     /// The program has not asked for work items.
     #[error("no worker has connected: {0}")]
     NoWorker(String),
+    /// The program has connected to a real server, and was killed.
+    #[error(
+        "the application was stopped because it connected to {}, a real server; it may have received work, so check \
+         `longhaul instance list --query status:failed`. Make it read its address from \
+         $DURABLE_TASK_SCHEDULER_CONNECTION_STRING or $ENDPOINT. If that address is another service, add --allow-port {}",
+        .0, .0.port()
+    )]
+    RealServer(SocketAddr),
     /// A directory or file cannot be read or written.
     #[error("cannot use {}: {}", .0.display(), .1)]
     File(PathBuf, io::Error),

@@ -28,6 +28,8 @@ pub(crate) enum Kind {
     /// The worker gives the turn back with a reason, as the SDK for Rust does.
     Stuck,
     NotTaken,
+    /// Calls of one name have exchanged their inputs, which no SDK notices.
+    Moved,
     Unreadable,
     Blobs,
     TooLarge,
@@ -37,8 +39,10 @@ pub(crate) enum Kind {
     GivenUp,
     GoesOn,
     IgnoresEvent,
-    /// Calls of one name have exchanged their inputs, which no SDK notices.
-    Moved,
+    /// The code throws on the path of a completed instance, although its steps match up to there.
+    Throws,
+    /// Like [`Kind::Moved`], but the calls had equal results.
+    Reordered,
     /// All open instances of the orchestration are pending, so nothing shows that the build has it.
     NotBegun,
     OtherInput,
@@ -125,15 +129,23 @@ impl Kind {
             | Self::Ends
             | Self::Repeats
             | Self::Stuck
-            | Self::NotTaken => Severity::Error,
+            | Self::NotTaken
+            | Self::Moved => Severity::Error,
             Self::Unreadable
             | Self::Blobs
             | Self::TooLarge
             | Self::Incomparable
             | Self::GivenUp => Severity::Unchecked,
-            Self::GoesOn | Self::IgnoresEvent | Self::Moved | Self::NotBegun => Severity::Warning,
+            Self::GoesOn | Self::IgnoresEvent | Self::Throws | Self::Reordered | Self::NotBegun => {
+                Severity::Warning
+            }
             Self::OtherInput | Self::OtherTime => Severity::Note,
         }
+    }
+
+    /// Returns whether the code passes another input to a step than the history has.
+    pub(crate) fn is_changed_input(self) -> bool {
+        matches!(self, Self::Moved | Self::Reordered | Self::OtherInput)
     }
 
     #[rustfmt::skip]
@@ -150,6 +162,8 @@ impl Kind {
             Self::GivenUp => "Fix that error, and check again.",
             Self::GoesOn => "That happens at their next turn. If it is not intended, keep the old code as a version.",
             Self::IgnoresEvent => "If the event was renamed, open instances continue only when it is sent under its new name.",
+            Self::Throws => "Open instances that take the same path would break. Keep supporting the old inputs and results, or keep the old code as a version.",
+            Self::Reordered => "These calls had equal results. If results can differ, keep the old order.",
             Self::NotBegun => "Make sure that the build has this name and version, or exclude them with --query.",
             Self::OtherInput => "The step keeps its old result. That is wrong if another call has taken its place.",
             Self::OtherTime => "The timer keeps its old time.",
@@ -180,6 +194,8 @@ impl Cause {
             Kind::GoesOn => &format!("would continue with {subject}, where they now wait"),
             Kind::IgnoresEvent => &format!("continued after event {subject}, where the code now stops"),
             Kind::Moved => &format!("would mix up the results of different calls to {subject}"),
+            Kind::Throws => "took a path on which the code now throws an error",
+            Kind::Reordered => &format!("would make the calls to {subject} in a different order"),
             Kind::NotBegun => "had no turn yet, and no other one could be checked",
             Kind::OtherInput => &format!("would have passed a different input to {subject}"),
             Kind::OtherTime => "would have set a timer for a different time",

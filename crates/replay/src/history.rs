@@ -15,6 +15,8 @@ use longhaul_types::excerpt;
 use prost_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::from_export::Export;
+
 /// The execution id of every turn, because exports have none. SDKs derive at most the ids of sub-orchestrations from it,
 /// which are not compared.
 const EXECUTION_ID: &str = "00000000000000000000000000000001";
@@ -88,6 +90,24 @@ impl History {
         let events = self.events.iter();
         let steps = events.filter_map(|event| Some((event.event_id, Step::recorded(event)?)));
         steps.collect()
+    }
+
+    /// Returns the results of the activities and sub-orchestrations that have succeeded, by the ids of their steps.
+    pub(crate) fn results(&self) -> BTreeMap<i32, Option<&str>> {
+        let events = self.events.iter();
+        let results = events.filter_map(|event| match event.event_type.as_ref()? {
+            EventType::TaskCompleted(it) => Some((it.task_scheduled_id, it.result.as_deref())),
+            EventType::SubOrchestrationInstanceCompleted(it) => {
+                Some((it.task_scheduled_id, it.result.as_deref()))
+            }
+            _ => None,
+        });
+        results.collect()
+    }
+
+    pub(crate) fn has_messages(&self) -> bool {
+        let mut events = self.events.iter();
+        events.any(|event| Step::recorded(event) == Some(Step::Message))
     }
 
     /// Returns whether the bare form lacks the step. One with a blob stays, or the worker would upload it again.

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! exports ─► history ─► check ◄─► worker ─┬─ program    the user's process
-//!    ▲                    │               └─ endpoint   the gRPC port that it takes for its server
+//!    ▲                    │               ├─ endpoint   the gRPC port that it takes for its server
+//!    │                    │               └─ guard      keeps it away from real servers
 //! sample, saved        verdict ─► finding ─► report
 //! ```
 //!
@@ -20,6 +21,7 @@ mod check;
 mod endpoint;
 mod error;
 mod finding;
+mod guard;
 mod history;
 mod program;
 mod report;
@@ -30,11 +32,12 @@ mod testing;
 mod verdict;
 mod worker;
 
-pub use check::Check;
+pub use check::{Check, Source};
 pub use error::Error;
+pub use guard::Server;
 pub use history::Orchestration;
 pub use program::Variable;
-pub use report::{Conclusion, Omitted, Report, grouped};
+pub use report::{Conclusion, Omitted, Policy, Report, Verdict, grouped};
 pub use sample::Sample;
-pub use saved::{Saved, Saving};
+pub use saved::{Saved, SavedFile, Saving};
 pub use worker::Config;

@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::oneshot;
 
-use crate::Config;
+use crate::guard::{Guard, Watch};
+use crate::{Config, Error};
 
 const CONNECTION_STRING: &str = "Endpoint=http://{address};TaskHub={hub};Authentication=None";
 
@@ -54,6 +55,8 @@ pub struct Variable {
 /// A running program. Dropping it kills its process group.
 pub(crate) struct Program {
     group: Group,
+    /// Dropped after the group, so that it also covers the shutdown.
+    watch: Option<Watch>,
     output: Arc<Mutex<Vec<u8>>>,
     output_ended: oneshot::Receiver<()>,
 }
@@ -81,7 +84,7 @@ impl FromStr for Variable {
 
 impl Program {
     /// Starts the program, with `address` as its server.
-    pub(crate) fn start(config: &Config, address: &str) -> io::Result<Self> {
+    pub(crate) fn start(config: &Config, address: &str, guard: &Guard) -> io::Result<Self> {
         let (mut reader, writer) = io::pipe()?;
         let mut command = Command::new(&config.program);
         command.args(&config.arguments).process_group(0);
@@ -95,10 +98,9 @@ impl Program {
             let value = template.replace("{address}", address);
             command.env(name, value.replace("{hub}", &config.hub));
         }
-        let group = Group::of(Child::spawn(
-            &config.program.to_string_lossy(),
-            &mut command,
-        )?);
+        let name = config.program.to_string_lossy();
+        let group = Group::of(guard.confine(|| Child::spawn(&name, &mut command))?);
+        let watch = guard.watch(group.leader.id())?;
         let output = Arc::new(Mutex::new(Vec::new()));
         let (kept, (ended, output_ended)) = (output.clone(), oneshot::channel());
         std::thread::Builder::new().spawn(move || {
@@ -113,6 +115,7 @@ impl Program {
         })?;
         Ok(Self {
             group,
+            watch,
             output,
             output_ended,
         })
@@ -122,9 +125,16 @@ impl Program {
         self.group.leader.ended()
     }
 
+    /// Returns an error if the program was killed for connecting to a real server.
+    pub(crate) fn check_connections(&self) -> Result<(), Error> {
+        let caught = self.watch.as_ref().and_then(Watch::caught);
+        caught.map_or(Ok(()), |server| Err(Error::RealServer(server)))
+    }
+
     /// Kills the program, and returns the last lines of its output.
     pub(crate) async fn kill(self) -> String {
         drop(self.group);
+        drop(self.watch);
         let _ = tokio::time::timeout(OUTPUT_TIMEOUT, self.output_ended).await;
         let output = String::from_utf8_lossy(&self.output.lock()).replace('\t', "    ");
         let lines = Vec::from_iter(output.lines());

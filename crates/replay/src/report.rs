@@ -1,5 +1,6 @@
 //! Counts instances by their findings, and concludes whether a build passes.
 
+mod outcome;
 #[cfg(test)]
 mod tests;
 
@@ -10,12 +11,16 @@ use longhaul_types::excerpt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+pub use self::outcome::{Policy, Verdict};
+use crate::Source;
 use crate::finding::{Cause, Finding, Kind, Severity};
 use crate::history::{History, Orchestration};
 
 /// Maximum number of groups of each severity. Further findings are only counted.
 const GROUPS_MAX: usize = 200;
 const EXAMPLES_MAX: usize = 3;
+const SUPPLIED_REMEDY: &str = "Instances that run during the deployment can break in the same way. Keep the old code as a \
+     version, or replace this history once none are left.";
 
 /// The numbers of open instances whose histories were not read.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,12 +48,22 @@ pub struct Report {
     pub(crate) held_calls: BTreeSet<String>,
     /// Number of histories that were not replayed because their instances have ended.
     pub(crate) ended: u64,
+    /// Activities that the program calls, but that its filters exclude.
+    pub(crate) unaccepted_activities: BTreeSet<String>,
+    /// Number of open instances that were checked.
     checked: u64,
+    /// Number of completed instances that the user has supplied, and of those that could not be checked.
+    supplied: u64,
+    supplied_unchecked: u64,
+    /// Number of instances with a changed input.
+    changed_inputs: u64,
+    /// Whether a history has a message to an entity or another instance.
+    has_messages: bool,
     totals: BTreeMap<Orchestration, Totals>,
     sections: BTreeMap<Severity, Section>,
 }
 
-/// The answer to whether a build may be deployed.
+/// The most serious result of a check, regardless of the [`Policy`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Conclusion {
@@ -56,7 +71,7 @@ pub enum Conclusion {
     Errors,
     /// Some histories could not be checked.
     Incomplete,
-    /// There was no history of an open instance.
+    /// There was no history of an open instance, and no supplied one of a completed instance.
     NothingChecked,
     /// Instances would behave differently, which may be meant.
     Warnings,
@@ -75,7 +90,17 @@ struct Totals {
 struct Section {
     count: u64,
     /// An unreadable history has no orchestration.
-    groups: BTreeMap<(Option<Orchestration>, Cause), Group>,
+    groups: BTreeMap<(Option<Orchestration>, Population, Cause), Group>,
+}
+
+/// The instances that a finding is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Population {
+    Open,
+    /// Completed instances that the user has supplied.
+    Supplied,
+    /// Completed instances from the task hub.
+    Sampled,
 }
 
 #[derive(Debug, Serialize)]
@@ -85,6 +110,8 @@ struct Group {
     /// The finding of the first example.
     #[serde(flatten)]
     finding: Finding,
+    #[serde(skip)]
+    population: Population,
     count: u64,
     examples: Vec<String>,
 }
@@ -111,13 +138,30 @@ impl Omitted {
     }
 }
 
+impl Group {
+    fn remedy(&self) -> &'static str {
+        let kind = self.finding.cause.kind;
+        match (self.population, kind) {
+            (Population::Supplied, Kind::NotTaken) => {
+                "If other workers keep running them, remove this history."
+            }
+            (Population::Supplied, _)
+                if kind.severity() == Severity::Error && kind != Kind::Hangs =>
+            {
+                SUPPLIED_REMEDY
+            }
+            _ => kind.remedy(),
+        }
+    }
+}
+
 impl Report {
-    /// Returns whether the build passes.
+    /// Returns the most serious result.
     pub fn conclusion(&self) -> Conclusion {
         match self.sections.keys().next() {
             Some(Severity::Error) => Conclusion::Errors,
             Some(Severity::Unchecked) => Conclusion::Incomplete,
-            _ if self.checked == 0 => Conclusion::NothingChecked,
+            _ if self.checked + self.supplied == 0 => Conclusion::NothingChecked,
             Some(Severity::Warning) => Conclusion::Warnings,
             Some(Severity::Note) | None => Conclusion::Passed,
         }
@@ -132,12 +176,17 @@ impl Report {
     pub fn summary(&self) -> String {
         let open = counted(self.open(), "open instance");
         let mut text = format!("Checked {} of {open}.\n", grouped(self.checked));
+        if self.supplied > 0 {
+            let checked = grouped(self.supplied - self.supplied_unchecked);
+            let supplied = counted(self.supplied, "completed instance");
+            text += &format!("Checked {checked} of {supplied}.\n");
+        }
         #[rustfmt::skip]
         let counts = [
             (self.omitted.not_begun(), "had no turn yet, and so no history to check"),
             (self.omitted.not_sampled, "fell outside the sample of oldest and random instances; use --all to check every instance"),
-            (self.completed(), "that had completed helped to look for renamed events"),
-            (self.ended, "had ended, and needed no check"),
+            (self.completed() - self.supplied, "that had completed helped to look for renamed events, exceptions and changed inputs"),
+            (self.ended, "had ended, and got no check"),
         ];
         for (count, what) in counts.into_iter().filter(|(count, _)| *count > 0) {
             text += &format!("{} {what}.\n", counted(count, "instance"));
@@ -164,7 +213,7 @@ impl Report {
                     .iter()
                     .filter(|it| cause.difference.is_none() || !is_non_determinism_error(it));
                 lines.extend(details.map(|it| ("", it.clone())));
-                let (example, remedy) = (&group.examples[0], cause.kind.remedy());
+                let (example, remedy) = (&group.examples[0], group.remedy());
                 lines.push(("", format!("For example {example}. {remedy}")));
             }
             let listed: u64 = section.groups.values().map(|it| it.count).sum();
@@ -177,52 +226,73 @@ impl Report {
     }
 
     /// Returns the report for programs.
-    pub fn json(&self) -> Value {
+    pub fn json(&self, policy: Policy) -> Value {
         let groups = self.sections.values().flat_map(|it| it.groups.values());
         let findings = groups.map(|group| {
             let (mut json, kind) = (json!(group), group.finding.cause.kind);
             json["severity"] = json!(kind.severity());
             json["text"] = json!(self.headline(group));
-            json["remedy"] = json!(kind.remedy());
+            json["remedy"] = json!(group.remedy());
+            json["completed"] = json!(group.population != Population::Open);
             json
         });
         json!({
             "conclusion": self.conclusion(),
+            "verdict": self.verdict(policy),
             "open": self.open(),
             "checked": self.checked,
             "unchecked": self.count(Severity::Unchecked),
             "notBegun": self.omitted.not_begun(),
             "notSampled": self.omitted.not_sampled,
             "completed": self.completed(),
+            "completedChecked": self.supplied - self.supplied_unchecked,
             "ended": self.ended,
             "errors": self.errors(),
             "warnings": self.count(Severity::Warning),
             "notes": self.count(Severity::Note),
+            "changedInputs": self.changed_inputs,
+            "blindSpots": self.blind_spots(),
             "heldCalls": self.held_calls,
             "items": Vec::from_iter(findings),
         })
     }
 
-    /// Counts an instance, which has at most one finding of each severity.
+    /// Counts an open instance, which has at most one finding of each severity.
     pub(crate) fn add(&mut self, history: &History, findings: Vec<Finding>) {
-        let totals = self
-            .totals
-            .entry(history.orchestration.clone())
-            .or_default();
-        if history.is_open() {
-            let is_checked = |it: &Finding| it.cause.kind.severity() != Severity::Unchecked;
-            totals.open += 1;
-            self.checked += u64::from(findings.iter().all(is_checked));
-        } else {
-            totals.completed += 1;
+        self.checked += u64::from(!is_unchecked(&findings));
+        self.add_to(Population::Open, history, findings);
+    }
+
+    /// Counts a completed instance, which has at most one finding of each severity.
+    pub(crate) fn add_completed(
+        &mut self,
+        history: &History,
+        source: Source,
+        findings: Vec<Finding>,
+    ) {
+        let population = match source {
+            Source::TaskHub => Population::Sampled,
+            Source::Supplied => {
+                self.supplied += 1;
+                self.supplied_unchecked += u64::from(is_unchecked(&findings));
+                Population::Supplied
+            }
+        };
+        self.add_to(population, history, findings);
+    }
+
+    fn add_to(&mut self, population: Population, history: &History, findings: Vec<Finding>) {
+        let orchestration = &history.orchestration;
+        let totals = self.totals.entry(orchestration.clone()).or_default();
+        match population {
+            Population::Open => totals.open += 1,
+            Population::Supplied | Population::Sampled => totals.completed += 1,
         }
+        self.has_messages |= history.has_messages();
         for finding in findings {
-            self.group(
-                Some(history.orchestration.clone()),
-                &history.instance,
-                1,
-                finding,
-            );
+            self.changed_inputs += u64::from(finding.cause.kind.is_changed_input());
+            let orchestration = Some(orchestration.clone());
+            self.group(orchestration, population, &history.instance, 1, finding);
         }
     }
 
@@ -237,6 +307,7 @@ impl Report {
             if self.totals.entry(orchestration.clone()).or_default().open == 0 {
                 self.group(
                     Some(orchestration.clone()),
+                    Population::Open,
                     example,
                     u64::from(*count),
                     Finding::new(Kind::NotBegun),
@@ -246,28 +317,39 @@ impl Report {
         self.omitted = omitted;
     }
 
-    /// Removes the warnings about events of orchestrations that have errors, because their code may have stopped before
-    /// the event.
-    pub(crate) fn drop_explained_warnings(&mut self) {
-        let errors = self.sections.get(&Severity::Error).into_iter();
-        let errors = errors.flat_map(|it| it.groups.keys());
-        let broken = BTreeSet::from_iter(errors.map(|(orchestration, _)| orchestration.clone()));
-        if let Some(Section { count, groups }) = self.sections.get_mut(&Severity::Warning) {
-            groups.retain(|(orchestration, cause), group| {
-                let is_explained =
-                    cause.kind == Kind::IgnoresEvent && broken.contains(orchestration);
+    /// Removes the findings in sampled completed instances that only repeat what open ones have shown: all of them if the
+    /// orchestration has errors, and changed inputs if open instances have some too.
+    pub(crate) fn drop_explained_findings(&mut self) {
+        let (mut broken, mut changed) = (BTreeSet::new(), BTreeSet::new());
+        let keys = self.sections.values().flat_map(|it| it.groups.keys());
+        for (orchestration, population, cause) in keys {
+            if cause.kind.severity() == Severity::Error {
+                broken.insert(orchestration.clone());
+            } else if *population == Population::Open && cause.kind.is_changed_input() {
+                changed.insert(orchestration.clone());
+            }
+        }
+        for Section { count, groups } in self.sections.values_mut() {
+            groups.retain(|(orchestration, population, cause), group| {
+                let is_input = cause.kind.is_changed_input();
+                let is_explained = *population == Population::Sampled
+                    && (broken.contains(orchestration)
+                        || is_input && changed.contains(orchestration));
                 if is_explained {
                     *count -= group.count;
+                    self.changed_inputs -= if is_input { group.count } else { 0 };
                 }
                 !is_explained
             });
         }
+        self.sections.retain(|_, it| it.count > 0);
     }
 
     pub(crate) fn add_unreadable(&mut self, origin: &str, reason: &str) {
         let detail = format!("{origin}: {}", excerpt::message(reason));
         self.group(
             None,
+            Population::Open,
             origin,
             1,
             Finding::new(Kind::Unreadable).with([detail]),
@@ -277,6 +359,7 @@ impl Report {
     fn group(
         &mut self,
         orchestration: Option<Orchestration>,
+        population: Population,
         example: &str,
         count: u64,
         finding: Finding,
@@ -286,13 +369,14 @@ impl Report {
             .entry(finding.cause.kind.severity())
             .or_default();
         section.count += count;
-        let key = (orchestration.clone(), finding.cause.clone());
+        let key = (orchestration.clone(), population, finding.cause.clone());
         if section.groups.len() >= GROUPS_MAX && !section.groups.contains_key(&key) {
             return;
         }
         let group = section.groups.entry(key).or_insert(Group {
             orchestration,
             finding,
+            population,
             count: 0,
             examples: Vec::new(),
         });
@@ -309,12 +393,22 @@ impl Report {
         };
         let totals = &self.totals[orchestration];
         let all = match cause.kind {
-            Kind::IgnoresEvent => counted(totals.completed, "completed instance"),
+            _ if group.population != Population::Open => {
+                counted(totals.completed, "completed instance")
+            }
             Kind::NotBegun => counted(group.count, "instance"),
             _ => counted(totals.open, "instance"),
         };
         let count = grouped(group.count);
-        format!("{count} of {all} of {orchestration} {}", cause.predicate())
+        let predicate = cause.predicate();
+        let is_hypothetical = group.population == Population::Supplied
+            && (cause.kind.severity() == Severity::Error || cause.kind == Kind::GoesOn);
+        let condition = if is_hypothetical {
+            " if still open"
+        } else {
+            ""
+        };
+        format!("{count} of {all} of {orchestration} {predicate}{condition}")
     }
 
     fn count(&self, severity: Severity) -> u64 {
@@ -326,12 +420,18 @@ impl Report {
             .omitted
             .not_begun()
             .saturating_add(self.omitted.not_sampled);
-        omitted.saturating_add(self.checked + self.count(Severity::Unchecked))
+        let unchecked = self.count(Severity::Unchecked) - self.supplied_unchecked;
+        omitted.saturating_add(self.checked + unchecked)
     }
 
     fn completed(&self) -> u64 {
         self.totals.values().map(|it| it.completed).sum()
     }
+}
+
+fn is_unchecked(findings: &[Finding]) -> bool {
+    let mut severities = findings.iter().map(|it| it.cause.kind.severity());
+    severities.any(|it| it == Severity::Unchecked)
 }
 
 /// Returns a number with commas between its thousands.

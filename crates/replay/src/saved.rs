@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use longhaul_http_types::encoded;
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Omitted};
+use crate::{Error, Omitted, Server, Source};
 
 pub(crate) const MANIFEST: &str = "replay.json";
 /// Maximum length of the part of a file's name that comes from the instance id.
@@ -25,6 +25,8 @@ const FILE_BYTES_MAX: u64 = 1 << 30;
 #[derive(Debug, Serialize, Deserialize)]
 struct Manifest {
     hub: String,
+    /// Absent in directories from release 0.4.0.
+    server: Option<Server>,
     files: u64,
     #[serde(flatten)]
     omitted: Omitted,
@@ -44,6 +46,17 @@ pub struct Saved {
     manifest: Option<Manifest>,
     next: BTreeSet<OsString>,
     last: OsString,
+}
+
+/// A file of a directory.
+#[derive(Debug)]
+pub struct SavedFile {
+    /// The name, without the directory.
+    pub name: String,
+    /// The text, or the reason why it cannot be read.
+    pub content: io::Result<String>,
+    /// Whether [`Saving`] wrote it, or the user added it.
+    pub source: Source,
 }
 
 impl Saving {
@@ -83,10 +96,11 @@ impl Saving {
     ///
     /// # Errors
     /// If the manifest cannot be written.
-    pub fn finish(self, hub: &str, omitted: Omitted) -> Result<u64, Error> {
+    pub fn finish(self, hub: &str, server: Option<Server>, omitted: Omitted) -> Result<u64, Error> {
         let hub = hub.to_owned();
         let manifest = serde_json::to_string(&Manifest {
             hub,
+            server,
             files: self.count,
             omitted,
         })
@@ -122,6 +136,11 @@ impl Saved {
         self.manifest.as_ref().map(|it| &*it.hub)
     }
 
+    /// Returns the server that the histories came from, if it is known.
+    pub fn server(&self) -> Option<Server> {
+        self.manifest.as_ref()?.server.clone()
+    }
+
     /// Returns the numbers of open instances that were not saved.
     pub fn omitted(&self) -> Omitted {
         self.manifest
@@ -147,11 +166,11 @@ impl Saved {
         }
     }
 
-    /// Returns the name and the content of the next file.
+    /// Returns the next file.
     ///
     /// # Errors
     /// If the directory cannot be listed, or the file has fewer events than were saved.
-    pub fn next_file(&mut self) -> Result<Option<(String, io::Result<String>)>, Error> {
+    pub fn next_file(&mut self) -> Result<Option<SavedFile>, Error> {
         if self.next.is_empty() {
             list(&self.dir, |name| {
                 if name > self.last && self.next.insert(name) && self.next.len() > NAMES_MAX {
@@ -166,12 +185,17 @@ impl Saved {
         let content = read(&path);
         self.last = name;
         let name = self.last.to_string_lossy().into_owned();
-        if let (Some(_), Some(saved), Ok(text)) = (&self.manifest, saved_events(&name), &content)
+        let saved = self.manifest.as_ref().and(saved_events(&name));
+        if let (Some(saved), Ok(text)) = (saved, &content)
             && text.lines().count() < saved
         {
             return Err(Error::Truncated(path));
         }
-        Ok(Some((name, content)))
+        Ok(Some(SavedFile {
+            name,
+            content,
+            source: saved.map_or(Source::Supplied, |_| Source::TaskHub),
+        }))
     }
 }
 
@@ -198,7 +222,21 @@ fn read(path: &Path) -> io::Result<String> {
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it is not a file of at most 1 GiB"));
     }
-    fs::read_to_string(path)
+    decode(fs::read(path)?).ok_or_else(|| io::Error::other("it is not text in UTF-8 or UTF-16"))
+}
+
+/// Decodes text by its byte order mark, which Windows editors and PowerShell add. Text without one is UTF-8.
+fn decode(bytes: Vec<u8>) -> Option<String> {
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units = bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit));
+        String::from_utf16(&units.collect::<Option<Vec<_>>>()?).ok()
+    };
+    match &*bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
+        _ => String::from_utf8(bytes).ok(),
+    }
 }
 
 /// Writes a file that only its owner can read, because histories have real payloads.
@@ -229,17 +267,56 @@ mod tests {
         assert!(matches!(Saved::open(dir.path()), Err(Error::Unfinished(_))));
         let mut omitted = Omitted::default();
         omitted.add_not_begun(crate::testing::history("").orchestration, "later");
-        assert_eq!(saving.finish("orders", omitted.clone()).unwrap(), 5);
+        assert_eq!(
+            saving
+                .finish("orders", Server::at("http://node:1"), omitted.clone())
+                .unwrap(),
+            5
+        );
         assert!(matches!(Saving::begin(dir.path()), Err(Error::NotEmpty(_))));
 
         let mut saved = Saved::open(dir.path()).unwrap();
         assert_eq!((saved.hub(), saved.omitted()), (Some("orders"), omitted));
+        assert_eq!(saved.server(), Server::at("http://node:1"));
         assert_eq!(saved.count().unwrap(), 5);
         let files = std::iter::from_fn(|| saved.next_file().unwrap());
-        assert_eq!(Vec::from_iter(files.map(|(_, text)| text.unwrap())), ids);
+        assert_eq!(Vec::from_iter(files.map(|it| it.content.unwrap())), ids);
 
         fs::remove_file(dir.path().join("00000001-1-events-z.jsonl")).unwrap();
         assert!(matches!(saved.count(), Err(Error::Lost(_, 1))));
+    }
+
+    #[test]
+    fn a_byte_order_mark_selects_the_encoding() {
+        for (bytes, expected) in [
+            (&b"K\xc3\xb6"[..], Some("Kö")),
+            (b"\xef\xbb\xbfK\xc3\xb6", Some("Kö")),
+            (b"\xff\xfeK\0\xf6\0", Some("Kö")),
+            (b"\xfe\xff\0K\0\xf6", Some("Kö")),
+            (b"\xff\xfeK", None),
+            (b"K\xf6", None),
+        ] {
+            assert_eq!(decode(bytes.to_vec()).as_deref(), expected, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn files_that_the_user_adds_to_a_directory_of_the_previous_release_are_supplied() {
+        let dir = tempfile::tempdir().unwrap();
+        let manifest = r#"{"hub":"orders","files":1,"notBegun":[],"notSampled":0}"#;
+        for (name, text) in [
+            (MANIFEST, manifest),
+            ("00000001-1-events-a.jsonl", "1"),
+            ("mine", "1"),
+        ] {
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let mut saved = Saved::open(dir.path()).unwrap();
+        let files = std::iter::from_fn(|| saved.next_file().unwrap());
+        assert_eq!(
+            Vec::from_iter(files.map(|it| it.source)),
+            [Source::TaskHub, Source::Supplied]
+        );
     }
 
     #[test]
@@ -247,14 +324,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut saving = Saving::begin(dir.path()).unwrap();
         saving.add("a", "1\n2\n").unwrap();
-        saving.finish("orders", Omitted::default()).unwrap();
+        saving.finish("orders", None, Omitted::default()).unwrap();
         let file = dir.path().join("00000001-2-events-a.jsonl");
         let read_as = |text| {
             fs::write(&file, text).unwrap();
             Saved::open(dir.path()).unwrap().next_file()
         };
 
-        let (_, content) = read_as("1\r\n2").unwrap().unwrap();
+        let content = read_as("1\r\n2").unwrap().unwrap().content;
         assert_eq!(content.unwrap(), "1\r\n2");
         assert!(matches!(read_as("1\n"), Err(Error::Truncated(named)) if named == file));
     }

@@ -1,11 +1,11 @@
 //! Histories and replies for tests, written as words such as `act:Charge:INPUT`. Steps get their ids in order, `skip`
-//! leaves one out, and `|` begins a turn.
+//! leaves one out, `done:ID:RESULT` completes one, and `|` begins a turn.
 
 use longhaul_contract::sidecar as proto;
 use longhaul_contract::sidecar::orchestrator_action::OrchestratorActionType as Action;
 use serde_json::json;
 
-use crate::history::History;
+use crate::history::{Export, History};
 use crate::verdict::{Loss, Reply};
 
 fn parts(word: &str) -> [&str; 3] {
@@ -27,6 +27,9 @@ pub(crate) fn export(words: &str) -> String {
             "|" => json!({ "type": "OrchestratorStarted" }),
             "start" => json!({ "type": "ExecutionStarted", "instanceId": "order-1" }),
             "act" | "blob" => json!({ "type": "TaskScheduled", "input": input }),
+            "done" => {
+                json!({ "type": "TaskCompleted", "scheduledId": name.parse::<i32>().expect("an id"), "result": input })
+            }
             "child" => json!({ "type": "SubOrchestrationCreated", "input": input }),
             "timer" => json!({ "type": "TimerCreated", "fireAt": "1970-01-01T00:00:01Z" }),
             "signal" => json!({ "type": "EntitySignaled" }),
@@ -47,7 +50,7 @@ pub(crate) fn export(words: &str) -> String {
 }
 
 pub(crate) fn history(words: &str) -> History {
-    History::from_export(&export(words)).expect("a history")
+    Export::parse(&export(words)).expect("a history").history()
 }
 
 pub(crate) fn reply(words: &str) -> Reply {

@@ -3,12 +3,13 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use longhaul_contract::sidecar::orchestrator_action::OrchestratorActionType as ActionType;
 use longhaul_contract::sidecar::{
     CompleteOrchestrationAction, OrchestrationStatus, OrchestratorAction,
 };
+use longhaul_http_types::is_non_determinism_error;
 use longhaul_types::excerpt;
 use prost_types::Timestamp;
 use serde_json::Value;
@@ -70,7 +71,6 @@ pub(crate) enum Suspicion {
 pub(crate) fn bare(history: &History, reply: &Reply) -> Bare {
     let actions = match actions(history, reply) {
         Ok(actions) => actions,
-        Err(_) if !history.is_open() => return Bare::Decided(None),
         Err(found) if matches!(reply, Reply::Excluded) => return Bare::Decided(Some(found)),
         Err(found) if history.has_blobs && found.cause.kind.severity() == Severity::Error => {
             return Bare::Decided(Some(Finding::new(Kind::Blobs).with(found.details)));
@@ -104,11 +104,21 @@ pub(crate) fn whole(history: &History, suspicion: Suspicion, reply: &Reply) -> V
     match (suspicion, actions(history, reply)) {
         (Suspicion::None(note), Ok(actions)) => match judge_new(history, actions) {
             Some(found) if found.cause.kind.severity() == Severity::Error => vec![found],
-            Some(_) if note.as_ref().is_some_and(|it| it.cause.kind == Kind::Moved) => {
+            Some(_)
+                if note
+                    .as_ref()
+                    .is_some_and(|it| it.cause.kind.severity() != Severity::Note) =>
+            {
                 Vec::from_iter(note)
             }
             warning => warning.into_iter().chain(note).collect(),
         },
+        (Suspicion::None(Some(moved)), Err(found))
+            if moved.cause.kind == Kind::Moved
+                && found.cause.kind.severity() != Severity::Error =>
+        {
+            vec![moved]
+        }
         (Suspicion::None(_), Err(found)) => vec![found],
         (Suspicion::Failed(first), Ok(_)) => {
             vec![Finding::new(Kind::Incomparable).with(first.details)]
@@ -118,6 +128,25 @@ pub(crate) fn whole(history: &History, suspicion: Suspicion, reply: &Reply) -> V
         (Suspicion::Failed(first), Err(found)) => vec![found.with(first.details)],
         (Suspicion::Stopped(_), Ok([_, ..])) => Vec::new(),
         (Suspicion::Stopped(warning), Ok([]) | Err(_)) => vec![warning],
+    }
+}
+
+/// Returns a warning if the orchestration's own code has thrown in this turn of a completed instance.
+pub(crate) fn exception(history: &History, reply: &Reply) -> Option<Finding> {
+    let found = actions(history, reply).err()?;
+    let has_thrown = matches!(found.cause.kind, Kind::Fails | Kind::Stuck | Kind::Crashes);
+    let is_mismatch = found.details.iter().any(|it| is_non_determinism_error(it));
+    // A worker also fails a turn whose payloads it cannot download.
+    (has_thrown && !is_mismatch && !history.has_blobs)
+        .then(|| Finding::about(Kind::Throws, found.cause.subject).with(found.details))
+}
+
+/// Returns a note if the reply to the bare form has the steps of the history, but another input.
+pub(crate) fn changed_input(history: &History, reply: &Reply) -> Option<Finding> {
+    let asked = Step::asked(actions(history, reply).ok()?);
+    match first_difference(history, &asked) {
+        Some(_) => None,
+        None => find_other_input(&history.steps(), &asked),
     }
 }
 
@@ -150,73 +179,126 @@ fn actions<'a>(history: &History, reply: &'a Reply) -> Result<&'a [OrchestratorA
     })
 }
 
-/// Returns the ending that a server would take: the one with the lowest id.
+/// Returns the ending that a server would take: a nondeterminism error, or else the one with the lowest id. Go sends its
+/// error after a successful completion.
 fn ending(actions: &[OrchestratorAction]) -> Option<&CompleteOrchestrationAction> {
+    let is_mismatch = |ending: &CompleteOrchestrationAction| {
+        let failure = ending.failure_details.as_ref();
+        failure.is_some_and(|it| {
+            is_non_determinism_error(&format!("{}: {}", it.error_type, it.error_message))
+        })
+    };
     actions
         .iter()
         .filter_map(|it| match &it.orchestrator_action_type {
             Some(ActionType::CompleteOrchestration(ending)) => Some((it.id, ending)),
             _ => None,
         })
-        .min_by_key(|(id, _)| *id)
+        .min_by_key(|(id, ending)| (!is_mismatch(ending), *id))
         .map(|(_, ending)| ending)
 }
 
 fn compare(history: &History, asked: &Steps<'_>) -> Bare {
-    let mut note = None;
-    for (step, (id, recorded)) in (1..).zip(history.steps()) {
-        match asked.get(&id) {
-            Some(&asked) if asked.is_like(recorded) => {
-                note = note.or_else(|| compare_details(recorded, asked));
-            }
-            // SDKs withdraw the action of a timer that is cancelled.
-            None if recorded.is_timer() || !history.hides(id, recorded) => {}
-            asked => {
-                return Bare::Differs(Difference {
-                    step,
-                    recorded: recorded.to_string(),
-                    asked: asked.map(Step::to_string),
-                });
-            }
-        }
+    if let Some(difference) = first_difference(history, asked) {
+        return Bare::Differs(difference);
     }
-    let found = note.map(|note| find_moved(&history.steps(), asked).unwrap_or(note));
+    let recorded = history.steps();
+    let found = match find_other_input(&recorded, asked) {
+        Some(note) => Some(find_moved(history, asked).unwrap_or(note)),
+        None => find_other_time(&recorded, asked),
+    };
     Bare::Undecided(Suspicion::None(found))
 }
 
-/// Looks for a call that the code has, with its input, at another place than the history.
-fn find_moved<'a>(recorded: &Steps<'a>, asked: &Steps<'a>) -> Option<Finding> {
-    let changed = |steps: &Steps<'a>| {
-        let steps = steps
-            .iter()
-            .filter(|(id, _)| recorded.get(id) != asked.get(id));
-        BTreeSet::from_iter(steps.filter_map(|(_, step)| match step {
-            Step::Activity(call) | Step::Child(call) => Some((call.name, call.input)),
-            Step::Timer(_) | Step::Message => None,
-        }))
-    };
-    let (name, _) = *changed(recorded).intersection(&changed(asked)).next()?;
-    Some(Finding::about(Kind::Moved, excerpt::of(name)))
+fn first_difference(history: &History, asked: &Steps<'_>) -> Option<Difference> {
+    (1..)
+        .zip(history.steps())
+        .find_map(|(step, (id, recorded))| match asked.get(&id) {
+            Some(asked) if asked.is_like(recorded) => None,
+            // SDKs withdraw the action of a timer that is cancelled.
+            None if recorded.is_timer() || !history.hides(id, recorded) => None,
+            asked => Some(Difference {
+                step,
+                recorded: recorded.to_string(),
+                asked: asked.map(Step::to_string),
+            }),
+        })
 }
 
-fn compare_details(recorded: Step<'_>, asked: Step<'_>) -> Option<Finding> {
-    match (recorded, asked) {
-        (Step::Activity(a) | Step::Child(a), Step::Activity(b) | Step::Child(b)) => {
-            // The order of fields can change from process to process.
-            let json = |input: Option<&str>| serde_json::from_str::<Value>(input?).ok();
-            let is_same =
-                a.input == b.input || json(a.input).is_some_and(|a| Some(a) == json(b.input));
-            (!is_same).then(|| {
-                Finding::about(Kind::OtherInput, recorded)
-                    .with([input_change(a.name, a.input, b.input)])
-            })
+/// Looks for a call that the code has, with its input, at another place than the history. That call gets the result of
+/// its new place, which does no harm to this instance if both results are equal.
+fn find_moved(history: &History, asked: &Steps<'_>) -> Option<Finding> {
+    let (recorded, results) = (history.steps(), history.results());
+    let [old, new] = [&recorded, asked].map(|steps| {
+        let calls = steps.iter().filter_map(|(id, step)| match step {
+            Step::Activity(call) | Step::Child(call) => {
+                Some((*id, (call.name.to_ascii_lowercase(), canonical(call.input))))
+            }
+            Step::Timer(_) | Step::Message => None,
+        });
+        BTreeMap::from_iter(calls)
+    });
+    // The results that each displaced call had, where `None` means that it has not succeeded.
+    let mut displaced = BTreeMap::<_, Vec<_>>::new();
+    for (id, call) in &old {
+        if new.get(id).is_some_and(|it| it != call) {
+            let result = results.get(id).map(|it| canonical(*it));
+            displaced.entry(call).or_default().push(result);
         }
-        (Step::Timer(a), Step::Timer(b)) => {
-            let millis = |at: Timestamp| (at.seconds, at.nanos / 1_000_000);
-            (a.map(millis) != b.map(millis)).then(|| Finding::new(Kind::OtherTime))
-        }
-        _ => None,
     }
+    let mut reordered = None;
+    for (id, call) in new.iter().filter(|(id, call)| old.get(id) != Some(call)) {
+        let (Some(had), Step::Activity(named) | Step::Child(named)) =
+            (displaced.get(call), asked[id])
+        else {
+            continue;
+        };
+        let gets = results.get(id).map(|it| canonical(*it));
+        let name = excerpt::of(named.name);
+        if gets.is_none() || !had.contains(&gets) {
+            return Some(Finding::about(Kind::Moved, name));
+        }
+        reordered.get_or_insert_with(|| Finding::about(Kind::Reordered, name));
+    }
+    reordered
+}
+
+fn find_other_input(recorded: &Steps<'_>, asked: &Steps<'_>) -> Option<Finding> {
+    recorded
+        .iter()
+        .find_map(|(id, step)| match (step, asked.get(id)?) {
+            (Step::Activity(a) | Step::Child(a), Step::Activity(b) | Step::Child(b))
+                if a.input != b.input && canonical(a.input) != canonical(b.input) =>
+            {
+                let change = input_change(a.name, a.input, b.input);
+                Some(Finding::about(Kind::OtherInput, step).with([change]))
+            }
+            _ => None,
+        })
+}
+
+fn find_other_time(recorded: &Steps<'_>, asked: &Steps<'_>) -> Option<Finding> {
+    let millis = |at: Timestamp| (at.seconds, at.nanos / 1_000_000);
+    recorded
+        .iter()
+        .find_map(|(id, step)| match (step, asked.get(id)?) {
+            (Step::Timer(a), Step::Timer(b)) if a.map(millis) != b.map(millis) => {
+                Some(Finding::new(Kind::OtherTime))
+            }
+            _ => None,
+        })
+}
+
+/// Returns a payload with its JSON fields sorted, because their order can change from process to process.
+fn canonical(payload: Option<&str>) -> Option<String> {
+    let text = payload?;
+    Some(match serde_json::from_str::<Value>(text) {
+        Ok(mut json) => {
+            json.sort_all_objects();
+            json.to_string()
+        }
+        Err(_) => text.to_owned(),
+    })
 }
 
 /// Describes a changed input. Long inputs are cut to the part around their first difference.

@@ -12,10 +12,11 @@ use prost::Message;
 use tokio::time::{Instant, timeout};
 
 use crate::endpoint::{Call, Calls, Endpoint, Stream};
-use crate::history::{Form, History, Orchestration};
+use crate::guard::Guard;
+use crate::history::{Form, History, Orchestration, Step};
 use crate::program::Program;
 use crate::verdict::{Loss, Reply};
-use crate::{Error, Variable};
+use crate::{Error, Server, Variable};
 
 /// Interval at which the process and its streams are looked at while no call arrives.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
@@ -27,6 +28,8 @@ const EXIT_WAIT: Duration = Duration::from_secs(2);
 const STREAMED_FROM_BYTES: usize = 1 << 20;
 /// The largest message that gRPC accepts by default.
 const GRPC_DEFAULT_BYTES_MAX: usize = 4 << 20;
+/// Maximum number of activity names that are compared with the filters.
+const ACTIVITY_NAMES_MAX: usize = 1_000;
 
 /// The program to check, and how it finds its server.
 #[derive(Debug, Clone)]
@@ -41,6 +44,10 @@ pub struct Config {
     pub hub: String,
     /// The port on loopback; any free one if `None`.
     pub port: Option<u16>,
+    /// The real servers that the program must not reach, besides those on this machine and on the default port.
+    pub servers: Vec<Server>,
+    /// Ports that it may connect to nevertheless.
+    pub allowed_ports: Vec<u16>,
     /// Time in which a worker must ask for work items.
     pub connect_timeout: Duration,
     /// Time in which it must answer one of its turns.
@@ -51,7 +58,10 @@ pub struct Config {
 pub(crate) struct Worker {
     config: Config,
     endpoint: Endpoint,
+    guard: Guard,
     running: Option<Running>,
+    /// Names of the activities that its orchestrations have called.
+    activities: BTreeSet<String>,
 }
 
 /// One start of the program.
@@ -86,11 +96,37 @@ enum Interruption {
 impl Worker {
     pub(crate) fn new(config: Config) -> Result<Self, Error> {
         let endpoint = Endpoint::bind(config.port).map_err(Error::Listen)?;
+        let own = endpoint.local_addresses().map_err(Error::Listen)?;
         Ok(Self {
+            guard: Guard::new(&config, &own),
             config,
             endpoint,
             running: None,
+            activities: BTreeSet::new(),
         })
+    }
+
+    pub(crate) fn guard(&self) -> &Guard {
+        &self.guard
+    }
+
+    /// Returns an error if the program was killed for connecting to a real server.
+    pub(crate) fn check_connections(&self) -> Result<(), Error> {
+        let running = self.running.as_ref();
+        running.map_or(Ok(()), |it| it.program.check_connections())
+    }
+
+    /// Returns the activities that the program calls, but that the filters of all its workers exclude.
+    pub(crate) fn unaccepted_activities(&self) -> BTreeSet<String> {
+        let Some(Running { streams, .. }) = &self.running else {
+            return BTreeSet::new();
+        };
+        let is_accepted = |name: &str| {
+            let mut filters = streams.iter().map(|it| it.wants.work_item_filters.as_ref());
+            filters.any(|it| admits_activity(it, name))
+        };
+        let names = self.activities.iter();
+        names.filter(|it| !is_accepted(it)).cloned().collect()
     }
 
     pub(crate) fn held_calls(&self) -> BTreeSet<String> {
@@ -121,6 +157,8 @@ impl Worker {
         let exchanged = running
             .exchange(&mut turns, form, self.config.turn_timeout)
             .await;
+        running.program.check_connections()?;
+        self.note_activities(&turns);
         let unanswered = match exchanged {
             Ok(()) => {
                 self.running = Some(running);
@@ -148,10 +186,25 @@ impl Worker {
             .collect())
     }
 
+    fn note_activities(&mut self, turns: &[Turn<'_>]) {
+        for turn in turns {
+            let Some(Reply::Actions(actions)) = &turn.reply else {
+                continue;
+            };
+            for step in Step::asked(actions).into_values() {
+                if let Step::Activity(call) = step
+                    && self.activities.len() < ACTIVITY_NAMES_MAX
+                {
+                    self.activities.insert(call.name.to_owned());
+                }
+            }
+        }
+    }
+
     async fn start(&self) -> Result<Running, Error> {
         let mut calls = self.endpoint.serve().map_err(Error::Listen)?;
-        let mut program =
-            Program::start(&self.config, &self.endpoint.address).map_err(Error::Start)?;
+        let mut program = Program::start(&self.config, &self.endpoint.address, &self.guard)
+            .map_err(Error::Start)?;
         let (began, limit) = (Instant::now(), self.config.connect_timeout);
         let mut reason = loop {
             if let Ok(Some(Call::Connected(stream))) =
@@ -171,11 +224,11 @@ impl Worker {
             }
             if began.elapsed() > limit {
                 break format!(
-                    "the application was stopped after the --connect-timeout of {limit:?}, and may have processed \
-                     work from a real server until then"
+                    "the application was stopped after the --connect-timeout of {limit:?}"
                 );
             }
         };
+        program.check_connections()?;
         let held = Vec::from_iter(self.held_calls()).join(", ");
         reason += &if held.is_empty() {
             "; make it connect without TLS to $DURABLE_TASK_SCHEDULER_CONNECTION_STRING or $ENDPOINT, or name its \
@@ -188,6 +241,12 @@ impl Worker {
                 "; make it start its worker before it calls {held}, which a replay does not answer"
             )
         };
+        if let Some(ports) = self.guard.blocked().filter(|_| held.is_empty()) {
+            reason += &format!(
+                ". Connections to {ports} were blocked to protect real servers; if the application needs another \
+                 service there, add --allow-port"
+            );
+        }
         for line in program.kill().await.lines() {
             reason += &format!("\n| {line}");
         }
@@ -336,6 +395,14 @@ fn admits(
             it.name.to_lowercase() == name.to_lowercase()
                 && (it.versions.is_empty() || it.versions.contains(version))
         })
+    })
+}
+
+fn admits_activity(filters: Option<&WorkItemFilters>, name: &str) -> bool {
+    let filters = filters.filter(|it| **it != WorkItemFilters::default());
+    filters.is_none_or(|filters| {
+        let mut accepted = filters.activities.iter();
+        accepted.any(|it| it.name.to_lowercase() == name.to_lowercase())
     })
 }
 

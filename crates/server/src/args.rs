@@ -93,7 +93,8 @@ pub enum Command {
     /// Test new code against running instances before you deploy
     ///
     /// Starts your worker against a local endpoint and replays the histories of unfinished instances to detect
-    /// nondeterminism. Nothing in the task hub changes.
+    /// nondeterminism. The worker must read its address from the environment. Its connections to the real server are
+    /// blocked; where that is not possible, it is stopped as soon as it connects.
     Replay(ReplayArgs),
     /// Manage task hubs
     #[command(subcommand)]

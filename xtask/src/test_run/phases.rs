@@ -62,7 +62,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("crate", Computes, "the Rust SDK as a package", &["tests/sdk/rust/run.sh"]).needs(PYTHON).checks(13)
         .inputs(&["crates/sdk/", "crates/client/", "crates/contract/", PYTHON_SUPPORT]),
     suite("replay", Computes, "`longhaul replay` with changed code in each SDK", &["tests/replay/run.sh"]).after(&["build", SERVER]).needs(PYTHON).checks(233)
-        .inputs(&["crates/replay/", "crates/cli/src/manage/replay", "crates/sdk/", "crates/http-api/src/history/", "crates/http-api/src/routes/history.rs",
+        .inputs(&["crates/replay/", "crates/process/", "crates/cli/src/manage/replay", "crates/sdk/", "crates/http-api/src/history/", "crates/http-api/src/routes/history.rs",
             "crates/http-types/src/history.rs", "docs/develop/replay.md", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod",
             "tests/sdk/go/replay_worker/", "tests/sdk/javascript/support/sdk.mjs", "tests/sdk/dotnet/Scenarios.csproj", PYTHON_SUPPORT]),
     suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(32)

@@ -7,7 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use longhaul_replay::{Check, Conclusion, Config, Report, Saved, Saving, Variable, grouped};
+use longhaul_replay::{
+    Check, Conclusion, Config, Policy, Report, Saved, Saving, Server, Source, Variable, Verdict,
+    grouped,
+};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -19,7 +22,8 @@ use crate::session::Session;
 use crate::target::InHub;
 use crate::typed;
 
-const NOTHING_OPEN: &str = "no open instance has a history; check --hub and --query";
+const NOTHING_OPEN: &str =
+    "no open instance has a history; check --hub and --query, or accept this with --allow-empty";
 
 /// Arguments of `longhaul replay`.
 #[derive(Debug, Args)]
@@ -54,6 +58,18 @@ pub struct ReplayArgs {
     /// Treat warnings as errors (exit with 10)
     #[arg(long)]
     strict: bool,
+
+    /// Exit with 10 if a past step would now get a different input
+    #[arg(long)]
+    fail_on_changed_input: bool,
+
+    /// Exit with 0 if there are no histories to check or save
+    #[arg(long)]
+    allow_empty: bool,
+
+    /// Let the worker connect to a port that is blocked to protect real servers; can be repeated
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    allow_port: Vec<u16>,
 
     /// Maximum time for the worker to connect
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
@@ -130,18 +146,25 @@ impl ReplayArgs {
         };
         // Ends the program.
         *running = None;
-        session.print(output, || document(&report), || report.json())?;
-        match report.conclusion() {
-            Conclusion::Errors => Ok(Outcome::Findings),
-            Conclusion::Warnings if self.strict => Ok(Outcome::Findings),
-            Conclusion::Warnings | Conclusion::Passed => Ok(Outcome::Done),
-            Conclusion::Incomplete => Err(Failure::failed(
-                "not every history could be checked; fix the errors above, or exclude these instances",
+        let policy = Policy {
+            fails_on_warnings: self.strict,
+            fails_on_changed_input: self.fail_on_changed_input,
+            allows_empty: self.allow_empty,
+        };
+        session.print(output, || document(&report, policy), || report.json(policy))?;
+        match report.verdict(policy) {
+            Verdict::Passed => Ok(Outcome::Done),
+            Verdict::Failed => Ok(Outcome::Findings),
+            Verdict::Inconclusive if report.conclusion() == Conclusion::Incomplete => {
+                Err(Failure::failed(
+                    "not every history could be checked; fix the errors above, or exclude these instances",
+                ))
+            }
+            Verdict::Inconclusive if self.from.is_some() => Err(Failure::failed(
+                "nothing was checked: the directory contains no histories to check; use --save to download them, or accept \
+                 this with --allow-empty",
             )),
-            Conclusion::NothingChecked if self.from.is_some() => Err(Failure::failed(
-                "nothing was checked: the directory contains no histories of open instances; use --save to download them",
-            )),
-            Conclusion::NothingChecked => Err(Failure::failed(format!(
+            Verdict::Inconclusive => Err(Failure::failed(format!(
                 "nothing was checked: {NOTHING_OPEN}"
             ))),
         }
@@ -153,8 +176,8 @@ impl ReplayArgs {
         let mut saving = Saving::begin(dir)?;
         let save = async |id: &str, export: &str| saving.add(id, export).map(|()| 0);
         let omitted = histories.read("saving", session, save).await?;
-        match saving.finish(api.hub(), omitted)? {
-            0 => Err(Failure::failed(format!(
+        match saving.finish(api.hub(), self.server(), omitted)? {
+            0 if !self.allow_empty => Err(Failure::failed(format!(
                 "nothing was saved: {NOTHING_OPEN}"
             ))),
             count => Ok(count),
@@ -168,9 +191,9 @@ impl ReplayArgs {
     ) -> Result<Report, Failure> {
         let api = Api::open_hub(&self.target)?;
         let histories = Histories::count(&api, self, session).await?;
-        let check = running.insert(self.check(api.hub())?);
+        let check = running.insert(self.check(api.hub(), None, session)?);
         let add = async |id: &str, export: &str| {
-            check.add(id, export).await?;
+            check.add(id, export, Source::TaskHub).await?;
             Ok(check.report().errors())
         };
         let omitted = histories.read("checking", session, add).await?;
@@ -185,13 +208,14 @@ impl ReplayArgs {
     ) -> Result<Report, Failure> {
         let mut saved = Saved::open(dir)?;
         let hub = self.target.hub.as_deref().or(saved.hub());
-        let check = running.insert(self.check(hub.unwrap_or("default"))?);
+        let check =
+            running.insert(self.check(hub.unwrap_or("default"), saved.server(), session)?);
         let (mut progress, mut done, all) = (Progress::default(), 0, saved.count()?);
-        while let Some((name, content)) = saved.next_file()? {
+        while let Some(file) = saved.next_file()? {
             progress.tell(session, "checking files", done, all);
-            match content {
-                Ok(export) => check.add(&name, &export).await?,
-                Err(error) => check.add_unreadable(&name, error),
+            match file.content {
+                Ok(export) => check.add(&file.name, &export, file.source).await?,
+                Err(error) => check.add_unreadable(&file.name, error),
             }
             done += 1;
             progress.errors = check.report().errors();
@@ -201,20 +225,36 @@ impl ReplayArgs {
         Ok(check.finish(saved.omitted()).await?)
     }
 
-    fn check(&self, hub: &str) -> Result<Check, Failure> {
+    /// Returns the selected server. With `--from`, this is the one that other commands would use.
+    fn server(&self) -> Option<Server> {
+        Server::at(self.target.target.address().ok()?.url())
+    }
+
+    fn check(
+        &self,
+        hub: &str,
+        saved_from: Option<Server>,
+        session: &mut Session<'_>,
+    ) -> Result<Check, Failure> {
         let (program, arguments) = self
             .program
             .split_first()
             .expect("required unless it only saves");
-        Ok(Check::new(Config {
+        let check = Check::new(Config {
             program: program.clone(),
             arguments: arguments.to_vec(),
             variables: self.env.clone(),
             hub: hub.to_owned(),
             port: self.listen,
+            servers: self.server().into_iter().chain(saved_from).collect(),
+            allowed_ports: self.allow_port.clone(),
             connect_timeout: self.connect_timeout,
             turn_timeout: self.turn_timeout,
-        })?)
+        })?;
+        if let Some(warning) = check.warning() {
+            session.tell(format!("warning: {warning}"));
+        }
+        Ok(check)
     }
 }
 
@@ -258,11 +298,13 @@ fn timeout(text: &str) -> Result<Duration, String> {
     }
 }
 
-fn document(report: &Report) -> Document {
+fn document(report: &Report, policy: Policy) -> Document {
     let (mut document, lines) = (Document::from(report.summary()), report.lines());
     if !lines.is_empty() {
         document.push("\n");
         document.push(Document::sentences(lines));
     }
+    document.push("\n");
+    document.push(Document::sentences(report.closing_lines(policy)));
     document
 }

@@ -9,7 +9,7 @@ use prost_types::value::Kind;
 use prost_types::{ListValue, Struct, Timestamp};
 use serde_json::{Deserializer, Map, Value};
 
-use super::{EXECUTION_ID, History, Orchestration, State};
+use super::{EXECUTION_ID, History, Orchestration, State, Step};
 
 /// The reason why a text cannot be replayed.
 #[derive(Debug, thiserror::Error)]
@@ -24,32 +24,100 @@ pub(crate) enum Unreadable {
     NoStart,
 }
 
-impl History {
-    pub(crate) fn from_export(export: &str) -> Result<Self, Unreadable> {
-        let lines = Deserializer::from_str(export).into_iter();
+/// The events of a complete export.
+#[derive(Debug)]
+pub(crate) struct Export {
+    instance: String,
+    orchestration: Orchestration,
+    lines: Vec<HistoryEvent>,
+    /// The number of lines up to the end of each turn.
+    turn_ends: Vec<usize>,
+}
+
+impl Export {
+    pub(crate) fn parse(text: &str) -> Result<Self, Unreadable> {
+        let lines = Deserializer::from_str(text).into_iter();
         let lines: Vec<HistoryEvent> = lines.collect::<Result<_, _>>()?;
         let start = lines.iter().find(|it| it.kind == Type::ExecutionStarted);
         let start = start.ok_or(Unreadable::NoStart)?;
-        let mut history = Self {
-            instance: start.instance_id.clone().ok_or(Unreadable::NoStart)?,
-            orchestration: Orchestration {
-                name: start.name.clone().ok_or(Unreadable::NoStart)?,
-                version: start.version.clone().unwrap_or_default(),
-            },
-            state: state(&lines),
-            has_blobs: false,
-            blob_steps: Vec::new(),
-            events: Vec::with_capacity(lines.len()),
+        let instance = start.instance_id.clone().ok_or(Unreadable::NoStart)?;
+        let orchestration = Orchestration {
+            name: start.name.clone().ok_or(Unreadable::NoStart)?,
+            version: start.version.clone().unwrap_or_default(),
         };
-        for (index, line) in (0..).zip(lines) {
+        for (index, line) in (0..).zip(&lines) {
             if line.index != index {
                 return Err(Unreadable::Gap(index));
             }
-            let payload = line.input.as_ref().or(line.result.as_ref());
-            if payload.is_some_and(|it| it.truncated == Some(true)) {
+            if payload(line).is_some_and(|it| it.truncated == Some(true)) {
                 return Err(Unreadable::Cut(index));
             }
-            if payload.is_some_and(|it| it.external == Some(true)) {
+        }
+        let starts = (1..lines.len()).filter(|it| lines[*it].kind == Type::OrchestratorStarted);
+        let turn_ends = starts.chain([lines.len()]).collect();
+        Ok(Self {
+            instance,
+            orchestration,
+            lines,
+            turn_ends,
+        })
+    }
+
+    /// Returns the number of turns, which is at least 1.
+    pub(crate) fn turns(&self) -> usize {
+        self.turn_ends.len()
+    }
+
+    pub(crate) fn history(&self) -> History {
+        match state(&self.lines) {
+            State::Completed => self.ending_with(self.turns()),
+            state => self.history_of(&self.lines, state),
+        }
+    }
+
+    /// Returns the instance as it was after this number of turns; `None` if it had not started by then.
+    pub(crate) fn open_after(&self, turns: usize) -> Option<History> {
+        let (lines, later) = self.lines.split_at(self.end_of(turns));
+        lines.iter().find(|it| it.kind == Type::ExecutionStarted)?;
+        // A later rewind has removed steps from these turns, which the code then starts again.
+        let is_rewritten = later.iter().any(|it| it.kind == Type::ExecutionRewound);
+        let state = match state(lines) {
+            State::Settled if !is_rewritten => State::Settled,
+            _ => State::Unsettled,
+        };
+        Some(self.history_of(lines, state))
+    }
+
+    /// Returns a history that ends with the turn of this number, counted from 1. It lacks the steps which that turn has
+    /// started, as it did when the worker received the turn.
+    pub(crate) fn ending_with(&self, turn: usize) -> History {
+        let (past, last) = self.lines[..self.end_of(turn)].split_at(self.end_of(turn - 1));
+        let is_step = |line: &HistoryEvent| {
+            event(line.clone(), &self.instance).is_some_and(|it| Step::recorded(&it).is_some())
+        };
+        let received = last.iter().filter(|line| !is_step(line));
+        self.history_of(past.iter().chain(received), State::Completed)
+    }
+
+    fn end_of(&self, turns: usize) -> usize {
+        turns.checked_sub(1).map_or(0, |last| self.turn_ends[last])
+    }
+
+    fn history_of<'a>(
+        &self,
+        lines: impl IntoIterator<Item = &'a HistoryEvent>,
+        state: State,
+    ) -> History {
+        let mut history = History {
+            instance: self.instance.clone(),
+            orchestration: self.orchestration.clone(),
+            state,
+            has_blobs: false,
+            blob_steps: Vec::new(),
+            events: Vec::new(),
+        };
+        for line in lines {
+            if payload(line).is_some_and(|it| it.external == Some(true)) {
                 history.has_blobs = true;
                 if matches!(
                     line.kind,
@@ -58,11 +126,15 @@ impl History {
                     history.blob_steps.push(line.event_id);
                 }
             }
-            history.events.extend(event(line, &history.instance));
+            history.events.extend(event(line.clone(), &self.instance));
         }
         history.lift_suspension();
-        Ok(history)
+        history
     }
+}
+
+fn payload(line: &HistoryEvent) -> Option<&Payload> {
+    line.input.as_ref().or(line.result.as_ref())
 }
 
 fn state(lines: &[HistoryEvent]) -> State {
@@ -212,7 +284,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::export;
+    use crate::testing::{export, history};
 
     #[test]
     fn a_damaged_export_is_refused() {
@@ -235,9 +307,38 @@ mod tests {
                 "the payload of event 2",
             ),
         ] {
-            let refused = History::from_export(&text).unwrap_err().to_string();
+            let refused = Export::parse(&text).unwrap_err().to_string();
             assert!(refused.starts_with(reason), "{text}: {refused}");
         }
+    }
+
+    #[test]
+    fn a_completed_instance_can_be_replayed_up_to_any_turn() {
+        let order =
+            Export::parse(&export("act:A | event:go act:B | signal end:Completed")).unwrap();
+        assert!(order.open_after(0).is_none());
+        for (cut, state, words) in [
+            (order.open_after(1).unwrap(), State::Settled, "act:A"),
+            (
+                order.open_after(2).unwrap(),
+                State::Settled,
+                "act:A | event:go act:B",
+            ),
+            (order.ending_with(2), State::Completed, "act:A | event:go"),
+            (
+                order.history(),
+                State::Completed,
+                "act:A | event:go act:B |",
+            ),
+        ] {
+            assert_eq!(
+                (cut.state, cut.events),
+                (state, history(words).events),
+                "{words}"
+            );
+        }
+        let rewound = Export::parse(&export("act:A | rewind end:Completed")).unwrap();
+        assert_eq!(rewound.open_after(1).unwrap().state, State::Unsettled);
     }
 
     #[test]

@@ -23,7 +23,7 @@ fn an_orchestration_with_only_pending_instances_gets_a_warning() {
     let mut report = Report::default();
     report.add(&history(""), Vec::new());
     report.add_omitted(pending(&["Reminder", "Order", "Reminder"]));
-    assert_eq!(report.json()["warnings"], 2);
+    assert_eq!(report.json(Policy::default())["warnings"], 2);
     assert!(
         report.lines()[0]
             .1
@@ -63,7 +63,7 @@ fn instances_are_grouped_by_cause_with_errors_first() {
         ]
     );
     assert_eq!(
-        report.json()["items"][0]["examples"],
+        report.json(Policy::default())["items"][0]["examples"],
         json!(vec!["order-1"; EXAMPLES_MAX])
     );
 }
@@ -84,7 +84,10 @@ fn the_sdks_nondeterminism_error_is_printed_only_if_no_difference_explains_it() 
             report.lines().iter().any(|(_, line)| line == ERROR),
             is_printed
         );
-        assert_eq!(report.json()["items"][0]["details"], json!([ERROR]));
+        assert_eq!(
+            report.json(Policy::default())["items"][0]["details"],
+            json!([ERROR])
+        );
     }
 }
 
@@ -105,7 +108,11 @@ fn a_build_passes_only_if_every_history_was_checked_and_one_was_open() {
     for (instances, expected) in cases {
         let mut report = Report::default();
         for (words, kind) in &instances {
-            report.add(&history(words), Vec::from_iter(kind.map(Finding::new)));
+            let findings = Vec::from_iter(kind.map(Finding::new));
+            match *words {
+                COMPLETED => report.add_completed(&history(words), Source::TaskHub, findings),
+                _ => report.add(&history(words), findings),
+            }
         }
         report.add_omitted(pending(&["Order"]));
         assert_eq!(report.conclusion(), expected, "{instances:?}");
@@ -116,13 +123,14 @@ fn a_build_passes_only_if_every_history_was_checked_and_one_was_open() {
 fn an_error_explains_why_an_event_is_ignored() {
     for (other, warnings) in [(Kind::OtherInput, 1), (Kind::Fails, 0)] {
         let mut report = Report::default();
-        report.add(
+        report.add_completed(
             &history("end:Completed"),
+            Source::TaskHub,
             vec![Finding::new(Kind::IgnoresEvent)],
         );
         report.add(&history(""), vec![Finding::new(other)]);
-        report.drop_explained_warnings();
-        assert_eq!(report.json()["warnings"], warnings);
+        report.drop_explained_findings();
+        assert_eq!(report.json(Policy::default())["warnings"], warnings);
     }
 }
 
@@ -138,5 +146,70 @@ fn many_causes_are_counted_and_crowd_out_no_error() {
     assert_eq!(
         lines.last().unwrap().1,
         "7 more instances, for other causes"
+    );
+}
+
+#[test]
+fn a_supplied_completed_instance_is_checked_but_is_not_open() {
+    for (kind, conclusion, checked) in [
+        (None, Conclusion::Passed, 1),
+        (Some(Kind::Fails), Conclusion::Errors, 1),
+        (Some(Kind::Blobs), Conclusion::Incomplete, 0),
+    ] {
+        let (mut report, findings) = (Report::default(), Vec::from_iter(kind.map(Finding::new)));
+        report.add_completed(&history("end:Completed"), Source::Supplied, findings);
+        report.drop_explained_findings();
+        assert_eq!(report.conclusion(), conclusion);
+        assert_eq!(
+            report.summary(),
+            format!("Checked 0 of 0 open instances.\nChecked {checked} of 1 completed instance.\n")
+        );
+    }
+}
+
+#[test]
+fn each_option_changes_the_verdict_only_for_its_own_findings() {
+    use Verdict::{Failed, Inconclusive, Passed};
+
+    let none = Policy::default();
+    #[rustfmt::skip]
+    let policies = [
+        none,
+        Policy { fails_on_warnings: true, ..none },
+        Policy { fails_on_changed_input: true, ..none },
+        Policy { allows_empty: true, ..none },
+    ];
+    for (kind, expected) in [
+        (None, [Inconclusive, Inconclusive, Inconclusive, Passed]),
+        (Some(Kind::Moved), [Failed; 4]),
+        (Some(Kind::Blobs), [Inconclusive; 4]),
+        (Some(Kind::GoesOn), [Passed, Failed, Passed, Passed]),
+        (Some(Kind::Reordered), [Passed, Failed, Failed, Passed]),
+        (Some(Kind::OtherInput), [Passed, Passed, Failed, Passed]),
+        (Some(Kind::OtherTime), [Passed; 4]),
+    ] {
+        let mut report = Report::default();
+        if let Some(kind) = kind {
+            report.add(&history(""), vec![Finding::new(kind)]);
+        }
+        assert_eq!(policies.map(|it| report.verdict(it)), expected, "{kind:?}");
+    }
+}
+
+#[test]
+fn the_report_ends_with_what_it_could_not_see_and_a_verdict() {
+    let mut report = Report::default();
+    report.add(&history("signal"), vec![Finding::new(Kind::OtherInput)]);
+    report.unaccepted_activities = ('A'..='G').map(String::from).collect();
+    let lines = report.closing_lines(Policy::default()).into_iter();
+    assert_eq!(
+        Vec::from_iter(lines.map(|(label, text)| format!("{label}|{text}"))),
+        [
+            "Not checked|Activity and entity code, and any orchestration or code path that these histories don't cover.",
+            "|Later steps and renamed events in Order, because there was no completed instance to replay.",
+            "|The targets, operations and inputs of entity calls and sent events.",
+            "|Whether another worker runs these activities, which this build's work item filters exclude: A, B, C, D, E and 2 more.",
+            "Verdict|Passed: no errors were found. Review the changed inputs in 1 instance, or use --fail-on-changed-input to fail on them.",
+        ]
     );
 }

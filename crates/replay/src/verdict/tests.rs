@@ -88,7 +88,7 @@ fn a_turn_without_actions_never_passes() {
 
 #[test]
 #[rustfmt::skip]
-fn a_completed_instance_shows_only_an_ignored_event() {
+fn the_last_turn_of_a_completed_instance_shows_an_ignored_event_or_a_failure() {
     const ORDER: &str = "act:A | event:go act:B | end:Completed";
     const ENDS_AT_EVENT: &str = "act:A | event:go end:Completed";
     check(&[
@@ -98,7 +98,8 @@ fn a_completed_instance_shows_only_an_ignored_event() {
         (ORDER, "act:C", UNASKED, ""),
         (ORDER, "act:A end", UNASKED, ""),
         (ORDER, "", UNASKED, ""),
-        (ORDER, "crash", UNASKED, ""),
+        (ORDER, "crash", UNASKED, "Crashes"),
+        (ORDER, "fail", "fail", "Fails"),
         ("| event:go timer | act:A | end:Completed", "", UNASKED, "IgnoresEvent"),
         ("act:A | event:go | act:B | end:Completed", "act:A", UNASKED, "IgnoresEvent"),
         ("| event:go act:A | act:B | end:Completed", "act:A", UNASKED, ""),
@@ -108,8 +109,53 @@ fn a_completed_instance_shows_only_an_ignored_event() {
 }
 
 #[test]
-fn of_two_endings_the_one_with_the_lowest_id_counts() {
-    for (words, kind) in [("end fail", Kind::Ends), ("fail end", Kind::Fails)] {
+#[rustfmt::skip]
+fn swapped_calls_are_an_error_unless_their_results_are_equal() {
+    const SWAPPED: &str = "act:A:y act:A:x";
+    check(&[
+        ("act:A:x act:A:y | done:0:900 done:1:5", SWAPPED, "", "Moved"),
+        ("act:A:x act:A:y | done:0:900 done:1:5", SWAPPED, "large", "Moved"),
+        ("act:A:x act:A:y | done:0:900", SWAPPED, "", "Moved"),
+        ("act:A:x act:A:y | done:0:ok done:1:ok", SWAPPED, "", "Reordered"),
+        ("act:A:x act:A:y act:A:z | done:0:a done:1:a done:2:b", "act:A:y act:A:z act:A:x", "", "Moved"),
+        (r#"act:A:{"a":1,"b":2} act:A:y"#, r#"act:A:y act:A:{"b":2,"a":1}"#, "", "Moved"),
+        (r#"act:A:{"a":1,"b":2} act:A:{"b":2,"a":1} act:B:x"#, r#"act:A:{"b":2,"a":1} act:A:{"a":1,"b":2} act:B:y"#, "", "OtherInput"),
+        ("timer act:A:x", "timer:60 act:A:y", "", "OtherInput"),
+    ]);
+    assert_eq!(Kind::Moved.severity(), Severity::Error);
+}
+
+#[test]
+fn only_an_error_of_the_code_counts_as_an_exception() {
+    for (words, to_bare, expected) in [
+        ("act:A", "fail:TypeError", true),
+        ("act:A", "fault", true),
+        ("act:A", "crash", true),
+        ("act:A", "fail:NonDeterminismError", false),
+        ("act:A", "end", false),
+        ("act:A", "rejected", false),
+        ("act:A", "silence", false),
+        ("blob:A", "fail", false),
+    ] {
+        let found = exception(&history(words), &reply(to_bare));
+        assert_eq!(found.is_some(), expected, "{words}: {to_bare}");
+    }
+}
+
+#[test]
+fn a_changed_input_counts_only_if_all_steps_match() {
+    let order = history("act:A:x act:B:x");
+    assert!(changed_input(&order, &reply("act:A:x act:B:y")).is_some());
+    assert!(changed_input(&order, &reply("act:A:y act:C:x")).is_none());
+}
+
+#[test]
+fn of_two_endings_a_nondeterminism_error_or_else_the_first_counts() {
+    for (words, kind) in [
+        ("end fail", Kind::Ends),
+        ("fail end", Kind::Fails),
+        ("end fail:NonDeterminismError", Kind::Fails),
+    ] {
         let Reply::Actions(mut actions) = reply(words) else {
             panic!("{words} are actions");
         };

@@ -18,7 +18,8 @@ const OPEN: &str = "status:pending,running,suspended";
 const PAGE_MAX: usize = 500;
 /// Number of histories that are requested at a time.
 const READS_MAX: usize = 4;
-/// Number of completed instances of each name and version that are replayed to find renamed events.
+/// Number of completed instances of each name and version that are replayed to find renamed events, exceptions and
+/// changed inputs.
 const COMPLETED_MAX: usize = 20;
 /// Number of pages in which these are searched. Names have no index, so a search could read the whole task hub.
 const COMPLETED_PAGES_MAX: usize = 20;
