@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -114,6 +115,15 @@ func (h *Hub) Ended(id api.InstanceID) *api.OrchestrationMetadata {
 	state, err := h.Client.WaitForOrchestrationCompletion(h.Within(), id)
 	h.Must(err)
 	return state
+}
+
+// Failure waits until the instance has failed, and returns its error message. The SDK does not expose that message, so
+// it is read from the server's response.
+func (h *Hub) Failure(id api.InstanceID) string {
+	h.t.Helper()
+	h.Equal("status of "+string(id), h.Ended(id).RuntimeStatus, api.RUNTIME_STATUS_FAILED)
+	calls := h.Calls.Of("WaitForInstanceCompletion")
+	return fmt.Sprint(Field(calls[len(calls)-1].Answer, "orchestrationState", "failureDetails", "errorMessage"))
 }
 
 // Completed waits for the instance to complete and returns its output as JSON.
