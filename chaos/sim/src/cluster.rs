@@ -35,6 +35,6 @@ pub use costs::{Costs, costs};
 pub use long_faults::run_long;
 pub use long_plan::{LongFault, is_single_node};
 pub use plan::Trouble;
-pub use simulation::{has_trouble, run, run_without_tokens};
+pub use simulation::{has_trouble, run, run_with_mismatches, run_without_tokens};
 pub use task_queues::{Counted, run_limited};
 pub use tenants::run_with_tenants;

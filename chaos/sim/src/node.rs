@@ -15,7 +15,7 @@ use longhaul_node::readiness::Readiness;
 use longhaul_node::{Components, Endpoints, Machine, NodeSetup, memory};
 use longhaul_partition::Partitions;
 use longhaul_replication::{BlockingThread, HeartbeatClock, RemoteConfig};
-use longhaul_types::PartitionId;
+use longhaul_types::{OnCodeMismatch, PartitionId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
@@ -94,6 +94,11 @@ pub(crate) fn config(plan: &Plan) -> Config {
     config.work_items.early_turns = plan.early_turns;
     config.work_items.orchestration_lease_max = Duration::from_secs(30);
     config.work_items.entity_lease_max = Duration::from_secs(30);
+    if plan.has_mismatches {
+        config.hubs.on_code_mismatch = OnCodeMismatch::Hold;
+        // Streams outlast the faults, and then have to run the items that they have refused.
+        config.work_items.park_retry = Duration::from_secs(10);
+    }
     if plan.without_tokens {
         config.work_items.orchestration_patience = Duration::from_secs(1);
     }
@@ -105,10 +110,13 @@ impl Boot {
     pub(crate) fn new(
         world: &World,
         (id, machine): (ProcessId, usize),
-        config: Config,
+        mut config: Config,
         faults: &Faults,
     ) -> Self {
         let (plan, sabotage) = (world.plan(), world.sabotage());
+        if sabotage == Sabotage::AppliedMismatch {
+            config.hubs.on_code_mismatch = OnCodeMismatch::Fail;
+        }
         let rng = Rng::new(plan.seed, &format!("node {} {}", id.node, id.life));
         let (hardware, faults) = (world.machine(machine), faults.clone());
         let disk = Arc::new(ProcessDisk::new(world, id, hardware.disk, rng.clone()));

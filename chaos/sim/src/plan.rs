@@ -81,6 +81,8 @@ pub struct Plan {
     pub index_slice_rows: usize,
     /// Whether most workers echo no tokens, are slow, and run their items one after the other.
     pub without_tokens: bool,
+    /// Whether workers often report a code mismatch until the faults end, and the task hub holds such work.
+    pub has_mismatches: bool,
 }
 
 /// A special treatment of one instance.
@@ -314,6 +316,7 @@ impl Plan {
             given_back_items: None,
             index_slice_rows: [1, 3, 2_048][(seed % 3) as usize],
             without_tokens: false,
+            has_mismatches: false,
         }
     }
 }

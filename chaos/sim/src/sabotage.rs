@@ -110,6 +110,8 @@ pub enum Sabotage {
     UnrelatedStarts,
     /// Nodes do not learn that a worker supports schedules.
     HiddenCapability,
+    /// Nodes apply the responses that report a code mismatch.
+    AppliedMismatch,
     /// Notices of work never reach the other node.
     LostNotices,
     /// A stream ignores its wake-ups for some seconds after each item.

@@ -415,6 +415,8 @@ pub enum Setback {
     StreamLost,
     /// It gives an item back.
     Abandoned,
+    /// It reports that its code cannot run an item.
+    Mismatch,
     /// It gives back an item that it never runs.
     Refused,
     /// It does nothing for longer than the patience for turns.

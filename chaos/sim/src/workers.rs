@@ -4,6 +4,7 @@ mod activities;
 mod batches;
 mod deliveries;
 mod handler;
+mod mismatches;
 mod recorder;
 mod tokenless;
 mod turns;

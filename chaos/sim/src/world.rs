@@ -427,6 +427,7 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         TraceEvent::ClockSet(_) => "clock set forward",
         TraceEvent::Setback(Setback::StreamLost) => "stream lost",
         TraceEvent::Setback(Setback::Abandoned) => "item abandoned",
+        TraceEvent::Setback(Setback::Mismatch) => "code mismatch",
         TraceEvent::Setback(Setback::Refused) => "item refused for good",
         TraceEvent::Setback(Setback::Frozen) => "worker frozen",
         TraceEvent::Setback(Setback::Unconfirmed) => "answer unconfirmed",

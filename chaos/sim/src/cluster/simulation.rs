@@ -58,6 +58,14 @@ pub fn run_without_tokens(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome 
     run_plan(plan, work.without_tokens(), sabotage, echo)
 }
 
+/// Does the same with workers that report code mismatches, in a task hub that holds such work.
+#[must_use]
+pub fn run_with_mismatches(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
+    let (plan, mut work) = ClusterPlan::of(seed);
+    work.has_mismatches = true;
+    run_plan(plan, work, sabotage, echo)
+}
+
 pub(super) fn run_plan(plan: ClusterPlan, work: Plan, sabotage: Sabotage, echo: bool) -> Outcome {
     if echo {
         eprintln!("{plan:#?}\n{work:#?}");

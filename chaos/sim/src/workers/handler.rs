@@ -38,6 +38,8 @@ pub(super) enum Manner {
     InParts,
     /// It says that it cannot run the item as it is.
     Fails,
+    /// It reports a code mismatch.
+    Mismatches,
     Abandons,
     Forgets,
 }
@@ -72,6 +74,10 @@ impl Handler {
             (Manner::Abandons, _) | (Manner::Fails, Work::Activity(_)) => {
                 self.world.note(TraceEvent::Setback(Setback::Abandoned));
                 self.call(Call::Abandon).await;
+            }
+            (Manner::Mismatches, _) => {
+                self.world.note(TraceEvent::Setback(Setback::Mismatch));
+                self.call(super::mismatches::unknown_name(&delivery)).await;
             }
             (Manner::Forgets, work) => {
                 if matches!(work, Work::Batch(_)) {
@@ -160,6 +166,9 @@ impl Handler {
     fn manner(&mut self) -> Manner {
         if self.is_refused {
             return Manner::Abandons;
+        }
+        if self.world.plan().has_mismatches && !self.world.healed() && self.rng.percent(30) {
+            return Manner::Mismatches;
         }
         if self.world.healed() || !self.rng.percent(self.world.plan().trouble) {
             return Manner::Properly;

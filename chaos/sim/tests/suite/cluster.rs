@@ -16,6 +16,9 @@ const BACKUP_SHARE: u64 = 5;
 /// One seed in this many also runs with workers that echo no tokens.
 const TOKENLESS_SHARE: u64 = 5;
 
+/// One in this many seeds also runs with code mismatches. It shares no factor with the variants of a plan.
+const MISMATCH_SHARE: u64 = 7;
+
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
 const REMEMBERED: [u64; 6] = [
     57, // A lost replica was never replaced, because another replica of its partition was to move first.
@@ -160,6 +163,19 @@ fn every_promise_is_kept_without_tokens() {
         cluster::run_without_tokens,
         &seeds,
         SEEDS / TOKENLESS_SHARE,
+        &must_happen,
+    );
+}
+
+#[test]
+fn every_promise_is_kept_with_code_mismatches() {
+    let must_happen = ["code mismatch", "leadership transferred", "partition split"];
+    let mut seeds = seeds();
+    seeds.retain(|seed| seed % MISMATCH_SHARE == 1 || chosen_seed().is_some());
+    expect_kept(
+        cluster::run_with_mismatches,
+        &seeds,
+        SEEDS / MISMATCH_SHARE,
         &must_happen,
     );
 }

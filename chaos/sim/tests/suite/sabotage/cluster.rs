@@ -96,6 +96,17 @@ fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
+fn a_code_mismatch_that_is_applied() {
+    expect_caught(
+        cluster::run_with_mismatches,
+        0..SEEDS,
+        Sabotage::AppliedMismatch,
+        &["an answer counts only for the work that it answers"],
+    );
+}
+
+#[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_turn_that_is_committed_in_part() {
     check(Sabotage::TornTurn, &LOSS);
 }
