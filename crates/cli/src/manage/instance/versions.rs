@@ -110,7 +110,9 @@ async fn until_drained(
     loop {
         let pending = match find(api, args).await {
             // During a rolling upgrade, a load balancer may send the next request to an upgraded node.
-            Ok(Versions { summary: None, .. }) if counts_activities => Some(EARLIER_RELEASE.to_owned()),
+            Ok(Versions { summary: None, .. }) if counts_activities => {
+                Some(EARLIER_RELEASE.to_owned())
+            }
             Ok(found) => {
                 let summary = found.summary.as_ref();
                 (has_answered, counts_activities) = (true, summary.is_some());

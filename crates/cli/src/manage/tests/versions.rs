@@ -71,8 +71,15 @@ async fn a_server_that_cannot_count_activities_is_believed_with_a_warning() {
     let api = FakeApi::start().await;
     (0..2).for_each(|_| api.answer(200, without_summary()));
     let ended = typed(&api, &[&WAIT[..], &["--version", "1.0"]].concat()).await;
-    assert_eq!((ended.code, ended.results.trim()), (0, "drained"), "{ended:?}");
-    assert!(ended.progress.contains("counts only instances"), "{ended:?}");
+    assert_eq!(
+        (ended.code, ended.results.trim()),
+        (0, "drained"),
+        "{ended:?}"
+    );
+    assert!(
+        ended.progress.contains("counts only instances"),
+        "{ended:?}"
+    );
 }
 
 #[tokio::test]

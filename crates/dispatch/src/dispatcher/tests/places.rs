@@ -332,6 +332,27 @@ async fn a_held_first_turn_frees_its_place_and_needs_one_to_begin() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_held_activity_returns_its_permit_and_its_rate_token() {
+    let limits = Limits {
+        concurrency: Some(1),
+        rate: longhaul_limiter::Rate::new(1, 1),
+        ..Limits::default()
+    };
+    let mut limited = Limited::new(limits, Limits::default());
+    let [bad, good] = [0; 2].map(|_| limited.fixture.stream(10, None));
+    limited.create(&["a"]);
+    let turn = limited.claim_only(&bad, "a");
+    limited.answer(turn, vec![activity("Ship")]);
+    tokio::time::advance(Duration::from_secs(1)).await;
+    let (lease, _) = limited.claim(&bad, WorkKind::Activity).remove(0);
+    let mut held = HeldItems(&mut limited.fixture.dispatcher);
+    assert!(held.hold(lease, holds::mismatch(), usize::MAX));
+    held.refill();
+    limited.settle();
+    assert_eq!(limited.claim(&good, WorkKind::Activity).len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lost_first_turn_keeps_its_place_only_if_its_answer_may_be_committed() {
     for (has_answered, holders) in [(false, &[][..]), (true, &["a"][..])] {
         let (mut limited, stream) = one_place();

@@ -314,3 +314,42 @@ async fn a_result_that_is_sent_twice_is_in_the_turn_once() {
     first.await.expect("committed");
     second.await.expect("it came too late");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_message_of_an_early_turn_is_committed_although_the_turn_is_held() {
+    let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
+    waiting.node.partitions.set_hold_policy(crate::HoldPolicy {
+        by_default: true,
+        ..crate::HoldPolicy::default()
+    });
+    let partition = waiting.partition.clone();
+    let completed = begun(partition.complete_activity(activity, result()).boxed());
+    let turn = waiting.next().await.expect("the turn is early");
+    let action = Action::Complete {
+        status: longhaul_engine::Status::Failed,
+        result: None,
+        failure: Some(event::failure_details(
+            "NonDeterminismError",
+            "A previous execution called X",
+        )),
+    };
+    let mismatch = Answer {
+        actions: vec![Decided { id: 1, action }],
+        ..Answer::default()
+    };
+    let lease = partition.turn_lease(turn).expect("leased");
+    let discarded = partition.complete_turn(lease, mismatch).await;
+    discarded.expect("needs no commit");
+    waiting.node.stall(false);
+    completed.await.expect("committed");
+    assert_eq!(waiting.next().await, None, "this stream has refused it");
+    assert_eq!(partition.figures().held, [1, 0, 0]);
+    assert_eq!(waiting.later_events().await, 0);
+
+    waiting.stream = waiting.node.stream(1);
+    let turn = waiting.next().await.expect("another stream gets it");
+    let lease = partition.turn_lease(turn).expect("leased");
+    let completed = partition.complete_turn(lease, schedules_an_activity());
+    completed.await.expect("committed");
+    assert_eq!(waiting.later_events().await, 3);
+}
