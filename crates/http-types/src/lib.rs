@@ -99,7 +99,7 @@ pub use versions::{
 };
 pub use why::{ChainLink, Concern, MismatchKind, Reason, ReasonKind, Why, WorkerRef};
 pub use workers::{
-    Backlog, BacklogRow, Load, LoadReport, NameFilter, RunningWork, Slots, SlotsByKind, Worker,
-    WorkerDetails, WorkerFilters, Workers,
+    Backlog, BacklogRow, Load, NameFilter, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails,
+    WorkerFilters, Workers,
 };
 pub use zone::{UnknownZone, Zone};

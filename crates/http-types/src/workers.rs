@@ -190,7 +190,7 @@ pub struct BacklogRow {
 
 /// The load on a task hub's workers, which autoscalers use to calculate how many are needed.
 #[skip_serializing_none]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Load {
     /// Number of work items waiting for a worker, excluding parked and held items.
@@ -211,15 +211,6 @@ pub struct Load {
     pub oldest_seconds: Option<u64>,
     /// Number of connected workers.
     pub workers: u64,
-}
-
-/// The response to a request for the load.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct LoadReport {
-    /// The load.
-    #[serde(flatten)]
-    pub load: Load,
     /// The query parameters that the server does not know, and has ignored. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored_parameters: Vec<String>,

@@ -330,12 +330,18 @@ mod tests {
                 ..Load::default()
             };
             assert_eq!(patient.is_active(&load), expected, "{load:?}");
-            assert!(patient.is_active(&Load { recent: 1, ..load }), "{load:?}");
+            assert!(
+                patient.is_active(&Load {
+                    recent: 1,
+                    ..load.clone()
+                }),
+                "{load:?}"
+            );
             let held_on_mismatch = Some(1);
             assert!(
                 patient.is_active(&Load {
                     held_on_mismatch,
-                    ..load
+                    ..load.clone()
                 }),
                 "{load:?}"
             );

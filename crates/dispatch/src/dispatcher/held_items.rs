@@ -20,7 +20,7 @@ const WINDOW: usize = 8;
 /// The same in a task hub with task queues, where the limits of some tenants can block the first items.
 const WINDOW_WITH_TASK_QUEUES: usize = 64;
 
-/// What a retry does with a response that reports a code mismatch.
+/// The effect of the next code mismatch after a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextMismatch {
     /// It holds the item again.

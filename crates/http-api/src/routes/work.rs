@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::{Path, State};
 use longhaul_dispatch::WorkSelector;
-use longhaul_http_types::{Backlog, BacklogRow, ErrorCode, LoadReport, WorkKind};
+use longhaul_http_types::{Backlog, BacklogRow, ErrorCode, Load, WorkKind};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_work_reports::selected_version;
 use longhaul_work_reports::streams::accepts;
@@ -61,7 +61,7 @@ impl LoadParameters {
 
 /// Returns the number of waiting and running work items, for use by autoscalers.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/load", tag = "hubs", params(("hub" = String, Path), LoadParameters),
-    responses((status = 200, body = LoadReport)))]
+    responses((status = 200, body = Load)))]
 pub(super) async fn load(
     State(dashboard): State<Dashboard>,
     Path(hub): Path<String>,
@@ -72,7 +72,7 @@ pub(super) async fn load(
         unversioned,
     }): Query<LoadParameters>,
     Query(mut others): Query<BTreeMap<String, String>>,
-) -> Answer<LoadReport> {
+) -> Answer<Load> {
     let hub = dashboard.hub(&hub)?;
     let kind = kind.map(render::kind_to_engine);
     let version = selected_version(kind, version.as_deref(), unversioned == Some(true));
@@ -92,9 +92,9 @@ pub(super) async fn load(
         )
     })?;
     others.retain(|name, _| !LoadParameters::NAMES.contains(&name.as_str()));
-    answer(LoadReport {
-        load,
+    answer(Load {
         ignored_parameters: others.into_keys().collect(),
+        ..load
     })
 }
 

@@ -341,6 +341,7 @@ async fn a_held_activity_returns_its_permit_and_its_rate_token() {
     let mut limited = Limited::new(limits, Limits::default());
     let [bad, good] = [0; 2].map(|_| limited.fixture.stream(10, None));
     limited.create(&["a"]);
+    tokio::time::advance(Duration::from_secs(1)).await;
     let turn = limited.claim_only(&bad, "a");
     limited.answer(turn, vec![activity("Ship")]);
     tokio::time::advance(Duration::from_secs(1)).await;
